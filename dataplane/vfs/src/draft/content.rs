@@ -1,0 +1,164 @@
+//! Opens drafts, and changes their content and attributes.
+
+use super::{Change, Draft, failed, now_ns};
+use crate::vfs::Vfs;
+use forebay_client::{Error, Result};
+use forebay_types::{
+    Access, Attr, Code, ContentVersion, FileKind, FileRef, Ino, Name, Op, SetAttr,
+};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::{
+    fs::File,
+    io::{self, Seek as _},
+    os::unix::fs::FileExt as _,
+};
+
+/// Bytes that are copied at once …
+const PIECE: u64 = 1 << 20;
+/// … and how many pieces at the same time, when a file with content is opened for writing.
+const PIECES: usize = 8;
+
+impl Vfs {
+    /// Creates a file. Masters and under store get it with [`Vfs::store`].
+    pub async fn create(&self, dir: Ino, name: &Name, access: Access) -> Result<Draft> {
+        let file = self.namespace().new_file(dir, name).await?;
+        let content = self.writer()?.create_draft(file.mount).await?;
+        let attr = Attr {
+            ino: Ino(0),
+            kind: FileKind::File,
+            size: 0,
+            mtime_ns: now_ns(),
+            mode: access.mode,
+            uid: access.uid,
+            gid: access.gid,
+            version: ContentVersion(0),
+        };
+        Ok(Draft::new(content, file, attr, (dir, name.clone()), 1))
+    }
+
+    /// Opens the file with a name for writing; `truncated`: without its content. `Stale`: it was just replaced.
+    pub async fn edit(&self, dir: Ino, name: &Name, truncated: bool) -> Result<Draft> {
+        let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
+        let attr = self.lookup(dir, name).await?.value.ok_or_else(gone)?;
+        let file = self.namespace().file_ref(attr.ino, false).await;
+        let file = file.map_err(|error| self.vanished(attr.ino, error))?;
+        // What was changed in the under store before this moment is no conflict.
+        if file.id.ino != attr.ino || !self.namespace().is_current(&file).await? {
+            return Err(self.stale(&file));
+        }
+        let content = self.writer()?.create_draft(file.mount).await?;
+        let is_emptied = truncated && file.size() > 0;
+        if !truncated && file.size() > 0 {
+            self.copy(&file, &content).await?;
+        }
+        let place = (dir, name.clone());
+        Ok(Draft::new(content, file, attr, place, is_emptied.into()))
+    }
+
+    async fn copy(&self, file: &FileRef, content: &File) -> Result<()> {
+        let original = &self.open_briefly(file.id.ino).await?;
+        if original.handle().file().id != file.id {
+            return Err(self.stale(file));
+        }
+        let pieces = stream::iter((0..file.size()).step_by(PIECE as usize));
+        let pieces = pieces.map(|offset| async move {
+            let piece = self.read(original.handle(), offset..offset + PIECE).await?;
+            let copied = content.write_all_at(&piece, offset);
+            copied.map_err(|error| failed("write", &error))
+        });
+        pieces.buffer_unordered(PIECES).try_collect().await
+    }
+
+    /// Writes at an offset.
+    pub async fn write(&self, draft: &Draft, offset: u64, bytes: &[u8]) -> Result<()> {
+        let change = self.begin_change(draft).await?;
+        draft.write(&change, offset, bytes)
+    }
+
+    /// Cuts the content, or extends it with zeros.
+    pub async fn resize(&self, draft: &Draft, size: u64) -> Result<()> {
+        if size == 0 && draft.is_kept() {
+            return self.empty(draft).await;
+        }
+        let change = self.begin_change(draft).await?;
+        let resized = change.content.set_len(size);
+        draft.changed();
+        resized.map_err(|error| failed("resize", &error))
+    }
+
+    /// Begins anew in another file. What the cache keeps, and the under store may be getting, stays as it is until the
+    /// program has closed this one.
+    async fn empty(&self, draft: &Draft) -> Result<()> {
+        let (record, from) = draft.record();
+        let content = self.writer()?.create_draft(record.mount).await?;
+        draft.replace_content(&from, content);
+        draft.changed();
+        Ok(())
+    }
+
+    /// Waits until the content may change.
+    async fn begin_change(&self, draft: &Draft) -> Result<Change> {
+        loop {
+            let writers = draft.state.lock().writers.clone();
+            let others = writers.clone().read_owned().await;
+            {
+                let state = draft.state.lock();
+                if !Arc::ptr_eq(&writers, &state.writers) {
+                    continue;
+                }
+                if !state.record.adopted {
+                    let content = state.content.clone();
+                    return Ok(Change {
+                        _others: others,
+                        content,
+                    });
+                }
+            }
+            drop(others);
+            self.take_back(draft).await?;
+        }
+    }
+
+    /// Copies the content if the cache has it as it is.
+    async fn take_back(&self, draft: &Draft) -> Result<()> {
+        let _alone = draft.turn.lock().await;
+        let _rest = draft.rest().await;
+        let (record, from) = draft.record();
+        if !record.adopted {
+            return Ok(());
+        }
+        let content = self.writer()?.create_draft(record.mount).await?;
+        let former = from.clone();
+        let copy = move || {
+            // An earlier copy has left its position at the end.
+            (&*from).rewind()?;
+            io::copy(&mut &*from, &mut &content).map(|_| content)
+        };
+        let copied = tokio::task::spawn_blocking(copy).await;
+        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
+        let content = copied.map_err(stopped)?;
+        let content = content.map_err(|error| failed("copy", &error))?;
+        draft.replace_content(&former, content);
+        Ok(())
+    }
+
+    /// Changes the attributes of a file that is written.
+    pub async fn set_attr(&self, draft: &Draft, set: SetAttr) -> Result<()> {
+        let ino = {
+            let mut state = draft.state.lock();
+            let attr = &mut state.record.attr;
+            attr.mode = set.mode.unwrap_or(attr.mode);
+            attr.uid = set.uid.unwrap_or(attr.uid);
+            attr.gid = set.gid.unwrap_or(attr.gid);
+            attr.mtime_ns = set.mtime_ns.unwrap_or(attr.mtime_ns);
+            attr.ino
+        };
+        // The masters get them with the content, unless they have that already.
+        if !draft.is_changed() && draft.place().is_some() {
+            self.namespace().apply(Op::SetAttr { ino, set }).await?;
+        } else if draft.is_kept() {
+            self.keep_draft(draft, false).await;
+        }
+        Ok(())
+    }
+}

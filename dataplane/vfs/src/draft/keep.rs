@@ -1,0 +1,187 @@
+//! Keeps drafts on this node while the under store does not have them.
+
+use super::{Draft, Kept, Place, State};
+use crate::vfs::Vfs;
+use bytes::Bytes;
+use forebay_client::{DraftRecord, KeptDraft, Result};
+use forebay_types::{Code, Ino, Name};
+use std::{fmt, fs::File, sync::Arc};
+
+impl Vfs {
+    /// The files that the cache has kept since an earlier process ended. Each has to be stored.
+    pub async fn kept_drafts(&self) -> Result<Vec<Draft>> {
+        let Some(worker) = self.local_worker() else {
+            return Ok(Vec::new());
+        };
+        let mut drafts = Vec::new();
+        for KeptDraft {
+            mut record,
+            content,
+            path,
+        } in worker.kept_drafts().await?
+        {
+            let place = self.find_place(&record, &path).await?;
+            let is_lost = place.is_none() && record.place.is_some();
+            record.place = place.or(record.place);
+            let draft = Draft::keep(record, content);
+            if is_lost {
+                self.give_up(&draft, &"its directory is gone").await;
+            } else {
+                drafts.push(draft);
+            }
+        }
+        Ok(drafts)
+    }
+
+    /// The directory and name of a file with this key: where they were, or by its path.
+    async fn find_place(&self, record: &DraftRecord, path: &Bytes) -> Result<Option<Place>> {
+        let Some((former, name)) = &record.place else {
+            return Ok(None);
+        };
+        if self.is_home(*former, name, record).await? {
+            return Ok(record.place.clone());
+        }
+        let end = path.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
+        match self.namespace().resolve(&path.slice(..end.max(1))).await {
+            Ok(found) if self.is_home(found.attr.ino, name, record).await? => {
+                Ok(Some((found.attr.ino, name.clone())))
+            }
+            Err(error) if error.code.is_transient() => Err(error),
+            _ => Ok(None),
+        }
+    }
+
+    /// Whether the under store has the files of a directory where the key of this one is.
+    async fn is_home(&self, dir: Ino, name: &Name, record: &DraftRecord) -> Result<bool> {
+        match self.keys_in(dir).await {
+            Ok((mount, prefix)) => {
+                Ok(mount == record.mount && [&prefix, name.as_bytes()].concat() == record.key)
+            }
+            Err(error) if error.code.is_transient() => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// Waits until what was written is safe: in the under store or, if the mount has `write=back`, in the cache, where it
+    /// outlives this process. With `is_durable`, it survives a power cut.
+    pub async fn save(self: &Arc<Vfs>, draft: &Arc<Draft>, is_durable: bool) -> Result<()> {
+        if draft.is_changed() && self.keep_draft(draft, is_durable).await {
+            return draft.check();
+        }
+        self.store(draft).await?;
+        self.forget_stored(draft).await;
+        Ok(())
+    }
+
+    /// Has the cache keep the file as it is now. Returns `false` if the under store has to have it instead.
+    pub(super) async fn keep_draft(&self, draft: &Draft, is_durable: bool) -> bool {
+        let _alone = draft.keeping.lock().await;
+        let State {
+            content,
+            record,
+            kept,
+            changes,
+            ..
+        } = draft.state.lock().clone();
+        // What replaces a record that survives a power cut has to survive it, too.
+        let was_durable = kept.as_ref().is_some_and(|kept| kept.is_durable);
+        let is_same = |kept: &Kept| kept.record == record && Arc::ptr_eq(&kept.content, &content);
+        if !draft.is_changed() || (!is_durable && kept.as_ref().is_some_and(is_same)) {
+            return true;
+        }
+        let Ok(worker) = self.writer() else {
+            return false;
+        };
+        let is_durable = is_durable || was_durable;
+        let keep = worker.keep_draft(content.clone(), record.clone(), is_durable);
+        match keep.await {
+            Ok(true) => {}
+            Ok(false) => return false,
+            Err(error) => {
+                tracing::warn!(%error, "the cache cannot keep what was written: the under store has to take it at once");
+                return false;
+            }
+        }
+        let new = Kept {
+            content: content.clone(),
+            record,
+            is_durable,
+            changes,
+        };
+        draft.state.lock().kept = Some(new);
+        if let Some(old) = kept.filter(|old| !Arc::ptr_eq(&old.content, &content)) {
+            self.forget_content(old.content).await;
+        }
+        true
+    }
+
+    /// The cache need not keep a file any more that the under store has.
+    pub(super) async fn forget_stored(&self, draft: &Draft) {
+        if draft.is_kept() {
+            let _alone = draft.turn.lock().await;
+            let _rest = draft.rest().await;
+            self.forget_kept(draft).await;
+        }
+    }
+
+    /// Ends what [`Vfs::save`] has begun if the under store has what the cache keeps, or nobody wants it.
+    pub(super) async fn forget_kept(&self, draft: &Draft) {
+        let _alone = draft.keeping.lock().await;
+        let kept = {
+            let mut state = draft.state.lock();
+            let (stored, is_removed) = (state.stored_changes, state.record.place.is_none());
+            let is_done = |kept: &mut Kept| is_removed || kept.changes <= stored;
+            state.kept.take_if(is_done)
+        };
+        if let Some(kept) = kept {
+            self.forget_content(kept.content).await;
+        }
+    }
+
+    async fn forget_content(&self, content: Arc<File>) {
+        let forget = async { self.writer()?.forget_draft(content).await };
+        if let Err(error) = forget.await {
+            tracing::warn!(%error, "the cache goes on keeping a file that is no longer needed: the next start stores it again");
+        }
+    }
+
+    /// Gives a file up that can never be stored, because its directory is gone. Returns whether it is kept elsewhere.
+    pub async fn give_up(&self, draft: &Draft, failure: &(dyn fmt::Display + Sync)) -> bool {
+        let is_safe = self.rescue(draft, failure).await;
+        if is_safe {
+            self.set_removed(draft).await;
+        }
+        is_safe
+    }
+
+    /// Whether the directory of a file is gone, so that nobody can ever store it.
+    pub async fn is_homeless(&self, draft: &Draft) -> bool {
+        let Some((dir, _)) = draft.place() else {
+            return false;
+        };
+        let keys = self.keys_in(dir).await;
+        keys.is_err_and(|error| error.code == Code::NotFound)
+    }
+
+    /// Keeps what could not be stored on this node, because nobody can store it later. Logs where it is, and returns whether
+    /// it is safe.
+    pub async fn rescue(&self, draft: &Draft, failure: &(dyn fmt::Display + Sync)) -> bool {
+        let (record, content) = draft.record();
+        let Some((_, name)) = record.place else {
+            return true;
+        };
+        let file = record.key.escape_ascii();
+        let kept = async { self.writer()?.rescue(content, name).await };
+        match kept.await {
+            Ok(kept) => {
+                let kept = kept.display();
+                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week");
+                true
+            }
+            Err(error) => {
+                tracing::error!(%failure, %file, %error, "what was written to a file is lost: it could neither be stored nor be kept on this node");
+                false
+            }
+        }
+    }
+}

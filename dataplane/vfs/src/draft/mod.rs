@@ -1,0 +1,301 @@
+//! Files that are being written. Their content is in a file of this node until the under store has it.
+//!
+//! [`Vfs::store`] waits for the under store. In mounts with `write=back`, [`Vfs::save`] is content when the cache keeps the
+//! file in a way that outlives this process. Whoever closes such a file last has to see to it that it is stored then.
+
+mod content;
+mod keep;
+mod names;
+mod store;
+
+use crate::{
+    data::{Buffer, Data},
+    vfs::Vfs,
+};
+use bytes::Bytes;
+use forebay_client::{DraftRecord, Error, LocalWorker, Result};
+use forebay_types::{Attr, Code, FileRef, Fingerprint, Ino, MountId, Name, NameError};
+use std::{
+    fs::File,
+    io,
+    ops::Range,
+    os::unix::fs::FileExt as _,
+    sync::Arc,
+    time::{SystemTime, UNIX_EPOCH},
+};
+use tokio::sync::{Mutex, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+
+/// A name in a directory.
+pub type Place = (Ino, Name);
+
+/// A file that programs of this node write.
+#[derive(Debug)]
+pub struct Draft {
+    /// Held while the content is stored, and while its name changes.
+    turn: Mutex<()>,
+    /// Held while the cache learns what it has to keep.
+    keeping: Mutex<()>,
+    state: parking_lot::Mutex<State>,
+}
+
+#[derive(Clone, Debug)]
+struct State {
+    content: Arc<File>,
+    /// Shared by those who write to this content, so that what is stored existed at one moment.
+    writers: Arc<RwLock<()>>,
+    record: DraftRecord,
+    /// How often the file was changed …
+    changes: u64,
+    /// … up to the last time that it was stored.
+    stored_changes: u64,
+    /// What the cache keeps until the under store has it.
+    kept: Option<Kept>,
+    /// No program has it open for writing.
+    closed: bool,
+    /// The content of an upload whose answer is not known.
+    unanswered: Option<Arc<File>>,
+}
+
+/// A file as the cache keeps it for the under store.
+#[derive(Clone, Debug)]
+struct Kept {
+    content: Arc<File>,
+    record: DraftRecord,
+    /// It survives a power cut.
+    is_durable: bool,
+    /// How often the file was changed before.
+    changes: u64,
+}
+
+impl Draft {
+    fn new(content: File, file: FileRef, attr: Attr, place: Place, changes: u64) -> Draft {
+        let is_new = file.fingerprint == Fingerprint::default();
+        let record = DraftRecord {
+            mount: file.mount,
+            attr,
+            place: Some(place),
+            key: file.key,
+            stored: (!is_new).then_some(file.fingerprint),
+            adopted: false,
+            conflict: false,
+            maybe_stored: false,
+        };
+        Draft::resume(record, content, changes)
+    }
+
+    /// Continues with the draft of a predecessor, which was changed so often since it was stored.
+    pub fn resume(record: DraftRecord, content: File, changes: u64) -> Draft {
+        Draft {
+            turn: Mutex::default(),
+            keeping: Mutex::default(),
+            state: parking_lot::Mutex::new(State {
+                content: Arc::new(content),
+                writers: Arc::default(),
+                record,
+                changes,
+                stored_changes: 0,
+                kept: None,
+                closed: false,
+                unanswered: None,
+            }),
+        }
+    }
+
+    /// A file that the cache has kept since an earlier process ended.
+    fn keep(record: DraftRecord, content: File) -> Draft {
+        let draft = Draft::resume(record.clone(), content, 1);
+        {
+            let mut state = draft.state.lock();
+            let content = state.content.clone();
+            state.kept = Some(Kept {
+                content,
+                record,
+                is_durable: false,
+                changes: 1,
+            });
+            state.closed = true;
+            if state.record.maybe_stored {
+                state.unanswered = Some(state.content.clone());
+            }
+        }
+        draft
+    }
+
+    /// What a successor needs.
+    pub fn record(&self) -> (DraftRecord, Arc<File>) {
+        let state = self.state.lock();
+        (state.record.clone(), state.content.clone())
+    }
+
+    /// The masters' number; 0 while they do not know the file.
+    pub fn ino(&self) -> Ino {
+        self.state.lock().record.attr.ino
+    }
+
+    /// The attributes, with the present size and time.
+    pub fn attr(&self) -> Attr {
+        let state = self.state.lock();
+        let metadata = state.content.metadata();
+        let attr = state.record.attr;
+        let size = metadata.map_or(attr.size, |file| file.len());
+        Attr { size, ..attr }
+    }
+
+    /// Its name, unless it was removed.
+    pub fn place(&self) -> Option<Place> {
+        self.state.lock().record.place.clone()
+    }
+
+    /// Whether it has this name.
+    pub fn is_at(&self, dir: Ino, name: &Name) -> bool {
+        let state = self.state.lock();
+        let place = state.record.place.as_ref();
+        place.is_some_and(|place| place.0 == dir && place.1 == *name)
+    }
+
+    /// Whether the under store lacks something that was written.
+    pub fn is_changed(&self) -> bool {
+        let state = self.state.lock();
+        state.record.place.is_some() && state.changes != state.stored_changes
+    }
+
+    /// Whether the cache keeps what was written last.
+    pub fn is_safe(&self) -> bool {
+        let state = self.state.lock();
+        let kept = state.kept.as_ref();
+        kept.is_some_and(|kept| Arc::ptr_eq(&kept.content, &state.content))
+    }
+
+    /// Whether the cache keeps the file for the under store, or an earlier content of it.
+    pub fn is_kept(&self) -> bool {
+        self.state.lock().kept.is_some()
+    }
+
+    /// Whether no program has the file open for writing.
+    pub fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
+    /// Notes whether no program has the file open for writing.
+    pub fn set_closed(&self, closed: bool) {
+        self.state.lock().closed = closed;
+    }
+
+    /// Reads; cut at the end of the file.
+    pub fn read(&self, range: Range<u64>) -> Result<Data> {
+        let end = range.end.min(self.attr().size);
+        if range.start >= end {
+            return Ok(Data::Shared(Bytes::new()));
+        }
+        let length = (end - range.start) as usize;
+        let read = Buffer::read(&self.content(), range.start, length);
+        read.map(Data::Pooled)
+            .map_err(|error| failed("read", &error))
+    }
+
+    /// Writes at an offset if nothing has to be waited for.
+    pub fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
+        let change = {
+            let state = self.state.lock();
+            let others = state.writers.clone().try_read_owned().ok()?;
+            let content = (!state.record.adopted).then(|| state.content.clone())?;
+            Change {
+                _others: others,
+                content,
+            }
+        };
+        Some(self.write(&change, offset, bytes))
+    }
+
+    fn write(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
+        let written = change.content.write_all_at(bytes, offset);
+        self.changed();
+        written.map_err(|error| failed("write", &error))
+    }
+
+    /// Waits until nobody writes, and keeps others from writing to the present content.
+    async fn rest(&self) -> OwnedRwLockWriteGuard<()> {
+        loop {
+            let writers = self.state.lock().writers.clone();
+            let rest = writers.clone().write_owned().await;
+            if Arc::ptr_eq(&writers, &self.state.lock().writers) {
+                return rest;
+            }
+        }
+    }
+
+    /// Continues in another file, unless that has happened since `from` was the content.
+    fn replace_content(&self, from: &Arc<File>, content: File) {
+        let mut state = self.state.lock();
+        if !Arc::ptr_eq(&state.content, from) {
+            return;
+        }
+        (state.content, state.writers) = (Arc::new(content), Arc::default());
+        state.record.adopted = false;
+    }
+
+    fn content(&self) -> Arc<File> {
+        self.state.lock().content.clone()
+    }
+
+    fn changed(&self) {
+        let mut state = self.state.lock();
+        state.changes += 1;
+        state.record.attr.mtime_ns = now_ns();
+    }
+
+    /// Fails if what was written is not under its name.
+    fn check(&self) -> Result<()> {
+        let state = self.state.lock();
+        if !state.record.conflict {
+            return Ok(());
+        }
+        let text = format!(
+            "another program has changed the file in the under store: what was written here is in {}",
+            state.record.key.escape_ascii()
+        );
+        Err(Error::new(Code::Stale, text))
+    }
+}
+
+/// A change of content under way.
+struct Change {
+    _others: OwnedRwLockReadGuard<()>,
+    content: Arc<File>,
+}
+
+impl Vfs {
+    fn writer(&self) -> Result<&Arc<dyn LocalWorker>> {
+        let none = || Error::new(Code::ReadOnly, "writing needs a worker on this node");
+        self.local_worker().ok_or_else(none)
+    }
+
+    /// The mount of a directory, and what the keys of its files begin with.
+    async fn keys_in(&self, dir: Ino) -> Result<(MountId, Bytes)> {
+        // Where the under store would have a new file tells where it has the directory.
+        let nobody = Name::new(".forebay-new").map_err(invalid)?;
+        let new = self.namespace().new_file(dir, &nobody).await?;
+        let length = new.key.len() - nobody.as_bytes().len();
+        Ok((new.mount, new.key.slice(..length)))
+    }
+}
+
+fn invalid(error: NameError) -> Error {
+    Error::new(Code::InvalidArgument, error.to_string())
+}
+
+/// A call to the disk of this node.
+fn failed(what: &str, error: &io::Error) -> Error {
+    let code = match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Code::NoSpace,
+        io::ErrorKind::FileTooLarge | io::ErrorKind::InvalidInput => Code::InvalidArgument,
+        _ => Code::Internal,
+    };
+    let text = format!("cannot {what} a file that is being written: {error}");
+    Error::new(code, text)
+}
+
+fn now_ns() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    i64::try_from(since.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,248 @@
+//! Removes and renames files and directories while drafts are open.
+
+use super::{Draft, Place, invalid};
+use crate::vfs::Vfs;
+use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, Op};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::sync::Arc;
+use tokio::sync::MutexGuard;
+
+/// Files that are stored at the same time before their directory is renamed.
+const UPLOADS: usize = 16;
+
+/// Locks drafts, always in the same order to avoid deadlocks.
+async fn turns<'a>(drafts: impl IntoIterator<Item = &'a Arc<Draft>>) -> Vec<MutexGuard<'a, ()>> {
+    let mut drafts: Vec<_> = drafts.into_iter().collect();
+    drafts.sort_by_key(|draft| Arc::as_ptr(draft));
+    drafts.dedup_by_key(|draft| Arc::as_ptr(draft));
+    let mut turns = Vec::with_capacity(drafts.len());
+    for draft in drafts {
+        turns.push(draft.turn.lock().await);
+    }
+    turns
+}
+
+impl Vfs {
+    /// Removes a file, which may be open as a `draft`: that stays until it is closed, and is not stored again.
+    pub async fn remove(
+        self: &Arc<Vfs>,
+        parent: Ino,
+        name: &Name,
+        draft: Option<&Arc<Draft>>,
+    ) -> Result<()> {
+        let _alone = turns(draft).await;
+        if let Some(draft) = draft.filter(|draft| draft.is_kept()) {
+            self.retract(draft).await?;
+        }
+        let mut removed = Ok(());
+        if draft.is_none_or(|draft| draft.state.lock().record.stored.is_some()) {
+            let name = name.clone();
+            let remove = self.namespace().apply(Op::Remove { parent, name });
+            removed = remove.await.map(drop);
+        }
+        let is_gone = match &removed {
+            Ok(()) => true,
+            // Somebody else has removed it, or a predecessor of this process.
+            Err(error) => error.code == Code::NotFound,
+        };
+        if let Some(draft) = draft.filter(|_| is_gone) {
+            self.set_removed(draft).await;
+        }
+        removed
+    }
+
+    /// Deletes what an upload without an answer may have stored. Otherwise a removed file would come back.
+    async fn retract(&self, draft: &Draft) -> Result<()> {
+        let (record, unanswered) = {
+            let state = draft.state.lock();
+            (state.record.clone(), state.unanswered.clone())
+        };
+        if let (None, Some(content)) = (record.stored, unanswered) {
+            let from = Upload {
+                mount: record.mount,
+                key: record.key,
+                replaces: None,
+            };
+            self.writer()?.retract(content, from).await?;
+            draft.state.lock().unanswered = None;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn set_removed(&self, draft: &Draft) {
+        draft.state.lock().record.place = None;
+        self.forget_kept(draft).await;
+    }
+
+    /// Renames a file. `draft` and `replaced` are the open drafts of the file and of the one that it replaces.
+    pub async fn rename(
+        self: &Arc<Vfs>,
+        from: (Ino, &Name),
+        to: (Ino, &Name),
+        no_replace: bool,
+        draft: Option<&Arc<Draft>>,
+        replaced: Option<&Arc<Draft>>,
+    ) -> Result<()> {
+        if let Some(draft) = draft.filter(|draft| draft.is_kept()) {
+            let _alone = turns([draft].into_iter().chain(replaced)).await;
+            if self.rename_kept(draft, to, no_replace, replaced).await? {
+                return Ok(());
+            }
+        }
+        if let Some(draft) = draft {
+            // The under store can rename only what it has.
+            self.store(draft).await?;
+            self.forget_stored(draft).await;
+        }
+        let _alone = turns(draft.into_iter().chain(replaced)).await;
+        let rename = Op::Rename {
+            parent: from.0,
+            name: from.1.clone(),
+            new_parent: to.0,
+            new_name: to.1.clone(),
+            no_replace,
+        };
+        let renamed = self.namespace().apply(rename).await?;
+        if let Some(replaced) = replaced {
+            self.set_removed(replaced).await;
+        }
+        let (Some(draft), Some(attr)) = (draft, renamed) else {
+            return Ok(());
+        };
+        self.settle(draft, (to.0, to.1.clone()), attr.ino).await
+    }
+
+    /// Renames a file of which the under store has nothing yet: it gets the new name only. To be called in the turns of both
+    /// drafts. Returns `false` if the masters have to do it.
+    async fn rename_kept(
+        &self,
+        draft: &Draft,
+        to: (Ino, &Name),
+        no_replace: bool,
+        replaced: Option<&Arc<Draft>>,
+    ) -> Result<bool> {
+        let before = draft.record().0;
+        let mut both = [draft].into_iter().chain(replaced.map(Arc::as_ref));
+        let is_unclear = both.any(|draft| draft.state.lock().unanswered.is_some());
+        if !draft.is_changed() || before.stored.is_some() || is_unclear || before.conflict {
+            return Ok(false);
+        }
+        let found = self.lookup(to.0, to.1).await?.value;
+        let is_file = |attr: Attr| attr.kind == FileKind::File;
+        if (replaced.is_some() || found.is_some()) && (no_replace || !found.is_none_or(is_file)) {
+            return Ok(false);
+        }
+        let target = match (replaced, found) {
+            (Some(replaced), _) => replaced.record().0,
+            (None, Some(attr)) => {
+                let file = self.namespace().file_ref(attr.ino, false).await?;
+                // What was changed in the under store before this moment is no conflict.
+                if file.id.ino != attr.ino || !self.namespace().is_current(&file).await? {
+                    return Ok(false);
+                }
+                DraftRecord {
+                    mount: file.mount,
+                    attr,
+                    key: file.key,
+                    stored: Some(file.fingerprint),
+                    ..before.clone()
+                }
+            }
+            (None, None) => {
+                let file = self.namespace().new_file(to.0, to.1).await?;
+                DraftRecord {
+                    mount: file.mount,
+                    key: file.key,
+                    ..before.clone()
+                }
+            }
+        };
+        if target.mount != before.mount {
+            return Ok(false);
+        }
+        {
+            let record = &mut draft.state.lock().record;
+            record.place = Some((to.0, to.1.clone()));
+            record.attr.ino = target.attr.ino;
+            (record.key, record.stored) = (target.key, target.stored);
+        }
+        if !self.keep_draft(draft, false).await {
+            draft.state.lock().record = before;
+            return Ok(false);
+        }
+        if let Some(replaced) = replaced {
+            self.set_removed(replaced).await;
+        }
+        Ok(true)
+    }
+
+    /// Renames the directory `dir`. `open`: files of the mount that are written; those below continue under their new keys.
+    pub async fn rename_directory(
+        self: &Arc<Vfs>,
+        rename: Op,
+        dir: Ino,
+        open: Vec<Arc<Draft>>,
+    ) -> Result<()> {
+        let (mut below, mut start) = (Vec::new(), 0);
+        if !open.is_empty() {
+            let (mount, prefix) = self.keys_in(dir).await?;
+            start = prefix.len();
+            let is_below = |draft: &Arc<Draft>| {
+                let record = draft.record().0;
+                record.mount == mount && record.key.starts_with(&prefix)
+            };
+            below = open.into_iter().filter(is_below).collect();
+        }
+        let stored = stream::iter(below.clone()).map(|draft| async move {
+            // The under store can rename only what it has.
+            self.store(&draft).await?;
+            self.forget_stored(&draft).await;
+            Ok::<_, Error>(())
+        });
+        let stored = stored.buffer_unordered(UPLOADS);
+        stored.try_collect::<()>().await?;
+        let _alone = turns(&below).await;
+        if let Some(dir) = self.namespace().apply(rename).await? {
+            for draft in &below {
+                self.follow(draft, dir.ino, start).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Updates the name and key of a draft below the renamed directory `dir`. `start`: length of the old key prefix.
+    async fn follow(&self, draft: &Draft, dir: Ino, start: usize) -> Result<()> {
+        let record = draft.record().0;
+        let Some((_, name)) = record.place else {
+            return Ok(());
+        };
+        let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
+        let mut parent = dir;
+        let directories = record.key[start..].split(|byte| *byte == b'/');
+        let depth = directories.clone().count() - 1;
+        for directory in directories.take(depth) {
+            let directory = Name::new(directory.to_vec()).map_err(invalid)?;
+            let found = self.lookup(parent, &directory).await?.value;
+            parent = found.ok_or_else(gone)?.ino;
+        }
+        let attr = self.lookup(parent, &name).await?.value.ok_or_else(gone)?;
+        self.settle(draft, (parent, name), attr.ino).await
+    }
+
+    /// Notes the name and the key that a draft has after a rename. `ino`: what the masters have there.
+    pub async fn settle(&self, draft: &Draft, place: Place, ino: Ino) -> Result<()> {
+        let file = self.namespace().file_ref(ino, true).await?;
+        {
+            let record = &mut draft.state.lock().record;
+            record.attr.ino = ino;
+            record.place = Some(place);
+            (record.key, record.stored) = (file.key, Some(file.fingerprint));
+        }
+        if draft.is_kept() {
+            // It was written again meanwhile.
+            self.keep_draft(draft, false).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,193 @@
+//! Uploads drafts, publishes them, and passes their content to the cache.
+
+use super::{Draft, State};
+use crate::vfs::Vfs;
+use bytes::Bytes;
+use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_types::{Access, Attr, Code, Ino, Name, Op, SetAttr};
+use std::{fs::File, sync::Arc};
+
+impl Vfs {
+    /// Stores what was written since the last time. It continues when the caller gives up. `Stale`: another program has
+    /// stored something else under the name. That stays, and what was written is kept beside it.
+    pub async fn store(self: &Arc<Vfs>, draft: &Arc<Draft>) -> Result<()> {
+        self.store_if(draft, |_| true).await
+    }
+
+    /// The same, unless a program has the file open for writing.
+    pub async fn store_closed(self: &Arc<Vfs>, draft: &Arc<Draft>) -> Result<()> {
+        self.store_if(draft, |state| state.closed).await
+    }
+
+    async fn store_if(
+        self: &Arc<Vfs>,
+        draft: &Arc<Draft>,
+        condition: fn(&State) -> bool,
+    ) -> Result<()> {
+        if !draft.is_changed() {
+            return draft.check();
+        }
+        let (vfs, draft) = (self.clone(), draft.clone());
+        // Ends with the answers of the under store and the masters.
+        let stored = tokio::spawn(async move {
+            let _alone = draft.turn.lock().await;
+            let _rest = draft.rest().await;
+            if !condition(&draft.state.lock()) {
+                return Ok(());
+            }
+            vfs.store_now(&draft).await
+        });
+        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
+        stored.await.map_err(stopped)?
+    }
+
+    /// To be called in the draft's turn, while nobody writes.
+    async fn store_now(&self, draft: &Draft) -> Result<()> {
+        let State {
+            content: written,
+            record,
+            changes,
+            ..
+        } = draft.state.lock().clone();
+        let DraftRecord {
+            mount,
+            attr,
+            place,
+            mut key,
+            stored,
+            conflict,
+            ..
+        } = record;
+        let Some((parent, mut name)) = place.filter(|_| draft.is_changed()) else {
+            return draft.check();
+        };
+        let upload = async |content: &Arc<File>, key: &Bytes, replaces| {
+            let to = Upload {
+                mount,
+                key: key.clone(),
+                replaces,
+            };
+            self.writer()?.upload(content.clone(), to).await
+        };
+        let unanswered = self.begin_upload(draft, &written).await;
+        let mut first = upload(&written, &key, stored.clone()).await;
+        if let (Err(error), Some(earlier)) = (&first, unanswered)
+            && error.code == Code::Stale
+            && !Arc::ptr_eq(&earlier, &written)
+            // Succeeds if that is what the under store has.
+            && let Ok(ours) = upload(&earlier, &key, stored).await
+        {
+            first = upload(&written, &key, Some(ours)).await;
+        }
+        if first
+            .as_ref()
+            .err()
+            .is_none_or(|error| !error.code.is_transient())
+        {
+            let mut state = draft.state.lock();
+            (state.unanswered, state.record.maybe_stored) = (None, false);
+        }
+        let content = match first {
+            Err(error) if error.code == Code::Stale && !conflict => {
+                let time = format!(".conflict-{}", attr.mtime_ns);
+                let beside = Name::new([name.as_bytes(), time.as_bytes()].concat());
+                name = beside.map_err(|_| error)?;
+                let beside = [&key[..], time.as_bytes()].concat().into();
+                let content = upload(&written, &beside, None).await?;
+                let (file, kept) = (key.escape_ascii(), beside.escape_ascii());
+                tracing::warn!(%file, %kept, "another program has changed a file in the under store while it was written here: both are kept");
+                key = beside;
+                let record = &mut draft.state.lock().record;
+                record.place = Some((parent, name.clone()));
+                (record.key, record.conflict) = (key, true);
+                content
+            }
+            content => content?,
+        };
+        draft.state.lock().record.stored = Some(content.clone());
+        let publish = Op::Publish {
+            parent,
+            name,
+            access: Access {
+                mode: attr.mode,
+                uid: attr.uid,
+                gid: attr.gid,
+            },
+            content,
+            mtime_ns: attr.mtime_ns,
+        };
+        let published = self.namespace().apply(publish).await?;
+        let ino = published.map_or(Ino(0), |attr| attr.ino);
+        let now = {
+            let mut state = draft.state.lock();
+            state.record.attr.ino = ino;
+            state.stored_changes = changes;
+            state.record.attr
+        };
+        let set = changed_since(&attr, &now);
+        if set != SetAttr::default() && !draft.is_changed() {
+            self.namespace().apply(Op::SetAttr { ino, set }).await?;
+        }
+        draft.check()
+    }
+
+    /// Notes that the under store may soon have `content`; returns that of an earlier upload without an answer.
+    async fn begin_upload(&self, draft: &Draft, content: &Arc<File>) -> Option<Arc<File>> {
+        let earlier = {
+            let mut state = draft.state.lock();
+            state.record.maybe_stored = true;
+            match &state.unanswered {
+                Some(earlier) => Some(earlier.clone()),
+                None => state.unanswered.replace(content.clone()),
+            }
+        };
+        if draft.is_kept() {
+            // The next process has to know, too.
+            self.keep_draft(draft, false).await;
+        }
+        earlier
+    }
+
+    /// Gives the content of a file to the cache that its last writer closes, so that readers find it there. Nothing is done
+    /// if the under store lacks something.
+    pub async fn hand_over(&self, draft: &Draft) {
+        let _alone = draft.turn.lock().await;
+        let _rest = draft.rest().await;
+        let content = draft.content();
+        if !draft.is_changed() {
+            self.adopt(draft, content).await;
+            self.forget_kept(draft).await;
+        }
+    }
+
+    async fn adopt(&self, draft: &Draft, content: Arc<File>) {
+        let ino = draft.ino();
+        let is_adopted = draft.state.lock().record.adopted;
+        let is_empty = content.metadata().is_ok_and(|file| file.len() == 0);
+        if is_adopted || draft.place().is_none() || is_empty {
+            return;
+        }
+        let adopted = async {
+            let file = self.namespace().file_ref(ino, true).await?;
+            self.writer()?.adopt(content.clone(), &file).await
+        };
+        match adopted.await {
+            Ok(()) => {
+                let mut state = draft.state.lock();
+                // A program may have begun anew in another file.
+                state.record.adopted = Arc::ptr_eq(&state.content, &content);
+            }
+            Err(error) => tracing::debug!(%error, %ino, "the cache does not keep what was written"),
+        }
+    }
+}
+
+/// The attributes that programs have set between two moments.
+fn changed_since(before: &Attr, now: &Attr) -> SetAttr {
+    SetAttr {
+        mode: (now.mode != before.mode).then_some(now.mode),
+        uid: (now.uid != before.uid).then_some(now.uid),
+        gid: (now.gid != before.gid).then_some(now.gid),
+        mtime_ns: (now.mtime_ns != before.mtime_ns).then_some(now.mtime_ns),
+    }
+}
