@@ -156,6 +156,7 @@ fn values(of: ValueType) -> Schema {
         }
         // As `defaultMode` of volumes.
         ValueType::Mode => json_schema!({"type": "integer", "minimum": 0, "maximum": 0o777}),
+        ValueType::Quotas => json_schema!({"type": "string"}),
         ValueType::OneOf(words) => json_schema!({"type": "string", "enum": words}),
     }
 }

@@ -16,6 +16,7 @@ pub mod name;
 pub mod op;
 pub mod page;
 pub mod principal;
+pub mod quota;
 pub mod size;
 pub mod tier;
 
@@ -31,5 +32,6 @@ pub use name::{Name, NameError};
 pub use op::{Access, Op, RequestId, SetAttr};
 pub use page::{PAGE_SIZE, PageIndex};
 pub use principal::Principal;
+pub use quota::Quotas;
 pub use size::ByteSize;
 pub use tier::Medium;

@@ -1,8 +1,8 @@
 //! The mount table's vocabulary.
 
-use crate::{Attr, FileKind, Sealed, SealedId};
+use crate::{Attr, FileKind, Quotas, Sealed, SealedId};
 use forebay_ufs_spec::{
-    DIR_MODE, FILE_MODE, GID, StoreOption, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+    DIR_MODE, FILE_MODE, GID, QUOTA, StoreOption, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
@@ -69,6 +69,12 @@ impl<C: PartialEq> MountSpec<C> {
         mode.is_some_and(|mode| mode == WRITE_BACK)
     }
 
+    /// The quotas that the options set.
+    pub fn quotas(&self) -> Quotas {
+        let text = self.options.get(QUOTA.key);
+        text.and_then(|text| text.parse().ok()).unwrap_or_default()
+    }
+
     /// The permissions and owners that the options set.
     pub fn access(&self) -> MountAccess {
         let text = |option: StoreOption| self.options.get(option.key).map(String::as_str);
@@ -83,9 +89,10 @@ impl<C: PartialEq> MountSpec<C> {
 
     /// Whether an under store that was opened for one serves the other: it is the same, entered in the same way.
     pub fn same_store(&self, other: &MountSpec<C>) -> bool {
-        self.uri == other.uri
-            && self.options == other.options
-            && self.credentials == other.credentials
+        // Quotas change with every claim, and are no reason to drop connections.
+        let [ours, theirs] =
+            [self, other].map(|spec| spec.options.iter().filter(|(key, _)| *key != QUOTA.key));
+        self.uri == other.uri && ours.eq(theirs) && self.credentials == other.credentials
     }
 }
 

@@ -3,8 +3,8 @@
 use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, FILE_MODE, GID, IDLE_TIMEOUT,
-        LIST_PARALLEL, LISTING, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, UID, WRITE,
-        endpoint,
+        LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, UID,
+        WRITE, endpoint,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
 };
@@ -20,6 +20,7 @@ pub static STORE: StoreSpec = StoreSpec {
         ANONYMOUS,
         LISTING,
         WRITE,
+        QUOTA,
         FILE_MODE,
         DIR_MODE,
         UID,

@@ -34,6 +34,8 @@ pub enum ValueType {
     Duration,
     /// Permissions as `chmod` takes them, in octal digits.
     Mode,
+    /// Sizes for a mount and its directories, such as `1TiB,team=100GiB`.
+    Quotas,
     /// One of these words.
     OneOf(&'static [&'static str]),
 }
@@ -222,6 +224,15 @@ pub const WRITE: StoreOption = StoreOption::new(
     ValueType::OneOf(&[WRITE_OFF, WRITE_THROUGH, WRITE_BACK]),
     DefaultValue::Value(WRITE_OFF),
     "Lets programs change files. `through`: the store has a file when `close` returns; `back`: soon after",
+)
+.not_in_datasets();
+
+/// Limits on what programs write. Masters read it.
+pub const QUOTA: StoreOption = StoreOption::new(
+    "quota",
+    ValueType::Quotas,
+    DefaultValue::Described("no limit"),
+    "Maximum total size of the files in the mount, or in directories of it; further writes fail with `EDQUOT`",
 )
 .not_in_datasets();
 

@@ -4,7 +4,7 @@ use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE,
         DefaultValue::{Described, Value},
-        FILE_MODE, GID, IDLE_TIMEOUT, LIST_PARALLEL, LISTING, REQUEST_TIMEOUT, RETRIES,
+        FILE_MODE, GID, IDLE_TIMEOUT, LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES,
         RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, endpoint,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
@@ -51,6 +51,7 @@ pub static STORE: StoreSpec = StoreSpec {
         )
         .not_in_datasets(),
         WRITE,
+        QUOTA,
         FILE_MODE,
         DIR_MODE,
         UID,

@@ -83,6 +83,7 @@ fn values(of: ValueType) -> String {
         ValueType::Path => "path".to_owned(),
         ValueType::Boolean => "`true`, `false`".to_owned(),
         ValueType::Number(least, most) => format!("{least} to {most}"),
+        ValueType::Quotas => "`SIZE`, `DIRECTORY=SIZE`, or several with commas".to_owned(),
         ValueType::Mode => "octal digits such as `0755`".to_owned(),
         ValueType::Duration => "time such as `500ms`, `10s`, `2m`".to_owned(),
         ValueType::OneOf(words) => {

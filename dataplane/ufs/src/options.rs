@@ -1,7 +1,7 @@
 //! The options of a mount, checked against the declaration of its under store.
 
 use crate::error::{Error, Result};
-use forebay_types::Code;
+use forebay_types::{Code, Quotas};
 use forebay_ufs_spec::{DefaultValue, StoreOption, StoreSpec, ValueType, one_of, parse_mode};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -93,6 +93,11 @@ impl Value {
                 let number =
                     number.ok_or_else(|| invalid(&format!("a number from {least} to {most}")));
                 Some(Value::Number(number?))
+            }
+            ValueType::Quotas => {
+                let remedy = "a size such as 1TiB, DIRECTORY=SIZE, or several with commas";
+                text.parse::<Quotas>().map_err(|_| invalid(remedy))?;
+                Some(Value::Text(text.to_owned()))
             }
             ValueType::Mode => {
                 let mode = parse_mode(text).ok_or_else(|| invalid("permissions such as 0755"))?;

@@ -18,6 +18,7 @@ mod overwritten;
 mod passthrough;
 mod playground;
 mod quorum;
+mod quota;
 mod reading;
 mod store_faults;
 mod world;

@@ -35,7 +35,7 @@ pub(crate) struct Store {
 
 impl Store {
     /// Both, in both modes.
-    fn all() -> impl Iterator<Item = Store> {
+    pub(crate) fn all() -> impl Iterator<Item = Store> {
         let modes = [THROUGH, BACK].into_iter();
         modes.flat_map(Store::both)
     }
@@ -57,11 +57,17 @@ impl Store {
     }
 
     pub(crate) fn mount(&self) -> Local {
+        self.mount_with(&[])
+    }
+
+    /// With further arguments.
+    pub(crate) fn mount_with(&self, more: &[&str]) -> Local {
+        let options = [&self.options, more].concat();
         if self.is_directory {
             let uri = format!("file://{}", self.path("").display());
-            self.world.local_of_files("1GiB", &self.options, &[&uri])
+            self.world.local_of_files("1GiB", &options, &[&uri])
         } else {
-            self.world.local("1GiB", &self.options)
+            self.world.local("1GiB", &options)
         }
     }
 

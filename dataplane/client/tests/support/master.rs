@@ -447,6 +447,10 @@ impl Metadata for FakeMaster {
         Err(status(Code::Unsupported, "not needed"))
     }
 
+    async fn quotas(&self, _: Request<v1::QuotasRequest>) -> Answer<v1::QuotasResponse> {
+        Err(status(Code::Unsupported, "not needed"))
+    }
+
     async fn usage(&self, _: Request<v1::UsageRequest>) -> Answer<v1::UsageResponse> {
         Err(status(Code::Unsupported, "not needed"))
     }

@@ -8,6 +8,7 @@ pub(crate) mod drafts;
 mod failure;
 mod links;
 mod mount_root;
+mod quota;
 mod request;
 pub(crate) mod usage;
 mod write_back;
@@ -27,6 +28,7 @@ use drafts::{Drafts, is_draft};
 use forebay_client::{LocalFile, LocalWorker};
 use forebay_types::{Attr, Code, Ino, Name};
 use forebay_vfs::{Data, Leased, Listing, Located, Namespace, Source, Usage, Vfs};
+use quota::Ledgers;
 use std::{
     fs::File,
     io,
@@ -54,7 +56,7 @@ pub struct Fs<B> {
     root: MountRoot,
     inodes: Inodes<B>,
     directories: Directories,
-    drafts: Drafts,
+    drafts: Arc<Drafts>,
     /// What a successor of this process must know of them.
     draft_log: Option<DraftLog>,
     /// Those that were closed, and that the under store does not have yet.
@@ -62,6 +64,7 @@ pub struct Fs<B> {
     /// Whether programs can write.
     writable: bool,
     passthrough: AtomicBool,
+    ledgers: Ledgers,
     usage: LastUsage,
     /// Counters.
     pub metrics: Metrics,
@@ -90,11 +93,12 @@ impl<B: Backing> Fs<B> {
             vfs,
             root,
             directories: Directories::default(),
-            drafts: Drafts::default(),
+            drafts: Arc::default(),
             draft_log: None,
             pending: Pending::default(),
             writable: false,
             passthrough: AtomicBool::new(passthrough),
+            ledgers: Ledgers::default(),
             usage: LastUsage::default(),
             metrics,
         }
@@ -114,7 +118,7 @@ impl<B: Backing> Fs<B> {
     pub(crate) fn with_drafts(self, (log, drafts): (DraftLog, Drafts)) -> Fs<B> {
         Fs {
             draft_log: Some(log),
-            drafts,
+            drafts: Arc::new(drafts),
             ..self
         }
     }

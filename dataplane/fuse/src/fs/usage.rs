@@ -12,7 +12,7 @@ use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 /// How long figures are shown without asking for new ones.
 const FRESH: Duration = Duration::from_secs(10);
 /// How long a program waits for new ones.
-const WAIT: Duration = Duration::from_secs(1);
+pub(super) const WAIT: Duration = Duration::from_secs(1);
 
 /// The programs that wait for an answer, in all mounts of this process.
 static WAITING: LazyLock<TaskTracker> = LazyLock::new(TaskTracker::new);

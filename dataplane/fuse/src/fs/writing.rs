@@ -165,13 +165,20 @@ impl<B: Backing> Fs<B> {
 
     /// Writes to an open file if nothing has to be waited for. [`Fs::record`] has to follow.
     pub fn try_write(&self, ino: Ino, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
-        let written = self.drafts.get(ino)?.try_write(offset, bytes)?;
+        let end = offset.saturating_add(bytes.len() as u64);
+        let draft = self
+            .drafts
+            .get(ino)
+            .filter(|draft| self.try_charge(draft, end))?;
+        let written = draft.try_write(offset, bytes)?;
         Some(written.map_err(Failure::from))
     }
 
     /// Writes to an open file.
     pub async fn write(&self, ino: Ino, offset: u64, bytes: &[u8]) -> Result<()> {
         let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;
+        let end = offset.saturating_add(bytes.len() as u64);
+        self.charge(&draft, end).await?;
         self.vfs.write(&draft, offset, bytes).await?;
         self.record(ino).await;
         Ok(())
@@ -304,6 +311,7 @@ impl<B: Backing> Fs<B> {
 
     async fn resize(&self, ino: Ino, size: u64, request: RequestId) -> Result<()> {
         if let Some(draft) = self.drafts.get(ino) {
+            self.charge(&draft, size).await?;
             self.vfs.resize(&draft, size).await?;
             if draft.is_kept() && draft.is_closed() {
                 // By its path: nobody will close it.
@@ -318,6 +326,7 @@ impl<B: Backing> Fs<B> {
         self.open_content(ino, true, size == 0, request).await?;
         let resized = async {
             let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;
+            self.charge(&draft, size).await?;
             self.vfs.resize(&draft, size).await?;
             self.save_draft(&draft, false).await
         };

@@ -459,17 +459,21 @@ impl Filesystem for Adapter {
         });
     }
 
-    /// Read-only mounts report no free space, writable ones 1 PiB.
-    fn statfs(&self, req: &Request, _ino: INodeNo, reply: ReplyStatfs) {
+    /// Read-only mounts report no free space, writable ones their quota or 1 PiB.
+    fn statfs(&self, req: &Request, ino: INodeNo, reply: ReplyStatfs) {
         let fs = self.fs.clone();
         let waiting = waiting();
         self.serve(Op::Other, req, async move {
-            let usage = fs.usage().await;
-            // `df` leaves out file systems without a block.
-            let blocks = usage.bytes.div_ceil(BLOCK.into()).max(1);
+            let (usage, quota) = tokio::join!(fs.usage(), fs.space(Ino(ino.0)));
             let (free, inodes) = if fs.is_writable() { FREE } else { (0, 0) };
+            let block = u64::from(BLOCK);
+            let (blocks, free) = match quota {
+                Some(quota) => (quota.limit.div_ceil(block), quota.free() / block),
+                None => (usage.bytes.div_ceil(block) + free, free),
+            };
             let longest = Name::MAX as u32;
-            let (blocks, files) = (blocks + free, usage.files + inodes);
+            // `df` leaves out file systems without a block.
+            let (blocks, files) = (blocks.max(1), usage.files + inodes);
             reply.statfs(blocks, free, free, files, inodes, BLOCK, longest, BLOCK);
             drop(waiting);
         });

@@ -6,6 +6,7 @@ pub(crate) mod load;
 pub(crate) mod location;
 pub(crate) mod pin;
 pub(crate) mod progress;
+pub(crate) mod quota;
 pub(crate) mod reap;
 pub(crate) mod refresh;
 pub(crate) mod walk;

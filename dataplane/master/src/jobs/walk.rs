@@ -32,6 +32,8 @@ pub(crate) enum Found {
 pub(crate) enum Unlisted {
     /// List them, as the policy of the mount demands.
     Load,
+    /// List only directories that were never listed.
+    LoadOnce,
     /// Use what is known, because nothing else can be cached.
     Skip,
 }
@@ -166,7 +168,15 @@ async fn read(
     out: &mpsc::Sender<Found>,
     below: &mut Directories,
 ) -> Result<()> {
-    if unlisted == Unlisted::Load {
+    let lists = match unlisted {
+        Unlisted::Load => true,
+        Unlisted::LoadOnce => {
+            let state = namespace.meta().dir_state(dir)?;
+            state.is_some_and(|state| state.synced_ns.is_none())
+        }
+        Unlisted::Skip => false,
+    };
+    if lists {
         namespace.sync().directory(dir).await?;
     }
     let mut send = Some(Found::Directory(dir));

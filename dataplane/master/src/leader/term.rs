@@ -7,6 +7,7 @@
 use crate::{
     error::{Error, Result},
     jobs::{
+        quota::QuotaCounter,
         reap,
         warmup::{JobContext, Warmups},
     },
@@ -42,6 +43,7 @@ pub(crate) struct LeaderTerm {
     pub(crate) namespace: Namespace,
     pub(crate) through: WriteThrough,
     pub(crate) mounts: Arc<Mounts>,
+    pub(crate) quotas: QuotaCounter,
     pub(crate) fleet: Fleet,
     pub(crate) warmups: Warmups,
     /// Begins when the term ends.
@@ -114,6 +116,7 @@ impl MasterContext {
         };
         Ok(LeaderTerm {
             cluster,
+            quotas: QuotaCounter::new(namespace.clone(), &shutdown),
             namespace,
             through,
             mounts,

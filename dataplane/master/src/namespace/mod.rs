@@ -1,7 +1,7 @@
 //! The namespace: mounts, and directories kept in sync with their under stores.
 
 pub(crate) mod mounts;
-mod single_flight;
+pub(crate) mod single_flight;
 pub(crate) mod sync;
 pub(crate) mod through;
 pub(crate) mod tree;

@@ -13,7 +13,7 @@ use forebay_proto::{
     v1::{self, metadata_server::Metadata},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, Ino, Name};
+use forebay_types::{Code, FileRef, Ino, MountId, Name};
 use futures::{StreamExt, future, stream};
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
@@ -158,6 +158,17 @@ impl Metadata for MetadataService {
         let files = term.namespace.following(Ino(ino), count as usize)?;
         let files = files.into_iter().map(v1::FileRef::from).collect();
         Ok(Response::new(v1::FollowingResponse { files }))
+    }
+
+    async fn quotas(
+        &self,
+        request: Request<v1::QuotasRequest>,
+    ) -> Result<Response<v1::QuotasResponse>, Status> {
+        self.metrics.call("Quotas");
+        let v1::QuotasRequest { mount, key } = request.into_inner();
+        let term = self.leadership.confirmed_term().await?;
+        let quotas = term.quotas.quotas(MountId(mount), &key).await?;
+        Ok(Response::new(v1::QuotasResponse { quotas }))
     }
 
     async fn usage(

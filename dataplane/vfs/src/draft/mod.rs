@@ -146,6 +146,26 @@ impl Draft {
         self.state.lock().record.place.clone()
     }
 
+    /// Its mount and key, unless it was removed.
+    pub fn key(&self) -> Option<(MountId, Bytes)> {
+        let record = &self.state.lock().record;
+        record
+            .place
+            .is_some()
+            .then(|| (record.mount, record.key.clone()))
+    }
+
+    /// Bytes by which it is larger than the version in the under store; negative if it is smaller.
+    pub fn growth(&self) -> i64 {
+        let size = self.attr().size;
+        let record = &self.state.lock().record;
+        size as i64
+            - record
+                .stored
+                .as_ref()
+                .map_or(0, |stored| stored.size as i64)
+    }
+
     /// Whether it has this name.
     pub fn is_at(&self, dir: Ino, name: &Name) -> bool {
         let state = self.state.lock();
@@ -271,7 +291,7 @@ impl Vfs {
     }
 
     /// The mount of a directory, and what the keys of its files begin with.
-    async fn keys_in(&self, dir: Ino) -> Result<(MountId, Bytes)> {
+    pub async fn keys_in(&self, dir: Ino) -> Result<(MountId, Bytes)> {
         // Where the under store would have a new file tells where it has the directory.
         let nobody = Name::new(".forebay-new").map_err(invalid)?;
         let new = self.namespace().new_file(dir, &nobody).await?;

@@ -29,7 +29,7 @@ use change_log::MetadataChange;
 use fetch::FirstLookup;
 use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
 use forebay_proto::v1;
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Op};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, MountId, Name, Op};
 use std::{
     future::pending,
     sync::Arc,
@@ -329,6 +329,16 @@ impl Namespace {
             files: usage.files,
             bytes: usage.bytes,
         })
+    }
+
+    /// All quotas of a mount. The leader counts the files under those that apply to `key`, which takes as long as a walk.
+    pub async fn quotas(&self, mount: MountId, key: &Bytes) -> Result<Vec<v1::Quota>> {
+        let master = &self.view.master;
+        let ask = || {
+            let (mut metadata, mount, key) = (master.metadata(), mount.0, key.clone());
+            async move { metadata.quotas(v1::QuotasRequest { mount, key }).await }
+        };
+        Ok(master.retrying("quotas", ask).await?.into_inner().quotas)
     }
 
     /// Reports to the master that the under store has another content than this: afterwards the name leads to the new

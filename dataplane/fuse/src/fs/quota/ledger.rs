@@ -1,0 +1,151 @@
+//! What this node knows of the quotas of a mount. Pure.
+//!
+//! Usage is the last count plus what files have grown here since. Only a count lowers it.
+
+use bytes::Bytes;
+use forebay_proto::v1::Quota;
+use std::{collections::BTreeMap, iter::once, time::Instant};
+
+/// A quota and its usage, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Space {
+    pub(crate) limit: u64,
+    pub(crate) used: u64,
+}
+
+impl Space {
+    pub(crate) fn free(self) -> u64 {
+        self.limit.saturating_sub(self.used)
+    }
+}
+
+struct Account {
+    space: Space,
+    /// When to count again; `None`: never counted.
+    due: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    /// By key prefix.
+    accounts: BTreeMap<Bytes, Account>,
+    /// When to ask for the quotas again; `None`: never asked.
+    due: Option<Instant>,
+}
+
+/// The key prefixes of the directories that contain a key.
+fn prefixes(key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let ends = (1..=key.len()).filter(|end| key[end - 1] == b'/');
+    once(0).chain(ends).map(|end| &key[..end])
+}
+
+impl Ledger {
+    fn accounts(&self, key: &[u8]) -> impl Iterator<Item = &Account> {
+        prefixes(key).filter_map(|prefix| self.accounts.get(prefix))
+    }
+
+    fn change(&mut self, key: &[u8], change: impl Fn(&mut Account)) {
+        for prefix in prefixes(key) {
+            if let Some(account) = self.accounts.get_mut(prefix) {
+                change(account);
+            }
+        }
+    }
+
+    /// When the figures for a key expire; `None`: there are none yet.
+    pub(super) fn due(&self, key: &[u8]) -> Option<Instant> {
+        let earliest = self.accounts(key).map(|account| account.due).min();
+        earliest.unwrap_or(self.due)
+    }
+
+    /// Keeps the present figures for a key valid until `due`.
+    pub(super) fn postpone(&mut self, key: &[u8], due: Instant) {
+        self.due = Some(due);
+        self.change(key, |account| account.due = Some(due));
+    }
+
+    /// Of the quotas that apply to a key, the one with the least free space.
+    pub(super) fn space(&self, key: &[u8]) -> Option<Space> {
+        let spaces = self.accounts(key).map(|account| account.space);
+        spaces.min_by_key(|space| space.free())
+    }
+
+    /// Charges the growth of a file to all its quotas, or returns `false` if one lacks the space.
+    pub(super) fn charge(&mut self, key: &[u8], growth: impl FnOnce() -> u64) -> bool {
+        let Some(space) = self.space(key) else {
+            return true;
+        };
+        let bytes = growth();
+        let fits = bytes <= space.free();
+        if fits {
+            self.change(key, |account| account.space.used += bytes);
+        }
+        fits
+    }
+
+    /// Takes over an answer of the masters. `unstored`: keys and growth that they do not know yet.
+    pub(super) fn update(&mut self, quotas: Vec<Quota>, unstored: &[(Bytes, i64)]) {
+        let accounts = quotas.into_iter().map(
+            |Quota {
+                 prefix,
+                 limit,
+                 used,
+             }| {
+                let before = self.accounts.get(&prefix);
+                let used = match used {
+                    Some(counted) => {
+                        let below = unstored.iter().filter(|(key, _)| key.starts_with(&prefix));
+                        let growth = below.map(|(_, growth)| *growth);
+                        growth.fold(counted, u64::saturating_add_signed)
+                    }
+                    None => before.map_or(0, |account| account.space.used),
+                };
+                let (space, due) = (
+                    Space { limit, used },
+                    before.and_then(|account| account.due),
+                );
+                (prefix, Account { space, due })
+            },
+        );
+        self.accounts = accounts.collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn quota(prefix: &'static str, limit: u64, used: Option<u64>) -> Quota {
+        let prefix = prefix.into();
+        Quota {
+            prefix,
+            limit,
+            used,
+        }
+    }
+
+    #[test]
+    fn growth_is_charged_to_every_quota_above_a_file_or_to_none() {
+        let mut ledger = Ledger::default();
+        let quotas = vec![quota("", 100, Some(50)), quota("a/", 30, Some(10))];
+        ledger.update(quotas, &[("a/open".into(), 5), ("ab".into(), -15)]);
+        assert!(!ledger.charge(b"a/b/c", || 16));
+        assert!(ledger.charge(b"a/b/c", || 15));
+        assert!(ledger.charge(b"a/b/c", || 0));
+        assert_eq!(ledger.space(b"a/").unwrap().free(), 0);
+        assert_eq!(ledger.space(b"ab").unwrap().free(), 45);
+    }
+
+    #[test]
+    fn each_quota_is_counted_before_its_first_use() {
+        let (mut ledger, due) = (Ledger::default(), Instant::now());
+        assert_eq!(ledger.due(b"a/x"), None);
+        ledger.update(vec![quota("a/", 9, Some(3)), quota("b/", 9, None)], &[]);
+        ledger.postpone(b"a/x", due);
+        let dues = [b"a/y", b"b/x", b"c/x"].map(|key| ledger.due(key));
+        assert_eq!(dues, [Some(due), None, Some(due)]);
+        ledger.update(vec![quota("a/", 20, None)], &[]);
+        assert_eq!(ledger.space(b"a/"), Some(Space { limit: 20, used: 3 }));
+        assert_eq!(ledger.space(b"b/"), None);
+    }
+}
