@@ -104,6 +104,10 @@ pub struct DatasetSpec {
 pub struct Write {
     /// When a changed file is stored. `through`: the under store has it when `close` returns.
     pub mode: WriteMode,
+    /// Maximum total size of the files in each mount, such as `10Ti`. Writes beyond it fail with `EDQUOT`. Defaults to no
+    /// limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Quantity>,
 }
 
 /// When a changed file is stored.

@@ -26,6 +26,10 @@ rules:
 - apiGroups: [""]
   resources: [configmaps, services, persistentvolumeclaims, persistentvolumes]
   verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  # The capacity of expanded claims.
+  resources: [persistentvolumeclaims/status]
+  verbs: [patch]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]

@@ -170,17 +170,26 @@ impl Applier {
                 let key = Key::new("", name);
                 self.merge(Kind::PersistentVolume, &key, &forget).await
             }
+            VolumeAction::ExpandVolume(name, size) => {
+                let expand = json!({"spec": {"capacity": {"storage": size}}});
+                self.merge(Kind::PersistentVolume, &Key::new("", name), &expand)
+                    .await
+            }
+            VolumeAction::ExpandClaim(key, size) => {
+                self.metrics.write("patch");
+                let expand = Patch::Merge(json!({"status": {"capacity": {"storage": size}}}));
+                let api = self.api(Kind::PersistentVolumeClaim, key);
+                let changed = api.patch_status(&key.name, &merge_params(), &expand).await;
+                let what = format!("cannot expand PersistentVolumeClaim {key}");
+                changed.map(drop).map_err(Error::api(what))
+            }
         }
     }
 
     /// Changes a few fields that others own.
     pub(crate) async fn merge(&self, kind: Kind, key: &Key, change: &Value) -> Result<()> {
         self.metrics.write("patch");
-        let params = PatchParams {
-            field_manager: Some(MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
-        let api = self.api(kind, key);
+        let (api, params) = (self.api(kind, key), merge_params());
         let changed = api.patch(&key.name, &params, &Patch::Merge(change)).await;
         match changed {
             Err(error) if !is_missing(&error) => {
@@ -197,6 +206,13 @@ impl Applier {
         } else {
             Api::namespaced_with(self.client.clone(), &key.namespace, &resource)
         }
+    }
+}
+
+fn merge_params() -> PatchParams {
+    PatchParams {
+        field_manager: Some(MANAGER.to_owned()),
+        ..PatchParams::default()
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     trial.cluster("pad")?;
     trial.dataset("default", "pad", "pad", "pad", "minio-credentials")?;
     let open = format!(
-        r#"{{"spec":{{"write":{{"mode":"through"}},"provision":{{"namespaces":["{TEAM}"]}}}}}}"#
+        r#"{{"spec":{{"write":{{"mode":"through","quota":"1Gi"}},"provision":{{"namespaces":["{TEAM}"]}}}}}}"#
     );
     kubectl.run(&["patch", "dataset/pad", "--type=merge", "-p", &open])?;
     kubectl.apply(
@@ -20,6 +20,7 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: {name: checkpoints}
 provisioner: csi.forebay.io
+allowVolumeExpansion: true
 reclaimPolicy: Retain
 parameters: {dataset: default/pad}
 ",
@@ -56,6 +57,8 @@ parameters: {dataset: default/pad}
     )?;
     ensure!(said == "0\n0\n", "another claim sees {said:?}");
 
+    expand(trial)?;
+
     // What was written outlives the claim, and belongs to the next one of its name.
     kubectl.run(&["delete", "pvc/run-1", "-n", TEAM, "--timeout=60s"])?;
     let volumes = ["get", "pv", "-o", "jsonpath={.items[*].spec.claimRef.name}"];
@@ -77,7 +80,56 @@ parameters: {dataset: default/pad}
             "cachecluster/pad",
         ],
     )?;
-    Ok("two claims of another namespace with a directory each, a third refused".to_owned())
+    Ok("two claims of another namespace with a directory each, a third refused; one filled and expanded under its pod".to_owned())
+}
+
+/// A pod fills its claim, and continues when that is expanded.
+fn expand(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    let write = "dd if=/dev/zero of=/data/file bs=1M count=6";
+    let script = format!("df -Pk /data; until {write}; do sleep 1; done; df -Pk /data");
+    start(trial, "run-2", &script)?;
+    kubectl.run(&[
+        "wait",
+        "pod/writer",
+        "-n",
+        TEAM,
+        "--for=condition=Ready",
+        "--timeout=120s",
+    ])?;
+    kubectl.until(
+        "the claim is full",
+        PATIENCE,
+        &["logs", "writer", "-n", TEAM],
+        |log| log.contains("uota exceeded"),
+    )?;
+    let more = r#"{"spec":{"resources":{"requests":{"storage":"8Mi"}}}}"#;
+    kubectl.run(&["patch", "pvc/run-2", "-n", TEAM, "-p", more])?;
+    let capacity = [
+        "get",
+        "pvc/run-2",
+        "-n",
+        TEAM,
+        "-o",
+        "jsonpath={.status.capacity.storage}",
+    ];
+    kubectl.until("the claim is expanded", PATIENCE, &capacity, |size| {
+        size == "8Mi"
+    })?;
+    let log = finish(trial)?;
+    let rows = log.lines().filter(|line| line.ends_with(" /data"));
+    let sizes = rows.filter_map(|row| row.split_whitespace().nth(1));
+    ensure!(sizes.eq(["4096", "8192"]), "df shows other sizes: {log}");
+    let reasons = kubectl.run(&[
+        "get",
+        "events",
+        "-n",
+        TEAM,
+        "-o",
+        "jsonpath={.items[*].reason}",
+    ])?;
+    ensure!(!reasons.contains("ResizeFailed"), "events: {reasons}");
+    Ok(())
 }
 
 fn claim(trial: &Trial, namespace: &str, name: &str) -> anyhow::Result<()> {
@@ -89,15 +141,19 @@ metadata: {{name: {name}, namespace: {namespace}}}
 spec:
   storageClassName: checkpoints
   accessModes: [ReadWriteMany]
-  resources: {{requests: {{storage: 5Ti}}}}
+  resources: {{requests: {{storage: 4Mi}}}}
 "
     ))
 }
 
 /// Runs a script in a pod of the team that has a claim at `/data`, as an ordinary user; returns what it prints.
 fn pod(trial: &Trial, claim: &str, script: &str) -> anyhow::Result<String> {
-    let kubectl = &trial.kubectl;
-    kubectl.apply(&format!(
+    start(trial, claim, script)?;
+    finish(trial)
+}
+
+fn start(trial: &Trial, claim: &str, script: &str) -> anyhow::Result<()> {
+    trial.kubectl.apply(&format!(
         r"
 apiVersion: v1
 kind: Pod
@@ -114,7 +170,12 @@ spec:
     volumeMounts: [{{name: data, mountPath: /data}}]
   volumes: [{{name: data, persistentVolumeClaim: {{claimName: {claim}}}}}]
 "
-    ))?;
+    ))
+}
+
+/// Waits for the pod, deletes it, and returns its log.
+fn finish(trial: &Trial) -> anyhow::Result<String> {
+    let kubectl = &trial.kubectl;
     let phase = [
         "get",
         "pod/writer",
@@ -128,6 +189,6 @@ spec:
     })?;
     let said = kubectl.run(&["logs", "writer", "-n", TEAM])?;
     kubectl.run(&["delete", "pod/writer", "-n", TEAM, "--timeout=60s"])?;
-    ensure!(ended.trim() == "Succeeded", "{script}: {said}");
+    ensure!(ended.trim() == "Succeeded", "the pod failed: {said}");
     Ok(said)
 }

@@ -349,6 +349,19 @@ spec:
                     enum:
                     - through
                     type: string
+                  quota:
+                    description: >-
+                      Maximum total size of the files in each mount, such as `10Ti`. Writes beyond it
+                      fail with `EDQUOT`. Defaults to no limit.
+                    maxLength: 28
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                        8Ei
+                      rule: >-
+                        self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                        && quantity(self).compareTo(quantity('8Ei')) < 0
                 required:
                 - mode
                 type: object

@@ -199,6 +199,12 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - ""
+  resources:
+  - persistentvolumeclaims/status
+  verbs:
+  - patch
+- apiGroups:
   - policy
   resources:
   - poddisruptionbudgets

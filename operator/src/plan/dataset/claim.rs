@@ -63,6 +63,10 @@ pub enum VolumeAction {
     /// Remove a deleted claim from the volume with that name, so that a new claim can be bound to
     /// it.
     Release(String),
+    /// Set the capacity of the volume with that name.
+    ExpandVolume(String, String),
+    /// Set the capacity in the status of a claim.
+    ExpandClaim(Key, String),
 }
 
 /// Compares them with the desired volume.

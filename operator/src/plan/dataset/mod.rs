@@ -4,6 +4,7 @@ pub mod claim;
 mod deletion;
 pub mod mount;
 pub mod placement;
+mod quota;
 pub mod status;
 pub mod storage_class;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
 use forebay_proto::v1::MountUsage;
 use forebay_seal::SealKey;
 use forebay_types::{Credentials, Sealed};
+use forebay_ufs_spec::QUOTA;
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
     jiff::{SignedDuration, Timestamp},
@@ -342,6 +344,12 @@ fn mounts(
         };
         for (name, value) in dataset.spec.write.iter().flat_map(Write::options) {
             wanted.options.entry(name).or_insert(value);
+        }
+        let quotas = quota::of_mount(dataset, mount, observed.user_volumes);
+        if !quotas.is_empty() {
+            wanted
+                .options
+                .insert(QUOTA.key.to_owned(), quotas.to_string());
         }
         let verdict = match trouble {
             None => {

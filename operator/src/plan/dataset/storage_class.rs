@@ -65,14 +65,15 @@ pub fn directory(class: &StorageClass, claim: &Key) -> Result<String, String> {
         NAMESPACE => Some(claim.namespace.as_str()),
         NAME => Some(claim.name.as_str()),
         "" | "." | ".." => None,
-        part => (!part.contains("${")).then_some(part),
+        // Commas and spaces separate the quotas of a mount.
+        part => (!part.contains("${") && !part.contains([',', ' '])).then_some(part),
     });
     // Otherwise two claims could get the same directory, or one above another's.
     let is_own = template.ends_with(OWN);
     let directory = names.collect::<Option<Vec<_>>>().filter(|_| is_own);
     directory.map(|names| names.join("/")).ok_or_else(|| {
         let class = class.name_any();
-        format!("StorageClass {class}: parameter {DIRECTORY} must be a relative path that ends with {OWN}, not '{template}'")
+        format!("StorageClass {class}: parameter {DIRECTORY} must be a relative path without commas or spaces that ends with {OWN}, not '{template}'")
     })
 }
 

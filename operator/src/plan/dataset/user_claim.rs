@@ -4,7 +4,7 @@
 use crate::plan::{
     dataset::{
         claim::VolumeAction,
-        storage_class,
+        quota, storage_class,
         volume::{self, Claimant, READ_ONLY},
     },
     name::{self, DATASET, DATASET_NAMESPACE, FINALIZER, Key, Names, uid},
@@ -130,9 +130,15 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     if claim.metadata.deletion_timestamp.is_some() || elsewhere {
         return Plan::default();
     }
-    if provisions && spec.volume_name.is_some() && observed.volume.is_some() {
-        // It stays as it is when the StorageClass is replaced.
-        return Plan::default();
+    if provisions
+        && spec.volume_name.is_some()
+        && let Some(volume) = observed.volume
+    {
+        // Only its size changes, even if the StorageClass is replaced.
+        return Plan {
+            act: quota::expand(claim, volume),
+            ..Plan::default()
+        };
     }
     let Some(dataset) = observed.dataset else {
         return Plan::wait(
@@ -258,6 +264,7 @@ fn claimant(
     Ok(Claimant {
         uid: Some(uid(claim)),
         sub_path,
+        is_provisioned: class.is_some(),
         class: spec.storage_class_name.clone().unwrap_or_default(),
         size: size.map_or_else(|| own.size.clone(), |size| size.0.clone()),
         modes,
@@ -364,6 +371,7 @@ mod tests {
         let mut dataset = dataset("team", &[]);
         dataset.spec.write = Some(Write {
             mode: WriteMode::Through,
+            quota: None,
         });
         for (mode, writable) in [
             ("ReadWriteMany", true),
@@ -454,6 +462,7 @@ mod tests {
         assert_eq!(reason(&refused), Some(Reason::ModeNotSupported));
         dataset.spec.write = Some(Write {
             mode: WriteMode::Through,
+            quota: None,
         });
         let refused = decide(READ_ONLY, &dataset);
         assert_eq!(reason(&refused), Some(Reason::ModeNotSupported));

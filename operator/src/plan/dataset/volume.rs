@@ -22,6 +22,9 @@ use std::collections::BTreeMap;
 /// quotas.
 const SIZE: &str = "1Mi";
 
+/// Annotation of volumes that were created for a StorageClass.
+const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+
 /// A claim of a Dataset, or of a part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claimant {
@@ -32,6 +35,8 @@ pub struct Claimant {
     pub handle: String,
     /// The directory of the Dataset that the volume contains. `None`: all of it.
     pub sub_path: Option<String>,
+    /// Whether a StorageClass gave it this directory, so that its size is a quota.
+    pub is_provisioned: bool,
     /// StorageClass, size and access modes, as the claim requires them.
     pub class: String,
     pub size: String,
@@ -48,6 +53,7 @@ impl Claimant {
             uid: None,
             handle: uid.to_owned(),
             sub_path: None,
+            is_provisioned: false,
             class: String::new(),
             size: SIZE.to_owned(),
             modes: vec![mode.to_owned()],
@@ -111,6 +117,12 @@ pub fn cluster(volume: &PersistentVolume) -> Option<&str> {
     attribute(volume, "cluster")
 }
 
+/// The directory of a volume that was created for a StorageClass.
+pub fn provisioned_directory(volume: &PersistentVolume) -> Option<&str> {
+    volume.metadata.annotations.as_ref()?.get(PROVISIONED_BY)?;
+    attribute(volume, "subPath")
+}
+
 /// Whether a PersistentVolume shows what another would: the same part of the same cluster's tree, writable or not.
 /// Other fields may be written differently by another version of the operator, and cannot be
 /// changed.
@@ -168,6 +180,8 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
     PersistentVolume {
         metadata: ObjectMeta {
             name: Some(name(&claimant.handle)),
+            annotations: (claimant.is_provisioned)
+                .then(|| [(PROVISIONED_BY.to_owned(), DRIVER.to_owned())].into()),
             labels: Some(labels),
             ..ObjectMeta::default()
         },

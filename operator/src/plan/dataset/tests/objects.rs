@@ -340,6 +340,7 @@ fn a_dataset_that_pods_may_change_gets_another_volume() {
     let mut case = Case::default();
     case.dataset.spec.write = Some(Write {
         mode: WriteMode::Through,
+        quota: None,
     });
     let plan = case.plan();
     let delete = |act: &claim::VolumeAction| matches!(act, claim::VolumeAction::DeleteClaim(..));
