@@ -30,7 +30,9 @@ pub mod worker;
 pub use calls::Calls;
 pub use draft::DraftRecord;
 pub use error::{Error, Result};
-pub use local::{Ensured, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Upload};
+pub use local::{
+    Ensured, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, StreamEvent, Upload,
+};
 pub use master::Master;
 pub use read::{ReadAhead, RemoteReader};
 pub use session::Session;

@@ -37,6 +37,21 @@ pub struct Upload {
     pub key: Bytes,
     /// What the under store must have there; `None`: nothing.
     pub replaces: Option<Fingerprint>,
+    /// The bytes announced with [`LocalWorker::stream`] have not changed since.
+    pub is_streamed: bool,
+}
+
+/// The progress of a file that is uploaded while it is being written.
+#[derive(Clone, Debug)]
+pub enum StreamEvent {
+    /// The next bytes are written, and are not expected to change. The first range starts at 0.
+    Written {
+        mount: MountId,
+        key: Bytes,
+        range: Range<u64>,
+    },
+    /// Some of them have changed, or the file was removed.
+    Aborted,
 }
 
 /// A file that an earlier process has kept until its under store has it.
@@ -87,6 +102,11 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// Creates a file without a name on a disk of this node, for content that is being written. `ReadOnly`: clients
     /// cannot change the mount.
     async fn create_draft(&self, _mount: MountId) -> Result<File> {
+        Err(cannot_write())
+    }
+
+    /// Lets the worker upload parts of a file before [`LocalWorker::upload`]. Does not wait for the under store.
+    async fn stream(&self, _content: Arc<File>, _event: StreamEvent) -> Result<()> {
         Err(cannot_write())
     }
 

@@ -5,7 +5,8 @@
 //! is reopened.
 
 use crate::{
-    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader, Result, Upload,
+    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader, Result, StreamEvent,
+    Upload,
     call::backoff,
     seqpacket::{MAX_PACKET, Packet, Socket},
 };
@@ -13,7 +14,7 @@ use async_trait::async_trait;
 use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
-    LocalEnsure, LocalLoad, LocalOpen, LocalRequest, LocalResponse, LocalUpload,
+    LocalEnsure, LocalLoad, LocalOpen, LocalRequest, LocalResponse, LocalStream, LocalUpload,
     local_request::Call,
 };
 use forebay_types::{Code, FileRef, Fingerprint, MountId, Name};
@@ -381,11 +382,26 @@ impl LocalWorker for SocketWorker {
         Ok(fd.into())
     }
 
+    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<()> {
+        let call = Call::Stream(match event {
+            StreamEvent::Written { mount, key, range } => LocalStream {
+                mount: mount.0,
+                key,
+                start: range.start,
+                end: range.end,
+            },
+            StreamEvent::Aborted => LocalStream::default(),
+        });
+        let answer = timeout(OPEN, self.call(call, Some(&content))).await;
+        answer.map_err(|_| self.failed("not responding"))?.map(drop)
+    }
+
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
         let call = Call::Upload(LocalUpload {
             mount: to.mount.0,
             key: to.key,
             replaces: to.replaces.map(Into::into),
+            is_streamed: to.is_streamed,
         });
         let (response, _) = self.call_again(call, Some(&content)).await?;
         let stored = response.stored.map(Into::into);

@@ -7,6 +7,7 @@ use crate::{
     leases::{LeasedFile, Leases},
     metrics::Metrics,
     source::{Reach, Sources, schedule::Urgency},
+    upload::streaming::Streams,
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
@@ -45,7 +46,8 @@ pub struct Engine {
     pub(crate) leases: Leases,
     pub(crate) disk: Disk,
     pub(crate) metrics: Metrics,
-    shutdown: Shutdown,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) streams: Streams,
     verifying: Mutex<HashSet<FileId>>,
     verify_turn: tokio::sync::Semaphore,
     /// Files that may be loaded ahead of readers at the same time.
@@ -96,6 +98,7 @@ impl Engine {
             disk,
             metrics,
             shutdown: shutdown.clone(),
+            streams: Streams::default(),
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
             ahead: Arc::new(tokio::sync::Semaphore::new(MAX_AHEAD)),

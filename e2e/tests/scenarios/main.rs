@@ -21,6 +21,7 @@ mod quorum;
 mod quota;
 mod reading;
 mod store_faults;
+mod streaming;
 mod world;
 mod write_back;
 mod writing;

@@ -163,7 +163,7 @@ impl<B: Backing> Fs<B> {
         Ok(draft.read(range)?)
     }
 
-    /// Writes to an open file if nothing has to be waited for. [`Fs::record`] has to follow.
+    /// Writes to an open file if nothing has to be waited for. [`Fs::finish_write`] has to follow.
     pub fn try_write(&self, ino: Ino, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
         let end = offset.saturating_add(bytes.len() as u64);
         let draft = self
@@ -180,8 +180,16 @@ impl<B: Backing> Fs<B> {
         let end = offset.saturating_add(bytes.len() as u64);
         self.charge(&draft, end).await?;
         self.vfs.write(&draft, offset, bytes).await?;
-        self.record(ino).await;
+        self.finish_write(ino).await;
         Ok(())
+    }
+
+    /// Reports a write to the keeper and the worker, if they need to know of it.
+    pub async fn finish_write(&self, ino: Ino) {
+        self.record(ino).await;
+        if let Some(draft) = self.drafts.get(ino) {
+            self.vfs.stream(&draft).await;
+        }
     }
 
     /// Whether the under store lacks something that was written to a file.

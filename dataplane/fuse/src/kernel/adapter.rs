@@ -659,7 +659,7 @@ impl Filesystem for Adapter {
         self.serve_since(started, Op::Write, req, async move {
             let written = match written {
                 Some(written) => {
-                    fs.record(ino).await;
+                    fs.finish_write(ino).await;
                     written
                 }
                 None => fs.write(ino, offset, &data).await,

@@ -82,6 +82,7 @@ impl Vfs {
         }
         let change = self.begin_change(draft).await?;
         let resized = change.content.set_len(size);
+        draft.state.lock().streaming.discarded(size);
         draft.changed();
         resized.map_err(|error| failed("resize", &error))
     }

@@ -7,6 +7,7 @@ mod content;
 mod keep;
 mod names;
 mod store;
+mod streaming;
 
 use crate::{
     data::{Buffer, Data},
@@ -23,6 +24,7 @@ use std::{
     sync::Arc,
     time::{SystemTime, UNIX_EPOCH},
 };
+use streaming::Streaming;
 use tokio::sync::{Mutex, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 /// A name in a directory.
@@ -54,6 +56,7 @@ struct State {
     closed: bool,
     /// The content of an upload whose answer is not known.
     unanswered: Option<Arc<File>>,
+    streaming: Streaming,
 }
 
 /// A file as the cache keeps it for the under store.
@@ -80,7 +83,9 @@ impl Draft {
             conflict: false,
             maybe_stored: false,
         };
-        Draft::resume(record, content, changes)
+        let mut draft = Draft::resume(record, content, changes);
+        draft.state.get_mut().streaming = Streaming::NEW;
+        draft
     }
 
     /// Continues with the draft of a predecessor, which was changed so often since it was stored.
@@ -97,6 +102,8 @@ impl Draft {
                 kept: None,
                 closed: false,
                 unanswered: None,
+                // What a predecessor has announced may have changed.
+                streaming: Streaming::Off,
             }),
         }
     }
@@ -229,6 +236,8 @@ impl Draft {
 
     fn write(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
         let written = change.content.write_all_at(bytes, offset);
+        let end = offset.saturating_add(bytes.len() as u64);
+        self.state.lock().streaming.wrote(offset..end);
         self.changed();
         written.map_err(|error| failed("write", &error))
     }
@@ -252,6 +261,7 @@ impl Draft {
         }
         (state.content, state.writers) = (Arc::new(content), Arc::default());
         state.record.adopted = false;
+        state.streaming = Streaming::NEW;
     }
 
     fn content(&self) -> Arc<File> {

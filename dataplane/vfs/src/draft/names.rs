@@ -63,6 +63,7 @@ impl Vfs {
                 mount: record.mount,
                 key: record.key,
                 replaces: None,
+                is_streamed: false,
             };
             self.writer()?.retract(content, from).await?;
             draft.state.lock().unanswered = None;
@@ -71,7 +72,12 @@ impl Vfs {
     }
 
     pub(super) async fn set_removed(&self, draft: &Draft) {
-        draft.state.lock().record.place = None;
+        {
+            let mut state = draft.state.lock();
+            state.record.place = None;
+            state.streaming.discarded(0);
+        }
+        self.stream(draft).await;
         self.forget_kept(draft).await;
     }
 

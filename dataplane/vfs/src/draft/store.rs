@@ -1,13 +1,35 @@
 //! Uploads drafts, publishes them, and passes their content to the cache.
 
-use super::{Draft, State};
+use super::{Draft, State, Streaming};
 use crate::vfs::Vfs;
 use bytes::Bytes;
-use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
 use forebay_types::{Access, Attr, Code, Ino, Name, Op, SetAttr};
 use std::{fs::File, sync::Arc};
 
 impl Vfs {
+    /// Lets the worker upload what is written of a large file. To be called after writes.
+    pub async fn stream(&self, draft: &Draft) {
+        let (content, event) = {
+            let mut state = draft.state.lock();
+            let event = if state.streaming == Streaming::Broken {
+                state.streaming = Streaming::Off;
+                StreamEvent::Aborted
+            } else if state.record.place.is_some()
+                && let Some(range) = state.streaming.announce()
+            {
+                let (mount, key) = (state.record.mount, state.record.key.clone());
+                StreamEvent::Written { mount, key, range }
+            } else {
+                return;
+            };
+            (state.content.clone(), event)
+        };
+        if let Err(error) = async { self.writer()?.stream(content, event).await }.await {
+            tracing::debug!(%error, "cannot upload a file while it is written");
+        }
+    }
+
     /// Stores what was written since the last time. It continues when the caller gives up. `Stale`: another program has
     /// stored something else under the name. That stays, and what was written is kept beside it.
     pub async fn store(self: &Arc<Vfs>, draft: &Arc<Draft>) -> Result<()> {
@@ -61,11 +83,16 @@ impl Vfs {
         let Some((parent, mut name)) = place.filter(|_| draft.is_changed()) else {
             return draft.check();
         };
+        let is_streamed = {
+            let mut state = draft.state.lock();
+            Arc::ptr_eq(&state.content, &written) && state.streaming.finish()
+        };
         let upload = async |content: &Arc<File>, key: &Bytes, replaces| {
             let to = Upload {
                 mount,
                 key: key.clone(),
                 replaces,
+                is_streamed: is_streamed && Arc::ptr_eq(content, &written),
             };
             self.writer()?.upload(content.clone(), to).await
         };

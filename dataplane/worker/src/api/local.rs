@@ -4,7 +4,8 @@ use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
-    DraftRecord, Ensured, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result, Upload,
+    DraftRecord, Ensured, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result,
+    StreamEvent, Upload,
 };
 use forebay_types::{FileRef, Fingerprint, MountId, Name};
 use parking_lot::Mutex;
@@ -57,6 +58,11 @@ impl LocalWorker for LocalSession {
 
     async fn create_draft(&self, mount: MountId) -> Result<File> {
         self.engine.create_draft(mount).await
+    }
+
+    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<()> {
+        self.engine.stream(content, event);
+        Ok(())
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {

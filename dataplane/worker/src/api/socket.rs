@@ -6,10 +6,12 @@ use crate::engine::Engine;
 use anyhow::Context as _;
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result, Upload,
+    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result, StreamEvent, Upload,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
-use forebay_proto::v1::{self, LocalRequest, LocalResponse, LocalUpload, local_request::Call};
+use forebay_proto::v1::{
+    self, LocalRequest, LocalResponse, LocalStream, LocalUpload, local_request::Call,
+};
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, MountId, Name};
@@ -139,6 +141,7 @@ impl Connection {
                 let created = self.session.create_draft(MountId(mount)).await;
                 created.map(|file| (LocalResponse::default(), Some(Arc::new(file))))
             }
+            Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
             Some(Call::Adopt(file)) => self.adopt(file, passed).await,
             Some(Call::Rescue(name)) => self.rescue(name, passed).await,
@@ -175,11 +178,23 @@ impl Connection {
         ))
     }
 
+    async fn stream(&self, stream: LocalStream, passed: Option<OwnedFd>) -> Result<Answer> {
+        let (mount, key, range) = (MountId(stream.mount), stream.key, stream.start..stream.end);
+        let event = if range.is_empty() {
+            StreamEvent::Aborted
+        } else {
+            StreamEvent::Written { mount, key, range }
+        };
+        self.session.stream(content(passed)?, event).await?;
+        Ok((LocalResponse::default(), None))
+    }
+
     async fn upload(&self, upload: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
         let to = Upload {
             mount: MountId(upload.mount),
             key: upload.key,
             replaces: upload.replaces.map(Into::into),
+            is_streamed: upload.is_streamed,
         };
         let stored = self.session.upload(content(passed)?, to).await?;
         let response = LocalResponse {

@@ -123,6 +123,7 @@ async fn a_writer_in_another_process_stores_content_and_caches_it() {
             mount: MOUNT,
             key: "a".into(),
             replaces,
+            is_streamed: false,
         };
         client.upload(written.clone(), to)
     };

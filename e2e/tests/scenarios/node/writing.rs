@@ -62,16 +62,20 @@ fn stored(node: &Node, key: &str) -> Vec<u8> {
     found.content.bytes(0..found.meta.size).unwrap()
 }
 
-#[test]
-fn programs_write_on_while_the_fuse_host_is_replaced() {
-    let mut node = Node::start();
+fn writable_volume(node: &Node) -> PathBuf {
     let secret = &node.world.credentials.secret_key;
     node.mount("/ns/x", "x", secret, "through").unwrap();
     let volume = Volume {
         writable: true,
         ..node.volume("1", "/ns/x")
     };
-    let at = node.attach(&volume).unwrap();
+    node.attach(&volume).unwrap()
+}
+
+#[test]
+fn programs_write_on_while_the_fuse_host_is_replaced() {
+    let mut node = Node::start();
+    let at = writable_volume(&node);
     let stop = node.world.dir.path().join("stop");
     let [appending, changing] = [APPEND, CHANGE].map(|script| python(script, &at, &stop));
     for round in 0..12 {
@@ -92,5 +96,36 @@ fn programs_write_on_while_the_fuse_host_is_replaced() {
         fs::metadata(at.join("log")).unwrap().ino() < 1 << 63
     });
     assert_eq!(names(&at), ["log"]);
+    node.detach("1");
+}
+
+/// Writes a large file, waits for a line of input, and changes its first byte.
+const HEADER_LAST: &str = "
+import sys
+with open(sys.argv[1], 'wb', buffering=0) as file:
+    file.write(bytes(17 << 20))
+    sys.stdin.readline()
+    file.seek(0)
+    file.write(b'x')
+";
+
+#[test]
+fn a_new_fuse_host_does_not_trust_the_streamed_parts_of_its_predecessor() {
+    let mut node = Node::start();
+    let at = writable_volume(&node);
+    let mut python = Command::new("python3");
+    let python = python.args(["-c", HEADER_LAST]).arg(at.join("model"));
+    let mut writer = python.stdin(Stdio::piped()).spawn().unwrap();
+    eventually("the first part is uploaded", PATIENCE, || {
+        node.world.server.stats().put == 2
+    });
+    node.replace_host(true);
+    // Closes its input.
+    assert!(writer.wait().unwrap().success());
+    let model = stored(&node, "x/model");
+    assert_eq!((model[0], model.len()), (b'x', 17 << 20));
+    eventually("the first upload is aborted", PATIENCE, || {
+        node.world.server.stats().delete == 1
+    });
     node.detach("1");
 }

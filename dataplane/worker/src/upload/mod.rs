@@ -1,5 +1,7 @@
 //! Files that are written on this node, and their way to the under stores.
 
+pub(crate) mod streaming;
+
 use crate::{
     engine::Engine,
     source::{from_ufs, mounted_store::MountedStore},
@@ -29,6 +31,12 @@ const PERMIT: u64 = 4096;
 pub(crate) fn room(memory: u64) -> Semaphore {
     let bytes = (memory / 4).max(PART_SIZE);
     Semaphore::new((bytes / PERMIT) as usize)
+}
+
+/// A multipart upload, and its first parts.
+struct Multipart {
+    upload: forebay_ufs::Upload,
+    parts: Vec<Part>,
 }
 
 impl Engine {
@@ -145,14 +153,33 @@ impl Engine {
         content: &Arc<File>,
         to: &Upload,
     ) -> Result<Fingerprint> {
-        let read_only = || Error::new(Code::ReadOnly, "the under store can only be read");
-        let writer = store.writer().ok_or_else(read_only)?;
+        let writer = writer_of(store)?;
         let size = size(content)?;
         let condition = to.replaces.clone();
         let condition = condition.map_or(Precondition::Absent, Precondition::Version);
+        if let Some(started) = self.streams.finish(content, to).await {
+            match self
+                .complete(writer, started, content, size, &condition)
+                .await
+            {
+                // The store may have dropped the parts.
+                Err(error) if !error.code.is_transient() => {
+                    tracing::debug!(%error, "cannot complete a streaming upload; starting over");
+                }
+                stored => return stored,
+            }
+        }
         if size > PART_SIZE {
+            let upload = writer.create_upload(&to.key).await;
+            let (upload, parts) = (upload.map_err(|error| from_ufs(&error))?, Vec::new());
             return self
-                .upload_parts(writer, content, size, &to.key, &condition)
+                .complete(
+                    writer,
+                    Multipart { upload, parts },
+                    content,
+                    size,
+                    &condition,
+                )
                 .await;
         }
         let _room = self.upload_room(size).await;
@@ -161,38 +188,43 @@ impl Engine {
         stored.map_err(|error| from_ufs(&error))
     }
 
-    async fn upload_parts(
+    /// Uploads the remaining parts and completes the upload; aborts it after a failure.
+    async fn complete(
         &self,
         writer: &dyn StoreWriter,
+        Multipart { upload, mut parts }: Multipart,
         content: &Arc<File>,
         size: u64,
-        key: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let upload = writer.create_upload(key).await;
-        let upload = &upload.map_err(|error| from_ufs(&error))?;
-        let parts = stream::iter((0..size).step_by(PART_SIZE as usize).zip(0..));
-        let parts = parts.map(|(start, number)| async move {
-            let end = (start + PART_SIZE).min(size);
-            let _room = self.upload_room(end - start).await;
-            let bytes = self.part(content, start..end).await?;
-            let part = writer.upload_part(upload, number, bytes).await;
-            part.map_err(|error| from_ufs(&error))
+        let starts = (0..size).step_by(PART_SIZE as usize).skip(parts.len());
+        let rest = stream::iter(starts).map(|start| {
+            self.upload_part(writer, &upload, content, start..size.min(start + PART_SIZE))
         });
-        let parts: Result<Vec<Part>> = parts.buffered(PARTS).try_collect().await;
-        let stored = match parts {
-            Ok(parts) => writer
-                .complete_upload(upload, &parts, condition)
-                .await
-                .map_err(|error| from_ufs(&error)),
-            Err(error) => Err(error),
+        let stored = async {
+            parts.append(&mut rest.buffered(PARTS).try_collect().await?);
+            let completed = writer.complete_upload(&upload, &parts, condition).await;
+            completed.map_err(|error| from_ufs(&error))
         };
-        if stored.is_err()
-            && let Err(error) = writer.abort_upload(upload).await
-        {
-            tracing::warn!(%error, key = %key.escape_ascii(), "parts of a failed upload remain in the under store");
+        let stored = stored.await;
+        if stored.is_err() {
+            abort(writer, &upload).await;
         }
         stored
+    }
+
+    async fn upload_part(
+        &self,
+        writer: &dyn StoreWriter,
+        upload: &forebay_ufs::Upload,
+        content: &Arc<File>,
+        range: Range<u64>,
+    ) -> Result<Part> {
+        let number = (range.start / PART_SIZE) as u32;
+        let _room = self.upload_room(range.end - range.start).await;
+        let bytes = self.part(content, range).await?;
+        let part = writer.upload_part(upload, number, bytes).await;
+        part.map_err(|error| from_ufs(&error))
     }
 
     /// Waits until so many bytes, at most [`PART_SIZE`], may be in memory.
@@ -209,6 +241,17 @@ impl Engine {
             Ok(bytes.into())
         });
         read.await.map_err(|error| unreadable(&error))
+    }
+}
+
+fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
+    let read_only = || Error::new(Code::ReadOnly, "the under store can only be read");
+    store.writer().ok_or_else(read_only)
+}
+
+async fn abort(writer: &dyn StoreWriter, upload: &forebay_ufs::Upload) {
+    if let Err(error) = writer.abort_upload(upload).await {
+        tracing::warn!(%error, key = %upload.key.escape_ascii(), "parts of a failed upload remain in the under store");
     }
 }
 
