@@ -4,7 +4,7 @@ use crate::{
     world::eventually,
     writing::{PATIENCE, Store, THROUGH},
 };
-use rustix::fs::statvfs;
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Write},
@@ -39,6 +39,7 @@ fn a_full_quota_refuses_growth_and_loses_nothing() {
         file.write_all(&mib(5)).unwrap();
         assert_exceeds(file.write_all(b"x"));
         assert_exceeds(file.set_len(6 * MIB));
+        assert_exceeds(fallocate(&file, FallocateFlags::empty(), 0, 6 * MIB).map_err(Into::into));
         assert_exceeds(fs::write(at("other"), "x"));
         eventually("df shows it", PATIENCE, || df(&at("")) == [8, 0]);
         // Neither needs more space.

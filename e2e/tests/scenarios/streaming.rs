@@ -5,6 +5,7 @@ use crate::{
     writing::{PATIENCE, Store, THROUGH, noise},
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
+use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::{self, File},
     io::Write,
@@ -54,12 +55,23 @@ fn parts_that_became_wrong_are_aborted() {
     drop(file);
     store.assert_has("truncated", [&bytes[..4], &vec![0; SIZE - 4]].concat());
 
+    let file = start(&store, "hole", &bytes);
+    fallocate(
+        &file,
+        FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+        0,
+        4,
+    )
+    .unwrap();
+    drop(file);
+    store.assert_has("hole", [&[0; 4], &bytes[4..]].concat());
+
     let file = start(&store, "removed", &bytes);
     fs::remove_file(store.world.at("removed")).unwrap();
     drop(file);
     assert_eq!(store.get("removed"), None);
     eventually("all are aborted", PATIENCE, || {
-        store.world.server.stats().delete == 3
+        store.world.server.stats().delete == 4
     });
 }
 

@@ -503,6 +503,17 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     denied.lift();
 }
 
+/// Operations that fsx leaves out by default. Its other weights are 10.
+const FSX: &str = "
+[weights]
+posix_fallocate = 1
+punch_hole = 1
+copy_file_range = 1
+sendfile = 1
+close_open = 0.1
+fsync = 0.1
+";
+
 /// Writes, truncates, maps and reads a file at random, and compares each read with what must be there: `make fsx`.
 #[test]
 #[ignore = "needs fsx"]
@@ -511,7 +522,11 @@ fn random_operations_on_a_file_find_no_wrong_byte() {
     for store in Store::all() {
         let local = store.mount();
         let path = store.world.at("file");
+        let config = store.world.dir.path().join("fsx.toml");
+        fs::write(&config, FSX).unwrap();
         let status = Command::new("fsx")
+            .arg("-f")
+            .arg(config)
             .args(["-N", &operations, "-P"])
             .args([store.world.dir.path(), &path])
             .status();

@@ -8,6 +8,7 @@ use super::{
 use crate::inodes::{Backing, master_ino};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, NameError, Op, SetAttr};
 use forebay_vfs::{Data, Draft, Leased, Place};
+use rustix::fs::FallocateFlags;
 use std::{
     ops::Range,
     sync::Arc,
@@ -180,6 +181,17 @@ impl<B: Backing> Fs<B> {
         let end = offset.saturating_add(bytes.len() as u64);
         self.charge(&draft, end).await?;
         self.vfs.write(&draft, offset, bytes).await?;
+        self.finish_write(ino).await;
+        Ok(())
+    }
+
+    /// Allocates or zeroes a range of an open file.
+    pub async fn allocate(&self, ino: Ino, mode: FallocateFlags, range: Range<u64>) -> Result<()> {
+        let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;
+        if !mode.contains(FallocateFlags::KEEP_SIZE) {
+            self.charge(&draft, range.end).await?;
+        }
+        self.vfs.allocate(&draft, mode, range).await?;
         self.finish_write(ino).await;
         Ok(())
     }

@@ -25,7 +25,7 @@ use fuser::{
     ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl,
     ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
-use rustix::fs::OFlags;
+use rustix::fs::{FallocateFlags, OFlags};
 use std::{
     ffi::OsStr,
     future::Future,
@@ -668,6 +668,26 @@ impl Filesystem for Adapter {
                 Ok(()) => reply.written(length),
                 Err(failure) => reply.error(errno(&fs, Op::Write, &failure)),
             }
+        });
+    }
+
+    fn fallocate(
+        &self,
+        req: &Request,
+        ino: INodeNo,
+        _fh: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: i32,
+        reply: ReplyEmpty,
+    ) {
+        let (fs, mode) = (
+            self.fs.clone(),
+            FallocateFlags::from_bits_retain(mode as u32),
+        );
+        self.serve(Op::Write, req, async move {
+            let allocated = fs.allocate(Ino(ino.0), mode, offset..offset.saturating_add(length));
+            answer(&fs, Op::Write, allocated.await, reply);
         });
     }
 

@@ -7,10 +7,13 @@ use forebay_types::{
     Access, Attr, Code, ContentVersion, FileKind, FileRef, Ino, Name, Op, SetAttr,
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::File,
     io::{self, Seek as _},
+    ops::Range,
     os::unix::fs::FileExt as _,
+    sync::Arc,
 };
 
 /// Bytes that are copied at once …
@@ -85,6 +88,33 @@ impl Vfs {
         draft.state.lock().streaming.discarded(size);
         draft.changed();
         resized.map_err(|error| failed("resize", &error))
+    }
+
+    /// Allocates or zeroes a range, as `fallocate(2)` does. `Unsupported`: the mode moves bytes, or allocates space
+    /// beyond the end of the file, which neither quotas nor the cache would count.
+    pub async fn allocate(
+        &self,
+        draft: &Draft,
+        mode: FallocateFlags,
+        range: Range<u64>,
+    ) -> Result<()> {
+        let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        if ![FallocateFlags::empty(), FallocateFlags::ZERO_RANGE, punch].contains(&mode) {
+            let text = format!("fallocate does not support {mode:?}");
+            return Err(Error::new(Code::Unsupported, text));
+        }
+        let change = self.begin_change(draft).await?;
+        let size = draft.attr().size;
+        let allocated = fallocate(&change.content, mode, range.start, range.end - range.start);
+        if allocated.is_err() && range.end > size {
+            // ext4 keeps what it could allocate, which may be all the free space of the disk.
+            let _ = change.content.set_len(size);
+        }
+        if !mode.is_empty() {
+            draft.state.lock().streaming.discarded(range.start);
+        }
+        draft.changed();
+        allocated.map_err(|errno| failed("allocate space for", &errno.into()))
     }
 
     /// Begins anew in another file. What the cache keeps, and the under store may be getting, stays as it is until the

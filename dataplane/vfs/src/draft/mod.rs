@@ -319,6 +319,7 @@ fn failed(what: &str, error: &io::Error) -> Error {
     let code = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Code::NoSpace,
         io::ErrorKind::FileTooLarge | io::ErrorKind::InvalidInput => Code::InvalidArgument,
+        io::ErrorKind::Unsupported => Code::Unsupported,
         _ => Code::Internal,
     };
     let text = format!("cannot {what} a file that is being written: {error}");
