@@ -214,7 +214,21 @@ fn directories_are_renamed_with_everything_below() {
         log.write_all(b"before").unwrap();
         fs::create_dir(at("final")).unwrap();
         fs::write(at("other"), "").unwrap();
+        let attributes = |dir| {
+            ["model", "in/empty"].map(|path| {
+                let file = fs::metadata(at(dir).join(path)).unwrap();
+                (
+                    file.mode(),
+                    file.is_file().then(|| file.modified().unwrap()),
+                )
+            })
+        };
+        for path in ["tmp/model", "tmp/in/empty"] {
+            fs::set_permissions(at(path), fs::Permissions::from_mode(0o700)).unwrap();
+        }
+        let before = attributes("tmp");
         fs::rename(at("tmp"), at("final")).unwrap();
+        assert_eq!(attributes("final"), before);
         assert!(!at("tmp").exists() && at("final/in/empty").is_dir());
         store.assert_has("final/model", noise(1, 20 << 20));
         assert!(fs::read(at("final/model")).unwrap() == noise(1, 20 << 20));

@@ -1,5 +1,6 @@
 //! The namespace: mounts, and directories kept in sync with their under stores.
 
+mod attributes;
 pub(crate) mod mounts;
 pub(crate) mod single_flight;
 pub(crate) mod sync;

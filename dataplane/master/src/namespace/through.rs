@@ -2,6 +2,7 @@
 //! owed to the store, and what a crash leaves between the two is found by the next comparison.
 
 use super::{
+    attributes::carry_over,
     mounts::Mounts,
     single_flight::{Join, SingleFlight},
     sync::Sync,
@@ -25,6 +26,8 @@ const ATTEMPTS: usize = 4;
 struct Change {
     /// For a rename of a file: the inode that was moved, and what the under store has under the new name.
     moved: Option<(Ino, Fingerprint)>,
+    /// For a rename of a directory: its old inode.
+    directory: Option<Ino>,
 }
 
 /// Cheap to clone.
@@ -87,7 +90,8 @@ impl WriteThrough {
         } else {
             None
         };
-        let command = if let Some(Change { moved }) = made {
+        let directory = made.as_ref().and_then(|change| change.directory);
+        let command = if let Some(Change { moved, .. }) = made {
             Command::Made { op, moved }
         } else {
             if is_first
@@ -101,7 +105,14 @@ impl WriteThrough {
         };
         let replies = self.proposer.propose_all([(Some(request), command)]);
         let lost = || Error::new(Code::Internal, "an operation without an outcome");
-        replies.await?.pop().ok_or_else(lost)
+        let reply = replies.await?.pop().ok_or_else(lost)?;
+        if let (Some(old), Reply::Attr(new)) = (directory, &reply)
+            && let Err(error) =
+                carry_over(&self.meta, &self.sync, &self.proposer, (old, new.ino)).await
+        {
+            tracing::warn!(%error, inode = %new.ino, "files below a renamed directory have lost their modes, owners and times");
+        }
+        Ok(reply)
     }
 
     /// The answer to a repeated operation that seems to have taken effect: the last leader has changed the under store, and
@@ -236,7 +247,10 @@ impl WriteThrough {
             match writer.rename(&file.key, content, &key, &condition).await {
                 Ok(content) => {
                     let moved = Some((file.id.ino, content));
-                    return Ok(Some(Change { moved }));
+                    return Ok(Some(Change {
+                        moved,
+                        directory: None,
+                    }));
                 }
                 Err(error) if error.code == Code::Stale => {
                     self.sync.compare_name(from.0, from.1).await?;
@@ -277,7 +291,10 @@ impl WriteThrough {
         self.keep_directory(parent).await?;
         let renamed = rename_directory(&*store, &state.prefix, &prefix).await;
         renamed.map_err(cannot_rename)?;
-        Ok(Some(Change::default()))
+        Ok(Some(Change {
+            moved: None,
+            directory: Some(dir),
+        }))
     }
 
     /// Whether another under store is mounted at a directory or below.
