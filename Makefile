@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests build image bench bench-quick scale fleet operator-scale chaos soak field fsx simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests build image bench bench-quick scale fleet operator-scale chaos soak field fsx programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -102,6 +102,13 @@ fsx: build $(CACHE)/tools/bin/fsx
 
 $(CACHE)/tools/bin/fsx:
 	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.3.2 fsx
+
+# git, tar, pip, SQLite, DuckDB, pandas and safetensors in mounts that can be written.
+programs: build
+	@scripts/install-deps programs
+	python3 -m venv $(CACHE)/tools/python
+	$(CACHE)/tools/python/bin/pip install --quiet --disable-pip-version-check -r e2e/programs/requirements.txt
+	PATH="$(CACHE)/tools/python/bin:$$PATH" $(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored programs::
 
 # Simulated workers and clients against real masters: make fleet WORKERS=5000 CLIENTS=5000 (wants 12 GB of memory and
 # 16,000 open files).

@@ -17,6 +17,7 @@ mod outage;
 mod overwritten;
 mod passthrough;
 mod playground;
+mod programs;
 mod quorum;
 mod quota;
 mod reading;

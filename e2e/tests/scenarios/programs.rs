@@ -1,0 +1,67 @@
+//! Real programs write through the mount: the scripts in `e2e/programs`, by `make programs`.
+
+use crate::writing::Store;
+use std::{fs, path::Path, process::Command};
+use walkdir::WalkDir;
+
+/// Runs a script in both modes on both stores. Afterwards the store must have every file that the mount shows.
+fn run(interpreter: &[&str], script: &str) {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for store in Store::all() {
+        let local = store.mount();
+        let (mount, disk) = (store.world.mount_point(), tempfile::tempdir().unwrap());
+        let status = Command::new(interpreter[0])
+            .args(&interpreter[1..])
+            .arg(sources.join("e2e/programs").join(script))
+            .env("SOURCES", &sources)
+            .env("DISK", disk.path())
+            .current_dir(&mount)
+            .status();
+        assert!(status.unwrap().success(), "{script} has failed");
+        let entries = WalkDir::new(&mount).into_iter().map(Result::unwrap);
+        let files = entries.filter(|entry| entry.file_type().is_file());
+        let files: Vec<_> = files
+            .map(|file| (fs::read(file.path()).unwrap(), file.into_path()))
+            .collect();
+        assert!(local.stop().unwrap().success() && !files.is_empty());
+        for (bytes, path) in files {
+            store.assert_has(path.strip_prefix(&mount).unwrap().to_str().unwrap(), bytes);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs git"]
+fn git_clones_merges_and_checks_a_repository() {
+    run(&["sh", "-eu"], "git.sh");
+}
+
+#[test]
+#[ignore = "needs GNU tar"]
+fn tar_finds_what_it_has_unpacked() {
+    run(&["sh", "-eu"], "tar.sh");
+}
+
+#[test]
+#[ignore = "needs Python with venv"]
+fn pip_installs_and_uninstalls() {
+    run(&["sh", "-eu"], "pip.sh");
+}
+
+#[test]
+#[ignore = "needs Python with SQLite"]
+fn sqlite_is_intact_after_its_writers_are_killed() {
+    run(&["python3"], "sqlite.py");
+}
+
+#[test]
+#[ignore = "needs e2e/programs/requirements.txt"]
+fn pandas_and_duckdb_write_tables() {
+    run(&["python3"], "tables.py");
+}
+
+#[test]
+#[ignore = "needs e2e/programs/requirements.txt"]
+fn checkpoints_are_saved_and_renamed() {
+    run(&["python3"], "checkpoints.py");
+}
