@@ -156,6 +156,18 @@ impl Client {
     async fn connect(&self) -> Result<Link, Failure> {
         match timeout(self.limits.connect, self.open()).await {
             Ok(Ok(link)) => Ok(link),
+            // Refused by the connector, not by the system.
+            Ok(Err(error))
+                if error.kind() == io::ErrorKind::InvalidInput
+                    && error.raw_os_error().is_none() =>
+            {
+                Err(self.failure(
+                    "cannot connect to",
+                    Code::InvalidArgument,
+                    Retry::Never,
+                    error,
+                ))
+            }
             Ok(Err(error)) => Err(self.failure(
                 "cannot connect to",
                 Code::Unavailable,

@@ -11,7 +11,12 @@ use hyper_util::{
 };
 use rand::seq::SliceRandom as _;
 use rustls::pki_types::{CertificateDer, ServerName};
-use std::{future::pending, io, time::Duration};
+use std::{
+    future::pending,
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
 use tokio::{
     net::{TcpStream, lookup_host},
     time::sleep,
@@ -22,6 +27,14 @@ use tower::Service as _;
 
 /// Pause before the next address of a host is tried as well (RFC 8305, section 5).
 const NEXT_ADDRESS: Duration = Duration::from_millis(250);
+
+/// Metadata services outside of the link-local ranges: Alibaba Cloud, Azure, and AWS and Google Cloud with IPv6.
+const METADATA_SERVICES: [IpAddr; 4] = [
+    IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
+    IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
+    IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
+    IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
+];
 
 /// Opens connections to one host.
 pub(crate) struct Connector {
@@ -87,7 +100,7 @@ impl Connector {
 
     pub(crate) async fn connect(&self) -> io::Result<Socket> {
         let tcp = match &self.proxy {
-            None => connect(&self.endpoint.host, self.endpoint.port).await?,
+            None => connect_any(store_addresses(&self.endpoint).await?).await?,
             Some(proxy) if self.tls.is_none() => connect(&proxy.host, proxy.port).await?,
             Some(proxy) => proxy.tunnel(&self.endpoint).await?,
         };
@@ -142,10 +155,36 @@ impl Proxy {
     }
 }
 
+/// Resolves the host of a store, without the addresses at which clouds hand out the credentials of the
+/// machine: tenants choose endpoints. `InvalidInput`: it has no others.
+async fn store_addresses(endpoint: &Endpoint) -> io::Result<Vec<SocketAddr>> {
+    let found = lookup_host((endpoint.host.as_str(), endpoint.port)).await?;
+    let (refused, allowed): (Vec<_>, Vec<_>) = found.partition(|address| {
+        let address = address.ip().to_canonical();
+        METADATA_SERVICES.contains(&address)
+            || match address {
+                IpAddr::V4(address) => address.is_link_local(),
+                IpAddr::V6(address) => address.is_unicast_link_local(),
+            }
+    });
+    if let ([address, ..], []) = (&refused[..], &allowed[..]) {
+        let text = format!(
+            "{} is link-local or a metadata service, which cannot be an under store",
+            address.ip()
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
+    }
+    Ok(allowed)
+}
+
+/// Connects to a proxy.
+async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    connect_any(lookup_host((host, port)).await?.collect()).await
+}
+
 /// Connects to one of the addresses of a host. One that does not respond delays the others only
 /// briefly.
-async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
+async fn connect_any(mut addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     // Names of stores have many addresses to spread the load.
     addresses.shuffle(&mut rand::rng());
     let mut addresses = addresses.into_iter();
@@ -180,3 +219,29 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 
 /// A connection without or with TLS.
 pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::endpoint::parse;
+
+    #[tokio::test]
+    async fn metadata_services_are_refused_however_they_are_spelled() {
+        let resolve =
+            async |host| store_addresses(&parse(&format!("http://{host}")).unwrap()).await;
+        for host in [
+            "169.254.169.254",
+            "2852039166",
+            "[::ffff:169.254.170.2]",
+            "[fe80::1]",
+            "[fd00:ec2::254]",
+            "100.100.100.200",
+        ] {
+            let error = resolve(host).await.unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::InvalidInput, "{host}");
+        }
+        for host in ["10.0.0.1", "127.0.0.1", "[fd00::1]"] {
+            assert_eq!(resolve(host).await.unwrap().len(), 1);
+        }
+    }
+}
