@@ -1,9 +1,10 @@
 //! Quotas of mounts and directories.
 
 use crate::{
-    world::eventually,
+    world::{BUCKET, World, eventually},
     writing::{PATIENCE, Store, THROUGH},
 };
+use forebay_testkit::s3::Backend;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::{
     fs::{self, File},
@@ -77,4 +78,24 @@ fn directories_have_quotas_of_their_own() {
         fs::write(at("b/model"), mib(3)).unwrap();
         assert_exceeds(fs::write(at("b/more"), "x"));
     }
+}
+
+#[test]
+fn only_present_objects_of_the_mount_count() {
+    let world = World::new();
+    world.put("outer/old/expired", 1, MIB);
+    world.put("inner/large", 2, 9 * MIB);
+    let options = [&THROUGH[..], &["--option", "quota=2MiB"]].concat();
+    let _local = world.local_of(
+        "1GiB",
+        &options,
+        &["/=s3://data/outer", "/in=s3://data/inner"],
+    );
+    let file = File::create(world.at("new")).unwrap();
+    file.set_len(MIB).unwrap();
+    assert_exceeds(file.set_len(2 * MIB));
+    world.store.delete(BUCKET, "outer/old/expired").unwrap();
+    eventually("its space is free", PATIENCE, || {
+        file.set_len(2 * MIB).is_ok()
+    });
 }

@@ -24,15 +24,26 @@ use tokio::{
 const PAUSE_FACTOR: u32 = 4;
 /// … and at most.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
-/// Directories whose pause is remembered.
+/// How long a count is reused, as a multiple of its duration.
+const REUSE_FACTOR: u32 = 20;
+/// Directories whose last count is remembered.
 const REMEMBERED: usize = 1_024;
+
+/// A mount, and the absolute path of a directory in it.
+type Directory = (MountId, String);
+
+#[derive(Clone, Copy)]
+struct Count {
+    bytes: u64,
+    ended: Instant,
+    took: Duration,
+}
 
 /// Concurrent requests share a count, and pauses limit the load that writers at their quota cause.
 pub(crate) struct QuotaCounter {
     namespace: Namespace,
-    /// By path.
-    running: Arc<SingleFlight<String, u64>>,
-    paused_until: Arc<Cache<String, Instant>>,
+    running: Arc<SingleFlight<Directory, u64>>,
+    last: Arc<Cache<Directory, Count>>,
 }
 
 impl QuotaCounter {
@@ -40,54 +51,67 @@ impl QuotaCounter {
         QuotaCounter {
             namespace,
             running: SingleFlight::new(shutdown.clone()),
-            paused_until: Arc::new(Cache::new(REMEMBERED)),
+            last: Arc::new(Cache::new(REMEMBERED)),
         }
     }
 
-    /// All quotas of a mount, with the present usage if they apply to `key`.
-    pub(crate) async fn quotas(&self, mount: MountId, key: &[u8]) -> Result<Vec<v1::Quota>> {
-        let Some(mount) = self.namespace.meta().mount(mount) else {
+    /// All quotas of a mount, with the usage that the request asks for.
+    pub(crate) async fn quotas(&self, request: v1::QuotasRequest) -> Result<Vec<v1::Quota>> {
+        let id = MountId(request.mount);
+        let Some(mount) = self.namespace.meta().mount(id) else {
             return Ok(Vec::new());
         };
         let mut quotas = Vec::new();
         for (prefix, limit) in mount.spec.quotas().limits() {
-            let used = if key.starts_with(prefix.as_bytes()) {
-                Some(self.used(format!("{}/{prefix}", mount.spec.path)).await?)
-            } else {
-                None
-            };
+            let directory = (id, format!("{}/{prefix}", mount.spec.path));
             let prefix = Bytes::copy_from_slice(prefix.as_bytes());
+            let (used, is_cached) = if request.recount.contains(&prefix) {
+                // Objects may have been deleted in the under store.
+                (Some(self.used(directory, Unlisted::Load).await?), false)
+            } else if !request.recount.is_empty() || !request.key.starts_with(&prefix) {
+                (None, false)
+            } else if let Some(last) = self.last.get(&directory)
+                && last.ended.elapsed() < last.took * REUSE_FACTOR
+            {
+                (Some(last.bytes), true)
+            } else {
+                (Some(self.used(directory, Unlisted::LoadOnce).await?), false)
+            };
             quotas.push(v1::Quota {
                 prefix,
                 limit,
                 used,
+                is_cached,
             });
         }
         Ok(quotas)
     }
 
-    async fn used(&self, path: String) -> Result<u64> {
-        let (namespace, paused_until) = (self.namespace.clone(), self.paused_until.clone());
-        let counted = self.running.join(path.clone(), Join::fresh(), move |_| {
-            async move {
-                if let Some(end) = paused_until.get(&path) {
-                    sleep_until(end).await;
+    /// The result of a count that starts after the call.
+    async fn used(&self, directory: Directory, unlisted: Unlisted) -> Result<u64> {
+        let (namespace, last) = (self.namespace.clone(), self.last.clone());
+        let counted = self
+            .running
+            .join(directory.clone(), Join::fresh(), move |_| {
+                async move {
+                    if let Some(last) = last.get(&directory) {
+                        sleep_until(last.ended + (last.took * PAUSE_FACTOR).min(MAX_PAUSE)).await;
+                    }
+                    let started = Instant::now();
+                    let bytes = count(namespace, &directory, unlisted).await?;
+                    let (ended, took) = (Instant::now(), started.elapsed());
+                    last.insert(directory, Count { bytes, ended, took });
+                    Ok(bytes)
                 }
-                let started = Instant::now();
-                let bytes = count(namespace, &path).await;
-                let pause = (started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE);
-                paused_until.insert(path, Instant::now() + pause);
-                bytes
-            }
-            .boxed()
-        });
+                .boxed()
+            });
         counted.result().await
     }
 }
 
 /// The total size of the files below a path. Directories that cannot be listed count as empty: an
 /// error would suspend the quota for all others.
-async fn count(namespace: Namespace, path: &str) -> Result<u64> {
+async fn count(namespace: Namespace, (mount, path): &Directory, unlisted: Unlisted) -> Result<u64> {
     let start = match namespace.resolve(path.as_bytes()).await {
         Err(error) if error.code == Code::NotFound => return Ok(0),
         start => start?,
@@ -105,6 +129,6 @@ async fn count(namespace: Namespace, path: &str) -> Result<u64> {
         }
         bytes
     };
-    let walking = walk(namespace, start, Filter::default(), Unlisted::LoadOnce, out);
+    let walking = walk(namespace, start, Filter::within(*mount), unlisted, out);
     Ok(tokio::join!(walking, sum).1)
 }

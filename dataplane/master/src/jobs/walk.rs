@@ -4,7 +4,7 @@ use crate::{
     error::{Error, Result, blocking},
     namespace::tree::{DIR_BATCH, Namespace, Resolved},
 };
-use forebay_types::{Attr, Code, FileId, FileKind, Ino};
+use forebay_types::{Attr, Code, FileId, FileKind, Ino, MountId};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt, sync::Arc};
@@ -44,6 +44,8 @@ pub(crate) struct Filter {
     globs: Option<Arc<GlobSet>>,
     /// Only files modified at this time or later; nanoseconds since the Unix epoch.
     since_ns: Option<i64>,
+    /// Only directories of this mount.
+    mount: Option<MountId>,
 }
 
 impl Filter {
@@ -65,8 +67,16 @@ impl Filter {
         }
         Ok(Filter {
             globs: Some(Arc::new(set.build().map_err(bad)?)),
-            since_ns: None,
+            ..Filter::default()
         })
+    }
+
+    /// Everything in a mount, without the mounts inside it.
+    pub(crate) fn within(mount: MountId) -> Filter {
+        Filter {
+            mount: Some(mount),
+            ..Filter::default()
+        }
     }
 
     pub(crate) fn since(self, since_ns: Option<i64>) -> Filter {
@@ -168,12 +178,13 @@ async fn read(
     out: &mpsc::Sender<Found>,
     below: &mut Directories,
 ) -> Result<()> {
+    let state = namespace.meta().dir_state(dir)?;
+    if filter.mount.is_some() && filter.mount != state.as_ref().and_then(|state| state.mount) {
+        return Ok(());
+    }
     let lists = match unlisted {
         Unlisted::Load => true,
-        Unlisted::LoadOnce => {
-            let state = namespace.meta().dir_state(dir)?;
-            state.is_some_and(|state| state.synced_ns.is_none())
-        }
+        Unlisted::LoadOnce => state.is_some_and(|state| state.synced_ns.is_none()),
         Unlisted::Skip => false,
     };
     if lists {

@@ -13,7 +13,7 @@ use forebay_proto::{
     v1::{self, metadata_server::Metadata},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, Ino, MountId, Name};
+use forebay_types::{Code, FileRef, Ino, Name};
 use futures::{StreamExt, future, stream};
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
@@ -165,9 +165,8 @@ impl Metadata for MetadataService {
         request: Request<v1::QuotasRequest>,
     ) -> Result<Response<v1::QuotasResponse>, Status> {
         self.metrics.call("Quotas");
-        let v1::QuotasRequest { mount, key } = request.into_inner();
         let term = self.leadership.confirmed_term().await?;
-        let quotas = term.quotas.quotas(MountId(mount), &key).await?;
+        let quotas = term.quotas.quotas(request.into_inner()).await?;
         Ok(Response::new(v1::QuotasResponse { quotas }))
     }
 

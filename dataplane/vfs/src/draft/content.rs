@@ -113,7 +113,9 @@ impl Vfs {
         if !mode.is_empty() {
             draft.state.lock().streaming.discarded(range.start);
         }
-        draft.changed();
+        if !mode.is_empty() || draft.attr().size != size {
+            draft.changed();
+        }
         allocated.map_err(|errno| failed("allocate space for", &errno.into()))
     }
 

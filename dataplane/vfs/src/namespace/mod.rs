@@ -29,7 +29,7 @@ use change_log::MetadataChange;
 use fetch::FirstLookup;
 use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
 use forebay_proto::v1;
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, MountId, Name, Op};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Op};
 use std::{
     future::pending,
     sync::Arc,
@@ -331,12 +331,12 @@ impl Namespace {
         })
     }
 
-    /// All quotas of a mount. The leader counts the files under those that apply to `key`, which takes as long as a walk.
-    pub async fn quotas(&self, mount: MountId, key: &Bytes) -> Result<Vec<v1::Quota>> {
+    /// All quotas of a mount. To count their usage takes as long as a walk over the metadata.
+    pub async fn quotas(&self, request: v1::QuotasRequest) -> Result<Vec<v1::Quota>> {
         let master = &self.view.master;
         let ask = || {
-            let (mut metadata, mount, key) = (master.metadata(), mount.0, key.clone());
-            async move { metadata.quotas(v1::QuotasRequest { mount, key }).await }
+            let (mut metadata, request) = (master.metadata(), request.clone());
+            async move { metadata.quotas(request).await }
         };
         Ok(master.retrying("quotas", ask).await?.into_inner().quotas)
     }

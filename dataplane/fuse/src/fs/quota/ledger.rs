@@ -1,4 +1,4 @@
-//! What this node knows of the quotas of a mount. Pure.
+//! What a FUSE mount knows of the quotas of a mount. Pure.
 //!
 //! Usage is the last count plus what files have grown here since. Only a count lowers it.
 
@@ -83,30 +83,36 @@ impl Ledger {
         fits
     }
 
+    /// The prefixes of the quotas above a key that have no space for `bytes`.
+    pub(super) fn full(&self, key: &[u8], bytes: u64) -> Vec<Bytes> {
+        let above = prefixes(key).filter_map(|prefix| self.accounts.get_key_value(prefix));
+        let full = above.filter(|(_, account)| account.space.free() < bytes);
+        full.map(|(prefix, _)| prefix.clone()).collect()
+    }
+
     /// Takes over an answer of the masters. `unstored`: keys and growth that they do not know yet.
     pub(super) fn update(&mut self, quotas: Vec<Quota>, unstored: &[(Bytes, i64)]) {
-        let accounts = quotas.into_iter().map(
-            |Quota {
-                 prefix,
-                 limit,
-                 used,
-             }| {
-                let before = self.accounts.get(&prefix);
-                let used = match used {
-                    Some(counted) => {
-                        let below = unstored.iter().filter(|(key, _)| key.starts_with(&prefix));
-                        let growth = below.map(|(_, growth)| *growth);
-                        growth.fold(counted, u64::saturating_add_signed)
-                    }
-                    None => before.map_or(0, |account| account.space.used),
+        let accounts = quotas.into_iter().map(|quota| {
+            let before = self.accounts.get(&quota.prefix);
+            let mut used = before.map_or(0, |account| account.space.used);
+            if let Some(counted) = quota.used {
+                let below = unstored
+                    .iter()
+                    .filter(|(key, _)| key.starts_with(&quota.prefix));
+                let total = below
+                    .map(|(_, growth)| *growth)
+                    .fold(counted, u64::saturating_add_signed);
+                // An old count lacks what was stored since.
+                used = if quota.is_cached {
+                    used.max(total)
+                } else {
+                    total
                 };
-                let (space, due) = (
-                    Space { limit, used },
-                    before.and_then(|account| account.due),
-                );
-                (prefix, Account { space, due })
-            },
-        );
+            }
+            let (limit, due) = (quota.limit, before.and_then(|account| account.due));
+            let space = Space { limit, used };
+            (quota.prefix, Account { space, due })
+        });
         self.accounts = accounts.collect();
     }
 }
@@ -121,6 +127,22 @@ mod tests {
             prefix,
             limit,
             used,
+            is_cached: false,
+        }
+    }
+
+    #[test]
+    fn only_a_fresh_count_frees_space() {
+        let mut ledger = Ledger::default();
+        for (used, is_cached, free) in [(5, true, 4), (1, true, 4), (1, false, 8)] {
+            ledger.update(
+                vec![Quota {
+                    is_cached,
+                    ..quota("", 9, Some(used))
+                }],
+                &[],
+            );
+            assert_eq!(ledger.space(b"x").unwrap().free(), free);
         }
     }
 
@@ -130,6 +152,7 @@ mod tests {
         let quotas = vec![quota("", 100, Some(50)), quota("a/", 30, Some(10))];
         ledger.update(quotas, &[("a/open".into(), 5), ("ab".into(), -15)]);
         assert!(!ledger.charge(b"a/b/c", || 16));
+        assert_eq!(ledger.full(b"a/b/c", 16), ["a/"]);
         assert!(ledger.charge(b"a/b/c", || 15));
         assert!(ledger.charge(b"a/b/c", || 0));
         assert_eq!(ledger.space(b"a/").unwrap().free(), 0);

@@ -8,6 +8,7 @@ mod ledger;
 use super::{Failure, Fs, Result, drafts::is_draft, usage};
 use crate::inodes::{Backing, master_ino};
 use bytes::Bytes;
+use forebay_proto::v1::QuotasRequest;
 use forebay_types::{Code, FileKind, Ino, MountId};
 use forebay_vfs::Draft;
 use ledger::Ledger;
@@ -23,13 +24,11 @@ use tokio::{
     time::{timeout, timeout_at},
 };
 
-/// The time between two counts, as a multiple of the duration of the first …
-const INTERVAL_FACTOR: u32 = 20;
-/// … and at least.
-const MIN_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a count may take. Also the longest time between two.
+/// How long figures are used before the masters are asked again.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// How long they may take to answer.
 const COUNT_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long a write waits for a count before the last known figures decide.
+/// How long a write waits for a count before it is allowed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The ledgers of the mounts that are written. Cheap to clone.
@@ -57,17 +56,23 @@ impl<B: Backing> Fs<B> {
         let Some((mount, key)) = draft.key() else {
             return Ok(());
         };
-        let running = self.count_if_due(mount, &key);
-        if self.try_charge(draft, size) {
+        let growth = || size.saturating_sub(draft.attr().size);
+        let is_first = self.ledgers.of(mount).due(&key).is_none();
+        if let Some(count) = self.count_if_due(mount, &key)
+            && is_first
+            && timeout(WRITE_TIMEOUT, count).await.is_err()
+        {
+            self.ledgers
+                .of(mount)
+                .postpone(&key, Instant::now() + COUNT_TIMEOUT);
+        }
+        if self.ledgers.of(mount).charge(&key, growth) {
             return Ok(());
         }
-        let count = running.unwrap_or_else(|| self.count(mount, &key));
-        let is_late = timeout(WRITE_TIMEOUT, count).await.is_err();
-        let mut ledger = self.ledgers.of(mount);
-        if is_late {
-            ledger.postpone(&key, Instant::now() + COUNT_TIMEOUT);
-        }
-        if ledger.charge(&key, || size.saturating_sub(draft.attr().size)) {
+        let full = self.ledgers.of(mount).full(&key, growth());
+        let recount = timeout(WRITE_TIMEOUT, self.count(mount, &key, full)).await;
+        // Outdated figures slow a program down, but must not end it.
+        if self.ledgers.of(mount).charge(&key, growth) || recount.is_err() {
             return Ok(());
         }
         let text = format!("cannot write {}: quota exceeded", key.escape_ascii());
@@ -109,16 +114,21 @@ impl<B: Backing> Fs<B> {
             Some(_) => ledger.postpone(key, now + COUNT_TIMEOUT),
             None => {}
         }
-        Some(self.count(mount, key))
+        Some(self.count(mount, key, Vec::new()))
     }
 
-    /// Updates the figures for a key. The task ends within [`COUNT_TIMEOUT`].
-    fn count(&self, mount: MountId, key: &Bytes) -> JoinHandle<()> {
+    /// Updates the figures for a key, or only for the quotas in `recount`. The task ends within [`COUNT_TIMEOUT`].
+    fn count(&self, mount: MountId, key: &Bytes, recount: Vec<Bytes>) -> JoinHandle<()> {
         let (namespace, key) = (self.namespace().clone(), key.clone());
         let (ledgers, drafts) = (self.ledgers.clone(), self.drafts.clone());
         tokio::spawn(async move {
-            let started = Instant::now();
-            let answer = timeout(COUNT_TIMEOUT, namespace.quotas(mount, &key)).await;
+            let is_complete = recount.is_empty();
+            let request = QuotasRequest {
+                mount: mount.0,
+                key: key.clone(),
+                recount,
+            };
+            let answer = timeout(COUNT_TIMEOUT, namespace.quotas(request)).await;
             // After the count, so that a file that was stored meanwhile is not counted twice.
             let unstored = drafts.all().into_iter().filter_map(|(_, draft)| {
                 let (_, key) = draft.key().filter(|(of, _)| *of == mount)?;
@@ -135,8 +145,9 @@ impl<B: Backing> Fs<B> {
                     tracing::warn!(%mount, "checking quotas timed out; using the last known figures");
                 }
             }
-            let interval = (started.elapsed() * INTERVAL_FACTOR).clamp(MIN_INTERVAL, COUNT_TIMEOUT);
-            ledger.postpone(&key, Instant::now() + interval);
+            if is_complete {
+                ledger.postpone(&key, Instant::now() + INTERVAL);
+            }
         })
     }
 }
