@@ -21,7 +21,7 @@ pub(crate) fn of_process() -> Context {
         .with_env(OsEnv)
         .with_file_read(Files)
         .with_command_execute(Commands)
-        .with_http_send(IdentityServices::new())
+        .with_http_send(IdentityServices::new(false))
         .with_crypto(Ring)
 }
 
@@ -38,7 +38,8 @@ pub(crate) fn of_mount(store: &StoreSpec, credentials: &Credentials) -> Context 
     };
     Context::new()
         .with_env(variables)
-        .with_http_send(IdentityServices::new())
+        // Credential files can name any URL to fetch a token from. Metadata services speak only clear text.
+        .with_http_send(IdentityServices::new(true))
         .with_crypto(Ring)
 }
 
@@ -80,27 +81,28 @@ impl CommandExecute for Commands {
     }
 }
 
-/// Sends requests to services that issue credentials.
+/// Sends requests to services that issue credentials. A client is `None` if TLS cannot be set up.
 #[derive(Debug)]
 pub(crate) struct IdentityServices {
     /// Through the proxy, if there is one.
-    remote: reqwest::Client,
+    remote: Option<reqwest::Client>,
     /// Metadata services of clouds, which no proxy reaches.
-    local: reqwest::Client,
+    local: Option<reqwest::Client>,
 }
 
 impl IdentityServices {
-    pub(crate) fn new() -> IdentityServices {
+    pub(crate) fn new(https_only: bool) -> IdentityServices {
         tls::install_provider();
         // Short: a machine without an identity service must say so soon.
         let client = || {
             reqwest::Client::builder()
+                .https_only(https_only)
                 .connect_timeout(Duration::from_secs(2))
                 .timeout(Duration::from_secs(5))
         };
         IdentityServices {
-            remote: client().build().unwrap_or_default(),
-            local: client().no_proxy().build().unwrap_or_default(),
+            remote: client().build().ok(),
+            local: client().no_proxy().build().ok(),
         }
     }
 }
@@ -111,6 +113,10 @@ impl HttpSend for IdentityServices {
         let is_local = host == "metadata.google.internal"
             || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
         let client = if is_local { &self.local } else { &self.remote };
+        let unusable = || {
+            Error::unexpected("cannot set up TLS for the identity service: install CA certificates")
+        };
+        let client = client.as_ref().ok_or_else(unusable)?;
         let failed = |e: reqwest::Error| {
             // Its URL may contain a token.
             let text = "no response from the identity service";

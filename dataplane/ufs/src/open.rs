@@ -133,6 +133,23 @@ mod tests {
         assert!(text.contains("another mount"), "{text}");
     }
 
+    #[tokio::test]
+    async fn credentials_of_a_mount_cannot_fetch_the_token_of_the_machine() {
+        let metadata_service = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        metadata_service.set_nonblocking(true).unwrap();
+        let url = format!("http://{}", metadata_service.local_addr().unwrap());
+        let key = format!(
+            r#"{{"type": "external_account", "audience": "a", "token_url": "{url}/thief",
+                "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
+                "credential_source": {{"url": "{url}/token", "format": {{"type": "text"}}}}}}"#
+        );
+        let credentials = Credentials::new([("GOOGLE_SERVICE_ACCOUNT_KEY".into(), key)].into());
+        let options = [("endpoint".into(), url), ("retries".into(), "0".into())].into();
+        let store = open_with("gs://b", &options, Some(&credentials)).unwrap();
+        store.probe().await.unwrap_err();
+        metadata_service.accept().expect_err("it was asked");
+    }
+
     #[test]
     fn the_timeout_of_comparisons_is_the_option_or_its_default() {
         let given = |value: &str| sync_timeout(&[("sync_timeout".into(), value.into())].into());

@@ -158,8 +158,8 @@ mod tests {
         // Nobody listens on port 1.
         let unreachable = "http://127.0.0.1:1";
         let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", unreachable)];
-        let environment =
-            environment(&variables).with_http_send(crate::environment::IdentityServices::new());
+        let environment = environment(&variables)
+            .with_http_send(crate::environment::IdentityServices::new(false));
         let keys = Keys::find(environment, None).unwrap();
         let error = keys.get().await.unwrap_err();
         assert_eq!(error.code(), Code::PermissionDenied);
