@@ -265,9 +265,12 @@ impl UnderStore for MemStore {
         stream::once(pages).flatten().boxed()
     }
 
-    async fn tree(&self, prefix: &[u8]) -> Result<Option<Vec<Object>>> {
+    async fn tree(&self, prefix: &[u8], most: usize) -> Result<Option<Vec<Object>>> {
         let pages: Vec<ListPage> = self.list(prefix, Depth::Recursive).try_collect().await?;
-        Ok((pages.len() <= 1).then(|| pages.into_iter().flat_map(|page| page.objects).collect()))
+        Ok(
+            (pages.len() <= most)
+                .then(|| pages.into_iter().flat_map(|page| page.objects).collect()),
+        )
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {

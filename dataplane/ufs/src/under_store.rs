@@ -66,9 +66,9 @@ pub trait UnderStore: Send + Sync + 'static {
     /// Backed by parallel range listings where the store can; memory stays bounded.
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>>;
 
-    /// All objects below `prefix` (as in [`UnderStore::list`]), if the store returns them in one request. `None` if there
-    /// are more, or if that would cost more than the listing of the directory.
-    async fn tree(&self, _prefix: &[u8]) -> Result<Option<Vec<Object>>> {
+    /// All objects below `prefix` (as in [`UnderStore::list`]), if they fit in this number of pages of a listing.
+    /// `None` if there are more, or if the store gains nothing by listing them together.
+    async fn tree(&self, _prefix: &[u8], _pages: usize) -> Result<Option<Vec<Object>>> {
         Ok(None)
     }
 

@@ -9,6 +9,7 @@
 mod backup;
 mod bad_input;
 mod command_line;
+mod first_touch;
 mod full_disk;
 mod killed;
 mod node;

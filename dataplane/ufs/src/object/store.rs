@@ -23,6 +23,9 @@ use forebay_types::{Code, Fingerprint};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream, stream::BoxStream};
 use std::{ops::Range, sync::Arc};
 
+/// Keys in a full page of a listing, at most stores.
+const PAGE_KEYS: usize = 1_000;
+
 /// A bucket, or the part of it below a prefix.
 pub(crate) struct ObjectStore {
     pub(super) bucket: Arc<Bucket>,
@@ -165,7 +168,17 @@ impl UnderStore for ObjectStore {
             .boxed()
     }
 
-    async fn tree(&self, prefix: &[u8]) -> Result<Option<Vec<Object>>> {
+    async fn tree(&self, prefix: &[u8], pages: usize) -> Result<Option<Vec<Object>>> {
+        if pages > 1 {
+            let (mut listing, mut objects) = (self.list(prefix, Depth::Recursive), Vec::new());
+            while let Some(page) = listing.next().await {
+                objects.extend(page?.objects);
+                if objects.len() > pages * PAGE_KEYS {
+                    return Ok(None);
+                }
+            }
+            return Ok(Some(objects));
+        }
         let prefix = self.bucket.absolute(prefix);
         let query = ListQuery {
             prefix: &prefix,

@@ -77,6 +77,7 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 4]) -> anyhow
     ));
     rows.push(Row::bound(names[0], &what, Unit::Seconds, seconds, 1.0));
 
+    let before = stage.server.stats()?;
     let begun = Instant::now();
     let found = walkdir::WalkDir::new(mount.join("walk")).into_iter();
     let found = found.filter(|entry| {
@@ -86,7 +87,10 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 4]) -> anyhow
     });
     ensure!(found.count() as u64 == DIRECTORIES, "a walk misses files");
     let seconds = begun.elapsed().as_secs_f64();
-    let what = at(&format!("a walk over {DIRECTORIES} directories"));
+    let lists = (stage.server.stats()? - before).list;
+    let what = at(&format!(
+        "a walk over {DIRECTORIES} directories, with {lists} requests"
+    ));
     rows.push(Row::bound(names[1], &what, Unit::Seconds, seconds, 10.0));
 
     let bare = Bare::new(&stage.server.endpoint, BUCKET)?;

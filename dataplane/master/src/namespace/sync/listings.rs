@@ -25,14 +25,14 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use forebay_meta::{Command, Meta, UfsEntry, UfsKind};
+use forebay_meta::{Command, DirState, Meta, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileKind, Ino, Name};
 use forebay_ufs::{Depth, ListPage, UnderStore};
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
     future::BoxFuture,
-    stream::{self, BoxStream},
+    stream::{self, BoxStream, FuturesUnordered},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
@@ -44,6 +44,9 @@ const SHORT: usize = 1_000;
 
 /// Names that are looked for at once.
 const LOOKED_FOR: usize = 16;
+
+/// Directories of a recursive listing that are applied at once.
+const APPLIED: usize = 32;
 
 /// Entries read from the metadata at once.
 const SCAN: usize = 4_096;
@@ -107,20 +110,27 @@ impl Listings {
                         pages => pages,
                     },
                 };
-                listings.finish(dir, begun, &progress).await?;
+                let listed = listings.finish(dir, begun);
+                progress.while_waiting_for(listed.result()).await?;
                 Ok(true)
             }
             .boxed()
         })
     }
 
-    /// Lists a directory whose pages are there, or joins a listing that is under way.
-    async fn finish(&self, dir: Ino, begun: Begun, progress: &Progress) -> Result<()> {
+    /// Lists a directory for the first time from pages that are there, or joins a listing that is under way.
+    fn finish(&self, dir: Ino, begun: Begun) -> Flight<EntryChanges> {
         let listings = self.clone();
-        let listed = self.running.join(dir, Join::Any, move |progress| {
-            async move { listings.run(dir, Some(begun), &progress).await }.boxed()
-        });
-        progress.while_waiting_for(listed.result()).await.map(drop)
+        self.running.join(dir, Join::Any, move |progress| {
+            async move {
+                // A newer listing may have overtaken these pages.
+                if listings.context.dir_state(dir)?.synced_ns.is_some() {
+                    return Ok(EntryChanges::default());
+                }
+                listings.run(dir, Some(begun), &progress).await
+            }
+            .boxed()
+        })
     }
 
     /// Everything below a directory that was never listed, if that is likely to be of use and fits in a page.
@@ -130,21 +140,70 @@ impl Listings {
             return Ok(None);
         };
         let state = self.context.dir_state(dir)?;
-        let (Some(mount), Some(_)) = (state.mount, self.context.mounts.policy(state.mount)) else {
-            return Ok(None);
-        };
-        // What clients change meanwhile is only told apart for one directory.
-        if self.context.mounts.is_writable(state.mount) || !self.trees.pays(parent) {
+        if !self.has_trees(&state) || !self.trees.pays(parent) {
             return Ok(None);
         }
-        let objects = match self.context.mounts.store(mount)?.tree(&state.prefix).await {
-            Err(error) if error.code.is_transient() => return Err(error.into()),
-            // Listings may be allowed only up to the next `/`.
-            Err(_) => None,
-            Ok(objects) => objects,
+        let tree = self.fetch_tree(&state, 1).await?;
+        self.trees.tried(parent, tree.is_some());
+        Ok(tree)
+    }
+
+    /// Whether one listing may serve several directories: what clients change meanwhile is only told apart for one.
+    fn has_trees(&self, state: &DirState) -> bool {
+        let mounts = &self.context.mounts;
+        mounts.policy(state.mount).is_some() && !mounts.is_writable(state.mount)
+    }
+
+    /// Everything below a directory, if it fits in `pages`.
+    async fn fetch_tree(&self, state: &DirState, pages: usize) -> Result<Option<Tree>> {
+        let Some(mount) = state.mount.filter(|_| self.has_trees(state)) else {
+            return Ok(None);
         };
-        self.trees.tried(parent, objects.is_some());
-        Ok(objects.map(|objects| Tree::new(&state.prefix, objects)))
+        match self
+            .context
+            .mounts
+            .store(mount)?
+            .tree(&state.prefix, pages)
+            .await
+        {
+            Err(error) if error.code.is_transient() => Err(error.into()),
+            // Listings may be allowed only up to the next `/`.
+            Err(_) => Ok(None),
+            Ok(objects) => Ok(objects.map(|objects| Tree::new(&state.prefix, objects))),
+        }
+    }
+
+    /// Loads all directories below `dir` from one recursive listing, in the order of a walk. Returns `false` if that
+    /// does not fit in `pages`.
+    pub(super) async fn list_recursively(&self, dir: Ino, pages: usize) -> Result<bool> {
+        let started_ns = now_ns();
+        let Some(tree) = self
+            .fetch_tree(&self.context.dir_state(dir)?, pages)
+            .await?
+        else {
+            return Ok(false);
+        };
+        let apply = |dir, tree: Tree| async move {
+            let (page, below) = tree.split();
+            self.finish(dir, Begun::of_tree(page, started_ns))
+                .result()
+                .await?;
+            Ok::<_, Error>((dir, below))
+        };
+        let (mut waiting, mut running) = (vec![(dir, tree)], FuturesUnordered::new());
+        loop {
+            while running.len() < APPLIED
+                && let Some((dir, tree)) = waiting.pop()
+            {
+                running.push(apply(dir, tree));
+            }
+            let Some((dir, below)) = running.try_next().await? else {
+                return Ok(true);
+            };
+            for (prefix, tree) in below.into_iter().rev() {
+                waiting.extend(self.subdirectory(dir, &prefix)?.map(|child| (child, tree)));
+            }
+        }
     }
 
     /// Applies the listing of a directory, and starts to apply those of the directories below.
@@ -157,14 +216,10 @@ impl Listings {
     ) -> BoxFuture<'a, Result<()>> {
         async move {
             let (page, below) = tree.split();
-            let begun = Begun {
-                moment: None,
-                started_ns,
-                pages: Some(vec![page]),
-            };
-            self.finish(dir, begun, progress).await?;
+            let listed = self.finish(dir, Begun::of_tree(page, started_ns));
+            progress.while_waiting_for(listed.result()).await?;
             for (prefix, tree) in below {
-                let Some(child) = self.unlisted(dir, &prefix)? else {
+                let Some(child) = self.subdirectory(dir, &prefix)? else {
                     continue;
                 };
                 let listings = self.clone();
@@ -181,8 +236,8 @@ impl Listings {
         .boxed()
     }
 
-    /// The subdirectory with a key prefix, if it was never listed.
-    fn unlisted(&self, dir: Ino, prefix: &Bytes) -> Result<Option<Ino>> {
+    /// The subdirectory with a key prefix.
+    fn subdirectory(&self, dir: Ino, prefix: &Bytes) -> Result<Option<Ino>> {
         let above = self.context.dir_state(dir)?;
         let Ok(name) = Name::new(prefix.slice(above.prefix.len()..prefix.len() - 1)) else {
             return Ok(None);
@@ -194,7 +249,7 @@ impl Listings {
         let state = self.context.dir_state(child.ino)?;
         // Another mount may be there.
         let same = state.mount == above.mount && state.prefix == *prefix;
-        Ok((same && state.synced_ns.is_none()).then_some(child.ino))
+        Ok(same.then_some(child.ino))
     }
 
     /// The whole listing of a short directory.
@@ -461,6 +516,17 @@ struct Begun {
     started_ns: i64,
     /// All of it, if the under store has already sent it.
     pages: Option<Vec<ListPage>>,
+}
+
+impl Begun {
+    /// The part of a recursive listing that concerns one directory.
+    fn of_tree(page: ListPage, started_ns: i64) -> Begun {
+        Begun {
+            moment: None,
+            started_ns,
+            pages: Some(vec![page]),
+        }
+    }
 }
 
 struct Listing<'a> {
