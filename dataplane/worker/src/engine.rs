@@ -260,11 +260,19 @@ impl Engine {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            // One call for both, because each may need another thread.
             let (store, id) = (self.store.clone(), file_ref.id);
             let (mount, size) = (file_ref.mount, file_ref.size());
+            let known = store.get(id).filter(|file| file.size() == size);
+            if let Some(file) = &known {
+                let lease = store.lease(file);
+                if let Some(descriptor) = file.try_file() {
+                    return Ok((lease, descriptor));
+                }
+            }
+            // One call for both, because each may need another thread.
             let opened = self.disk.run(move || {
-                let lease = store.lease(&store.get_or_create(id, mount, size)?);
+                let file = known.map_or_else(|| store.get_or_create(id, mount, size), Ok)?;
+                let lease = store.lease(&file);
                 let descriptor = lease.file().file()?;
                 Ok((lease, descriptor))
             });

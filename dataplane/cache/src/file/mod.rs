@@ -187,6 +187,20 @@ impl CachedFile {
         Ok(open)
     }
 
+    /// [`CachedFile::file`], if the kernel finds the file without the disk.
+    pub fn try_file(&self) -> Option<Arc<File>> {
+        let mut state = self.state.try_lock()?;
+        if let Some(open) = state.disk.upgrade() {
+            return Some(open);
+        }
+        if !state.serves() || !state.created || state.busy {
+            return None;
+        }
+        let open = Arc::new(state.tier.device().try_open_read(self.id).ok()?);
+        state.disk = Arc::downgrade(&open);
+        Some(open)
+    }
+
     pub(crate) fn row(&self, tier: &Tier) -> FileRow {
         FileRow {
             mount: self.mount,

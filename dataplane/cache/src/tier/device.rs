@@ -11,7 +11,7 @@ use crate::{
 };
 use forebay_types::{ContentVersion, FileId, Ino};
 use rustix::{
-    fs::{self, AtFlags, FlockOperation, Mode, OFlags},
+    fs::{self, AtFlags, FlockOperation, Mode, OFlags, ResolveFlags},
     io::Errno,
     path::Arg,
 };
@@ -360,6 +360,19 @@ impl Device {
     pub(crate) fn open_read(&self, id: FileId) -> io::Result<File> {
         let flags = OFlags::RDONLY | OFlags::CLOEXEC;
         Ok(fs::openat(&self.files, name(id), flags, Mode::empty())?.into())
+    }
+
+    /// The same, but fails instead of waiting for the disk. Always fails before Linux 5.12.
+    pub(crate) fn try_open_read(&self, id: FileId) -> io::Result<File> {
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+        Ok(fs::openat2(
+            &self.files,
+            name(id),
+            flags,
+            Mode::empty(),
+            ResolveFlags::CACHED,
+        )?
+        .into())
     }
 
     pub(crate) fn open_write(&self, id: FileId) -> io::Result<File> {

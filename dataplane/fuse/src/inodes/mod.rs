@@ -5,7 +5,7 @@
 //! are conservative: a release reaches us after the kernel has counted it.
 //!
 //! An inode in passthrough mode keeps its backing id and its lease after the last release, in a bounded
-//! list, least recently used out first: opening it again needs neither worker nor master.
+//! list: opening it again needs neither worker nor master.
 //!
 //! When the worker can no longer serve a file from where it lies, readers that have it open keep reading it. Later opens
 //! must not join them, and under the same number the kernel would let them do nothing else: they get the inode under

@@ -13,6 +13,10 @@ use std::{
 };
 use tokio::sync::OnceCell;
 
+/// A full idle list admits one in this many inodes. With plain LRU, epochs over more files than fit would never
+/// find one there (bimodal insertion: Qureshi et al., "Adaptive Insertion Policies", ISCA 2007).
+const ADMITTED: u64 = 4;
+
 /// An inode, as soon as its mode is decided.
 pub(super) type Cell<B> = Arc<OnceCell<Arc<Inode<B>>>>;
 
@@ -38,6 +42,8 @@ pub(super) struct Table<B> {
     pub(super) leases: HashMap<LeaseId, Ino>,
     idle: IdleList,
     clock: u64,
+    /// How often the idle list was full.
+    overflows: u64,
     pub(super) handover: Option<HandoverTable>,
 }
 
@@ -129,6 +135,7 @@ impl<B: Backing> Table<B> {
                 count: idle,
             },
             clock: 0,
+            overflows: 0,
             handover: None,
         }
     }
@@ -178,6 +185,10 @@ impl<B: Backing> Table<B> {
         if self.idle.order.len() <= most {
             return None;
         }
+        self.overflows += 1;
+        if self.overflows % ADMITTED != 1 {
+            return self.remove(ino);
+        }
         let oldest = *self.idle.order.first_key_value()?.1;
         self.remove(oldest)
     }
@@ -194,5 +205,31 @@ impl<B: Backing> Table<B> {
             self.leases.remove(&lease);
         }
         Some(inode)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kernel::backing::BackingFile;
+
+    #[test]
+    fn epochs_over_more_files_than_fit_still_find_most_of_them() {
+        let mut table = Table::<BackingFile>::new(Gauge::default());
+        let mut hits = |files: std::ops::Range<u64>| {
+            let hits = files.map(Ino).filter(|ino| {
+                let is_hit = table.slots.contains_key(ino);
+                table.open(*ino);
+                table.slots.get_mut(ino).unwrap().opens = 0;
+                table.make_idle(*ino, 100);
+                assert!(table.idle() <= 100);
+                is_hit
+            });
+            hits.count()
+        };
+        assert_eq!(hits(0..120), 0);
+        assert!(hits(0..120) >= 90);
+        // Another working set takes over.
+        assert!((0..20).any(|_| hits(200..250) == 50));
     }
 }
