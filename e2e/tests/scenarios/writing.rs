@@ -532,19 +532,23 @@ fsync = 0.1
 #[test]
 #[ignore = "needs fsx"]
 fn random_operations_on_a_file_find_no_wrong_byte() {
-    let operations = env::var("OPS").unwrap_or("20000".into());
+    // fsx 0.3.2 never unmaps what it has read, so the time of a run grows with the square of its length.
+    const RUN: u64 = 5_000;
+    let operations: u64 = env::var("OPS").map_or(20_000, |text| text.parse().unwrap());
     for store in Store::all() {
         let local = store.mount();
         let path = store.world.at("file");
         let config = store.world.dir.path().join("fsx.toml");
         fs::write(&config, FSX).unwrap();
-        let status = Command::new("fsx")
-            .arg("-f")
-            .arg(config)
-            .args(["-N", &operations, "-P"])
-            .args([store.world.dir.path(), &path])
-            .status();
-        assert!(status.unwrap().success());
+        for _ in 0..operations.div_ceil(RUN) {
+            let status = Command::new("fsx")
+                .arg("-f")
+                .arg(&config)
+                .args(["-N", &RUN.to_string(), "-P"])
+                .args([store.world.dir.path(), &path])
+                .status();
+            assert!(status.unwrap().success());
+        }
         store.assert_has("file", fs::read(&path).unwrap());
         assert!(local.stop().unwrap().success());
     }
