@@ -471,6 +471,22 @@ fn write(
 }
 
 #[test]
+fn a_file_can_be_read_while_it_is_truncated() {
+    let [store, _] = Store::both(THROUGH);
+    let _local = store.mount();
+    let writer = File::create(store.world.at("log")).unwrap();
+    let reader = File::open(store.world.at("log")).unwrap();
+    thread::scope(|scope| {
+        let truncating = scope.spawn(|| (0..5_000).try_for_each(|n| writer.set_len((n % 2) << 18)));
+        let mut buffer = vec![0; 1 << 18];
+        while !truncating.is_finished() {
+            reader.read_at(&mut buffer, 0).unwrap();
+        }
+        truncating.join().unwrap().unwrap();
+    });
+}
+
+#[test]
 fn a_stopped_mount_stores_what_is_still_open() {
     let [_, store] = Store::both(THROUGH);
     let local = store.mount();

@@ -215,9 +215,17 @@ impl Draft {
             return Ok(Data::Shared(Bytes::new()));
         }
         let length = (end - range.start) as usize;
-        let read = Buffer::read(&self.content(), range.start, length);
-        read.map(Data::Pooled)
-            .map_err(|error| failed("read", &error))
+        let content = self.content();
+        let read = match Buffer::read(&content, range.start, length) {
+            // It was truncated meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                let mut rest = vec![0; length];
+                let read = content.read_at(&mut rest, range.start);
+                read.map(|length| Data::Shared(Bytes::from(rest).slice(..length)))
+            }
+            read => read.map(Data::Pooled),
+        };
+        read.map_err(|error| failed("read", &error))
     }
 
     /// Writes at an offset if nothing has to be waited for.
