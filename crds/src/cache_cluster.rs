@@ -1,6 +1,9 @@
 //! CacheCluster: a distributed cache on the nodes of a Kubernetes cluster.
 
-use crate::{Access, Medium, ObjectRef, Percent, PodSettings, Quantity, SecretRef, Tier, schema};
+use crate::{
+    Access, Medium, NamespaceLimits, ObjectRef, Percent, PodSettings, Quantity, SecretRef, Tier,
+    schema,
+};
 use k8s_openapi::apimachinery::pkg::{apis::meta::v1::Condition, util::intstr::IntOrString};
 use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -95,6 +98,12 @@ pub struct CacheClusterSpec {
     /// to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
+    /// Limits per namespace. A Dataset whose namespace has reached one has the condition `Degraded`.
+    /// Defaults to none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["namespace".into()]))]
+    pub limits: Vec<NamespaceLimits>,
     /// Kerberos identity of masters and workers, for HDFS. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kerberos: Option<Kerberos>,

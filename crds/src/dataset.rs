@@ -96,6 +96,12 @@ pub struct DatasetSpec {
     /// read-only Dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write: Option<Write>,
+    /// Keeps data and credentials on the nodes whose pods use the Dataset, so that a compromised worker
+    /// elsewhere can neither read nor falsify them. Each node then reads from the under store itself,
+    /// and needs a worker. Cannot be changed. Defaults to false.
+    #[serde(default)]
+    #[x_kube(validation = Rule::new("self == oldSelf").message("cannot be changed: create another Dataset"))]
+    pub isolated: bool,
 }
 
 /// How pods change files.

@@ -7,12 +7,12 @@
 use crate::{error::Error, plan::Health, volume::SubPath};
 use parking_lot::Mutex;
 use rustix::{
-    fs::{CWD, Mode, OFlags, ResolveFlags, StatVfs, fchmod, mkdirat, openat, openat2, statvfs},
+    fs::{CWD, Mode, OFlags, ResolveFlags, StatVfs, chmod, mkdirat, openat, openat2, statvfs},
     io::Errno,
 };
 use std::{
     collections::HashSet,
-    os::fd::OwnedFd,
+    os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -82,7 +82,7 @@ impl Default for FuseCalls {
 fn make_dirs(
     mut dir: OwnedFd,
     path: &Path,
-    open: impl Fn(&OwnedFd, &Path, OFlags) -> rustix::io::Result<OwnedFd>,
+    open: impl Fn(&OwnedFd, &Path) -> rustix::io::Result<OwnedFd>,
 ) -> rustix::io::Result<OwnedFd> {
     for name in path {
         let everybody = Mode::from(0o777);
@@ -91,10 +91,11 @@ fn make_dirs(
             Err(Errno::EXIST) => false,
             Err(error) => return Err(error),
         };
-        dir = open(&dir, Path::new(name), OFlags::RDONLY)?;
+        dir = open(&dir, Path::new(name))?;
         if made {
-            // The umask of this process is nobody else's.
-            fchmod(&dir, everybody)?;
+            // The umask of this process is nobody else's. The directory is not opened for reading,
+            // because the node may not list those above a volume.
+            chmod(format!("/proc/self/fd/{}", dir.as_raw_fd()), everybody)?;
         }
     }
     Ok(dir)
@@ -136,11 +137,8 @@ impl FuseCalls {
             };
             let within = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
             let sub_path = sub_path.as_path();
-            let open = |dir: &OwnedFd, path: &Path, access| {
-                let what = OFlags::DIRECTORY | OFlags::CLOEXEC | access;
-                openat2(dir, path, what, Mode::empty(), within)
-            };
-            let found = match open(&root, sub_path, OFlags::PATH) {
+            let open = |dir: &OwnedFd, path: &Path| openat2(dir, path, what, Mode::empty(), within);
+            let found = match open(&root, sub_path) {
                 Err(Errno::NOENT) if create => make_dirs(root, sub_path, open),
                 found => found,
             };

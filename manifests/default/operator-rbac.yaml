@@ -37,7 +37,7 @@ rules:
   resources: [networkpolicies]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
-  # Those of masters and workers, by label: which of them do not run, and why.
+  # Which masters and workers do not run, and which nodes need a ticket for a volume.
   resources: [pods]
   verbs: [list, watch]
 - apiGroups: [admissionregistration.k8s.io]

@@ -241,8 +241,14 @@ impl Operator {
         let secrets = Secrets::new(client.clone(), queues.clone(), shutdown.clone());
         let dial = Arc::clone(&self.settings.dial);
         let dialer = Dialer::over(authority.transport.clone());
-        let monitor =
-            MasterMonitor::new(dialer, dial, queues.clone(), &informers, shutdown.clone());
+        let monitor = MasterMonitor::new(
+            dialer,
+            dial,
+            self.settings.clear_text,
+            queues.clone(),
+            &informers,
+            shutdown.clone(),
+        );
         let monitor = Arc::new(monitor);
         let calls = MountCalls::new(queues, Arc::clone(&self.metrics), shutdown.clone());
         let cluster = Arc::new(ClusterController {

@@ -136,6 +136,13 @@ impl Accounts {
         change(self.0.write().entry(mount).or_default());
     }
 
+    /// The cached bytes of these mounts together.
+    pub(crate) fn cached(&self, mounts: &[MountId]) -> u64 {
+        let accounts = self.0.read();
+        let accounts = mounts.iter().filter_map(|mount| accounts.get(mount));
+        accounts.map(|account| account.cached.load(Relaxed)).sum()
+    }
+
     /// Drops the accounts of other mounts, unless they still have cached bytes.
     pub(crate) fn retain(&self, mounts: &[MountId]) {
         let empty = |account: &Account| account.cached.load(Relaxed) == 0;

@@ -40,6 +40,7 @@ impl Store {
             // It counts as cached from now on.
             tier.uncount_pending(metadata.ino());
         }
+        let _share = self.admit_bytes(mount, size)?;
         if !tier.reserve(size) {
             tier.want(size);
             return Err(Error::NoSpace(size));
@@ -106,6 +107,7 @@ impl Store {
             state.busy = false;
         }
         tier.policy.lock().weigh(id, file.size());
+        self.update_tenant(file);
         Ok(())
     }
 }

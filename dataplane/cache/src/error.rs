@@ -25,6 +25,8 @@ pub enum Error {
     Unknown(FileId),
     #[error("write past the end of cached file {0}")]
     PastEnd(FileId),
+    #[error("cannot pin file {0}: its tenant has reached the limit of pinned bytes")]
+    PinLimit(FileId),
 }
 
 impl Error {
@@ -34,6 +36,7 @@ impl Error {
             Error::Device { .. } => Code::Unavailable,
             Error::Index(_) => Code::Corrupt,
             Error::Config(_) | Error::PastEnd(_) => Code::InvalidArgument,
+            Error::PinLimit(_) => Code::QuotaExceeded,
             Error::Busy(_) => Code::Busy,
             Error::Unknown(_) => Code::NotFound,
         }

@@ -24,6 +24,7 @@ mod pending;
 mod policy;
 mod status;
 mod store;
+mod tenant;
 mod tier;
 
 pub use account::{HomeRule, MountBytes};
@@ -33,3 +34,4 @@ pub use file::{CachedFile, lease::Lease, writer::PageWriter};
 pub use pending::Pending;
 pub use status::{Counters, TierStatus};
 pub use store::Store;
+pub use tenant::{ReachedLimits, TenantConfig};

@@ -1,7 +1,7 @@
 //! The page store: executes the decisions of the policies on the tiers and the index.
 //!
-//! Locks, outermost first: maintenance, the home rule, the policy of a tier, a shard of the map,
-//! the state of a file. None is held while waiting for another thread, and only a file's own lock
+//! Locks, outermost first: maintenance, the home rule, the policy of a tier or tenant, a shard of the
+//! map, the state of a file. None is held while waiting for another thread, and only a file's own lock
 //! is held during disk calls.
 
 use crate::{
@@ -15,6 +15,7 @@ use crate::{
     maintenance::signal::Signal,
     policy,
     status::AtomicCounters,
+    tenant::Tenant,
     tier::{
         Tier,
         admission::{self, Capacity},
@@ -24,7 +25,10 @@ use crate::{
 use forebay_kv::{Batch, Kv};
 use forebay_types::{FileId, MountId, PAGE_SIZE, PageIndex};
 use parking_lot::{Mutex, RwLock};
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 const SHARDS: usize = 16;
 
@@ -55,6 +59,8 @@ pub struct Store {
     /// Unleased files that may occupy blocks for absent pages.
     pub(crate) untrimmed: Mutex<Vec<FileId>>,
     pub(crate) accounts: Arc<Accounts>,
+    /// The tenants that have limits, by their mounts.
+    pub(crate) tenants: RwLock<BTreeMap<MountId, Arc<Tenant>>>,
     pub(crate) homes: RwLock<HomeRule>,
     pub(crate) signal: Arc<Signal>,
     pub(crate) counters: AtomicCounters,
@@ -92,6 +98,7 @@ impl Store {
             released: Mutex::default(),
             untrimmed: Mutex::default(),
             accounts,
+            tenants: RwLock::default(),
             homes: RwLock::new(Arc::new(|_, _| false)),
             signal,
             counters: AtomicCounters::default(),
@@ -132,6 +139,7 @@ impl Store {
             Arc::clone(&state.tier)
         };
         tier.policy.lock().touch(id);
+        self.touch_tenant(&file);
         Some(file)
     }
 
@@ -199,6 +207,7 @@ impl Store {
     ) -> Result<PageWriter, Error> {
         let (id, size) = (file.id(), file.size());
         let bytes = bytes.min(size.saturating_sub(u64::from(first) * PAGE_SIZE));
+        self.admit_bytes(file.mount(), bytes)?;
         let (tier, disk) = {
             let mut state = file.state.lock();
             state.check(id)?;
@@ -266,6 +275,16 @@ impl Store {
     /// Pins or unpins a file. Pinned files are never evicted, also after a restart.
     pub fn set_pinned(&self, id: FileId, pinned: bool) -> Result<(), Error> {
         let file = self.find(id).ok_or(Error::Unknown(id))?;
+        if pinned {
+            self.admit_pin(&file)?;
+        }
+        let recorded = self.record_pin(&file, pinned);
+        self.update_tenant(&file);
+        recorded
+    }
+
+    fn record_pin(&self, file: &CachedFile, pinned: bool) -> Result<(), Error> {
+        let id = file.id();
         let (tier, weight) = {
             let mut state = file.state.lock();
             state.check(id)?;
@@ -416,6 +435,7 @@ impl Store {
                     retired.tier.fail(error, 0);
                 }
                 retired.tier.policy.lock().remove(id);
+                self.update_tenant(&retired.file);
                 let mut shard = self.shard(id).lock();
                 if shard
                     .get(&id)

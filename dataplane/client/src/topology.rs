@@ -6,7 +6,7 @@ use crate::{
     placement::{Candidate, homes},
 };
 use forebay_proto::{convert::mount_from_wire, v1};
-use forebay_types::{Address, Code, FileId, MountId, ShownMount, WorkerId};
+use forebay_types::{Address, Code, FileId, FileRef, MountId, ShownMount, WorkerId};
 use parking_lot::Mutex;
 use std::{
     collections::HashSet,
@@ -37,6 +37,10 @@ pub struct Topology {
     /// Live workers, in the master's order. Shared with the previous topology, because most stay
     /// the same.
     pub workers: Vec<Arc<WorkerInfo>>,
+    /// What workers enforce. `None` in a cluster without an access policy.
+    pub policy: Option<v1::WorkerPolicy>,
+    /// For a FUSE host with a certificate: the worker of its node.
+    local_worker: Option<WorkerInfo>,
     candidates: Vec<Candidate>,
     version: Option<v1::TopologyVersion>,
 }
@@ -67,6 +71,8 @@ impl Topology {
             cluster,
             mounts,
             workers,
+            policy: None,
+            local_worker: None,
             candidates,
             version: None,
         }
@@ -89,6 +95,15 @@ impl Topology {
             .collect()
     }
 
+    /// The workers from which a FUSE host may read the extent of `file` at `offset`, best first.
+    pub(crate) fn sources(&self, file: &FileRef, offset: u64) -> Vec<&WorkerInfo> {
+        if file.is_isolated {
+            self.local_worker.iter().collect()
+        } else {
+            self.homes(file.id, offset)
+        }
+    }
+
     /// Applies a response of the master. `None`: nothing has changed.
     fn updated(&self, answer: v1::TopologyResponse) -> Result<Option<Topology>> {
         let bad = |what: String| Error::new(Code::Internal, format!("topology: {what}"));
@@ -98,14 +113,18 @@ impl Topology {
         let mounts = answer.mounts.into_iter().map(mount_from_wire);
         let mounts: std::result::Result<Vec<_>, _> = mounts.collect();
         let mounts = mounts.map_err(|status| bad(status.message().to_owned()))?;
-        let mut updated_workers = Vec::with_capacity(answer.workers.len());
-        for worker in answer.workers {
-            updated_workers.push(Arc::new(WorkerInfo {
+        let info = |worker: v1::Worker| {
+            Ok(WorkerInfo {
                 id: WorkerId(worker.id),
                 address: worker.address.parse().map_err(bad)?,
                 capacity: worker.capacity,
-            }));
-        }
+            })
+        };
+        let updated_workers = answer
+            .workers
+            .into_iter()
+            .map(|worker| info(worker).map(Arc::new));
+        let updated_workers = updated_workers.collect::<Result<Vec<_>>>()?;
         let gone: HashSet<u64> = answer.removed.into_iter().collect();
         let replaced: HashSet<WorkerId> = updated_workers.iter().map(|worker| worker.id).collect();
         let kept = |w: &&Arc<WorkerInfo>| {
@@ -121,6 +140,8 @@ impl Topology {
         let version = answer.version.or(self.version.filter(|_| !answer.whole));
         let topology = Topology::of(answer.cluster, mounts, workers);
         let topology = Topology {
+            policy: answer.policy,
+            local_worker: answer.local_worker.map(info).transpose()?,
             version,
             ..topology
         };

@@ -51,18 +51,18 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
 }
 
 fn file(ino: u64, size: u64) -> FileRef {
-    FileRef {
-        id: FileId {
+    FileRef::new(
+        FileId {
             ino: Ino(ino),
             version: ContentVersion(1),
         },
-        mount: MountId(1),
-        key: "k".into(),
-        fingerprint: Fingerprint {
+        MountId(1),
+        "k".into(),
+        Fingerprint {
             size,
             ..Fingerprint::default()
         },
-    }
+    )
 }
 
 fn readers(f: &Fixture, workers: usize) -> (RemoteReader, Vec<FakeWorker>) {

@@ -8,6 +8,7 @@
 //! - `leader`: what exists only while this master leads ([`leader::term::LeaderTerm`]), and what answers otherwise;
 //! - `namespace`: mounts, and directories in sync with their under stores;
 //! - `workers`, `jobs`: registered workers; load, free, pin and warm-up;
+//! - `access`: tickets of nodes, and request limits of tenants;
 //! - `rpc`: the gRPC services; `backup`: copies of the metadata outside of the cluster.
 //!
 //! Invariants: a directory counts as listed only after a complete listing; an error in the middle of a listing
@@ -15,6 +16,7 @@
 //! before the request.
 
 use crate::{
+    access::Authorizer,
     leader::{leadership::Leadership, term::MasterContext},
     metrics::Metrics,
     namespace::mounts::{self, Unreachable},
@@ -46,6 +48,7 @@ use prometheus_client::registry::Registry;
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
+mod access;
 pub mod backup;
 pub mod config;
 pub mod dump;
@@ -142,6 +145,7 @@ impl Master {
                 shutdown.spawn(joining);
             }
             let proposer = Arc::new(Proposer::new(raft));
+            let authorizer = Arc::new(Authorizer::new(machine.clone(), dialer.transport().clone()));
             let context = MasterContext {
                 dialer: dialer.clone(),
                 machine,
@@ -164,6 +168,7 @@ impl Master {
             server::serve(
                 server,
                 MetadataService {
+                    authorizer: authorizer.clone(),
                     leadership: leadership.clone(),
                     proposer: proposer.clone(),
                     hub,
@@ -171,10 +176,13 @@ impl Master {
                     shutdown: shutdown.clone(),
                 },
                 RegistryService {
+                    authorizer: authorizer.clone(),
                     leadership: leadership.clone(),
                     metrics: metrics.clone(),
                 },
                 AdminService {
+                    authorizer,
+                    policy_turn: tokio::sync::Mutex::default(),
                     dialer: dialer.clone(),
                     backups,
                     leadership: leadership.clone(),

@@ -2,7 +2,9 @@
 
 use crate::table::warmup::{WarmupEnd, WarmupSpec};
 use bytes::Bytes;
-use forebay_types::{Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId};
+use forebay_types::{
+    AccessPolicy, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId, SigningKey,
+};
 use serde::{Deserialize, Serialize};
 
 /// An entry of the journal: commands that take effect together. More than one only if all are small
@@ -130,6 +132,12 @@ pub enum Command {
         op: Op,
         /// For a `Rename`: the inode that it moves, and what the under store has under the new name.
         moved: Option<(Ino, Fingerprint)>,
+    },
+    /// Replaces the limits, and the policies of the nodes in `changes`. An empty one removes its node.
+    UpdatePolicy {
+        changes: AccessPolicy,
+        /// Only the first one counts.
+        signing_key: SigningKey,
     },
 }
 

@@ -34,6 +34,7 @@ pub use error::{Error, Result};
 pub use meta::Meta;
 pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
+    policy::StoredPolicy,
     usage::Usage,
     warmup::{Warmup, WarmupEnd, WarmupSpec},
 };

@@ -13,6 +13,7 @@ use crate::{
         counters::Counters,
         inode::{InodeCache, InodeRow},
         mount::Mounts,
+        policy::StoredPolicy,
         problem, schema,
         session::Sessions,
         usage::Usages,
@@ -42,6 +43,7 @@ pub struct Meta {
     applying: Mutex<Applying>,
     // Copies for reads, set after each commit.
     pub(crate) mounts: RwLock<Arc<Mounts>>,
+    pub(crate) policy: RwLock<Option<Arc<StoredPolicy>>>,
     /// The mounts whose options set permissions or owners, which is rare …
     pub(crate) access: RwLock<BTreeMap<MountId, MountAccess>>,
     /// … and whether there is one.
@@ -82,6 +84,7 @@ impl Meta {
         let state = ApplyState {
             counters,
             mounts: Arc::default(),
+            policy: StoredPolicy::load(&*kv)?.map(Arc::new),
             problems: Arc::new(problems),
         };
         let usages = Usages::load(&*kv)?;
@@ -96,6 +99,7 @@ impl Meta {
             hints,
             usages,
             mounts: RwLock::default(),
+            policy: RwLock::default(),
             access: RwLock::default(),
             has_access: AtomicBool::new(false),
             applying: Mutex::new(Applying {
@@ -199,6 +203,7 @@ impl Meta {
             *self.access.write() = access;
             *self.mounts.write() = Arc::clone(&state.mounts);
         }
+        self.policy.write().clone_from(&state.policy);
         self.root.store(state.counters.root.0, Ordering::Release);
         self.inodes.store(state.counters.inodes, Ordering::Release);
         self.pins.store(state.counters.pins, Ordering::Release);

@@ -14,6 +14,7 @@ use crate::{
         edge::{self, Origin},
         inode::{self, InodeRow},
         mount::MountRow,
+        policy::StoredPolicy,
         problem, schema,
         session::SessionRow,
         usage::Usage,
@@ -22,7 +23,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_kv::Read;
-use forebay_types::{Attr, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId};
+use forebay_types::{Attr, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId, SessionId};
 use std::{ops::ControlFlow, sync::Arc, sync::atomic::Ordering};
 
 /// Where a directory's entries come from, and how fresh they are.
@@ -312,6 +313,43 @@ impl Meta {
             path.push(b'/');
         }
         Ok(Some(path))
+    }
+
+    /// The absolute path that an inode has, or had before it became an orphan; empty for the root. Reads cached
+    /// rows, so it is cheap enough for every request. `None` for unknown inodes.
+    pub fn last_path(&self, ino: Ino) -> Result<Option<Vec<u8>>> {
+        // Collected backwards.
+        let mut path = Vec::with_capacity(128);
+        let (mut at, root) = (self.inner(ino), self.inner(Ino::ROOT));
+        while at != root {
+            let Some(row) = self.row(at)? else {
+                return Ok(None);
+            };
+            let Some(place) = &row.place else { break };
+            path.extend(place.name.as_bytes().iter().rev());
+            path.push(b'/');
+            at = place.parent;
+        }
+        path.reverse();
+        Ok(Some(path))
+    }
+
+    /// `None` if no policy was ever set.
+    pub fn policy(&self) -> Option<Arc<StoredPolicy>> {
+        self.policy.read().clone()
+    }
+
+    /// The reason why a tenant gets no more files, if it has reached its limit.
+    pub fn file_limit(&self, tenant: &str) -> Option<String> {
+        let mounts = self.mounts.read().clone();
+        self.policy()?.file_limit(tenant, &mounts, &self.usages)
+    }
+
+    /// The client that opened a session; `None` if the session is unknown.
+    pub fn session_client(&self, session: SessionId) -> Result<Option<String>> {
+        let row = self.kv.get(&schema::session(session))?;
+        let row = row.map(|row| schema::decode::<SessionRow>(&row, "session"));
+        Ok(row.transpose()?.map(|row| row.client))
     }
 
     /// Whether the inode or a directory above it is pinned.

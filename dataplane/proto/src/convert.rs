@@ -175,6 +175,8 @@ impl From<types::FileRef> for v1::FileRef {
             mount: f.mount.0,
             key: f.key,
             fingerprint: Some(f.fingerprint.into()),
+            is_isolated: f.is_isolated,
+            signature: f.signature,
         }
     }
 }
@@ -199,6 +201,8 @@ impl TryFrom<v1::FileRef> for types::FileRef {
             mount: MountId(f.mount),
             key: f.key,
             fingerprint: fp.into(),
+            is_isolated: f.is_isolated,
+            signature: f.signature,
         })
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod convert;
+pub mod policy;
 
 /// Version 1 of the interface.
 #[allow(

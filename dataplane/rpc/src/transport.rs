@@ -5,6 +5,7 @@ use crate::{
     identity::{Identity, Refused, Shown, principal},
     per_address::PerAddress,
 };
+use forebay_types::Principal;
 use prometheus_client::registry::Registry;
 use rustls::pki_types::{CertificateDer, ServerName};
 use std::{
@@ -69,12 +70,24 @@ impl Transport {
         );
     }
 
-    /// The cluster that this process belongs to, if it has a certificate that says so.
-    pub(crate) fn cluster(&self) -> Option<String> {
+    /// Counts a call that a service has refused because of who made it.
+    pub fn count_refusal(&self) {
+        if let Transport::Tls(identity) = self {
+            identity.refused.calls.inc();
+        }
+    }
+
+    /// Who this process is, if it has a certificate.
+    pub fn principal(&self) -> Option<Arc<Principal>> {
         let Transport::Tls(identity) = self else {
             return None;
         };
-        identity.principal()?.cluster().map(str::to_owned)
+        identity.principal()
+    }
+
+    /// The cluster that this process belongs to, if it has a certificate that says so.
+    pub(crate) fn cluster(&self) -> Option<String> {
+        self.principal()?.cluster().map(str::to_owned)
     }
 
     /// Resolves when others can know who this process is.

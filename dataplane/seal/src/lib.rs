@@ -6,6 +6,8 @@
 //! mount do not open there. The nonce, in front, is an HMAC of path and credentials (as in RFC 5297): the same
 //! credentials sealed again are the same bytes, so that the nonce tells whether a mount has them.
 
+pub mod reference;
+
 use forebay_types::{Credentials, Sealed};
 use ring::{
     aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},

@@ -44,21 +44,33 @@ pub struct FileRef {
     pub key: Bytes,
     /// What the under store must still say of the key (`fingerprint.size` is the file's size).
     pub fingerprint: Fingerprint,
+    /// The bytes must neither come from another node nor go to one.
+    pub is_isolated: bool,
+    /// The masters' signature of all other fields; empty in a cluster without an access policy.
+    pub signature: Bytes,
 }
 
 impl FileRef {
+    /// A reference that is not signed yet.
+    pub fn new(id: FileId, mount: MountId, key: Bytes, fingerprint: Fingerprint) -> FileRef {
+        FileRef {
+            id,
+            mount,
+            key,
+            fingerprint,
+            is_isolated: false,
+            signature: Bytes::new(),
+        }
+    }
+
     /// A file of which only its attributes are known. Such a reference opens what is whole on a node, and
     /// nothing else.
     pub fn unlocated(id: FileId, size: u64) -> FileRef {
-        FileRef {
-            id,
-            mount: MountId(0),
-            key: Bytes::new(),
-            fingerprint: Fingerprint {
-                size,
-                ..Fingerprint::default()
-            },
-        }
+        let fingerprint = Fingerprint {
+            size,
+            ..Fingerprint::default()
+        };
+        FileRef::new(id, MountId(0), Bytes::new(), fingerprint)
     }
 
     /// Whether it says where the bytes can be fetched from.

@@ -1,8 +1,9 @@
 //! The mount table's vocabulary.
 
-use crate::{Attr, FileKind, Quotas, Sealed, SealedId};
+use crate::{Attr, FileKind, Quotas, Sealed, SealedId, policy::tenant_of};
 use forebay_ufs_spec::{
-    DIR_MODE, FILE_MODE, GID, QUOTA, StoreOption, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+    DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, StoreOption, UID, WRITE, WRITE_BACK, WRITE_OFF,
+    parse_mode,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
@@ -67,6 +68,18 @@ impl<C: PartialEq> MountSpec<C> {
     pub fn writes_back(&self) -> bool {
         let mode = self.options.get(WRITE.key);
         mode.is_some_and(|mode| mode == WRITE_BACK)
+    }
+
+    /// The tenant whose limits apply.
+    pub fn tenant(&self) -> &str {
+        tenant_of(self.path.as_bytes())
+    }
+
+    /// Whether its data and credentials are only for nodes with a ticket.
+    pub fn is_isolated(&self) -> bool {
+        self.options
+            .get(ISOLATED.key)
+            .is_some_and(|value| value == "true")
     }
 
     /// The quotas that the options set.

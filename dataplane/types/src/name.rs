@@ -28,6 +28,12 @@ pub enum NameError {
 }
 
 impl Name {
+    /// Ends the name of a file that holds the target of a symbolic link (the convention of rclone).
+    pub const LINK_SUFFIX: &[u8] = b".rclonelink";
+
+    /// The name of a file that is never created. A client asks for its key to learn that of its directory.
+    pub const PROBE: &str = ".forebay-new";
+
     /// Most bytes a name may have (`NAME_MAX` of Linux).
     pub const MAX: usize = 255;
 

@@ -3,8 +3,8 @@
 use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID,
-        IDLE_TIMEOUT, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT,
-        StoreOption, UID, ValueType, WRITE, endpoint,
+        IDLE_TIMEOUT, ISOLATED, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
+        SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, endpoint,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
 };
@@ -32,6 +32,7 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        ISOLATED,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,

@@ -3,8 +3,8 @@
 use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, FILE_MODE, GID, IDLE_TIMEOUT,
-        LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, UID,
-        WRITE, endpoint,
+        ISOLATED, LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
+        SYNC_TIMEOUT, UID, WRITE, endpoint,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
 };
@@ -25,6 +25,7 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        ISOLATED,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,

@@ -2,7 +2,7 @@
 
 use crate::{
     option::{
-        CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, LIST_PARALLEL,
+        CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL,
         REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID, ValueType,
     },
     store::{Authority, Capabilities, StoreSpec},
@@ -28,6 +28,7 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        ISOLATED,
         REQUEST_TIMEOUT,
         SYNC_TIMEOUT,
         IDLE_TIMEOUT,

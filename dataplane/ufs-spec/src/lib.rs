@@ -15,8 +15,8 @@ pub mod local;
 pub mod s3;
 
 pub use option::{
-    DIR_MODE, DefaultValue, FILE_MODE, GID, QUOTA, SYNC_TIMEOUT, StoreOption, UID, ValueType,
-    WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
+    DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, QUOTA, SYNC_TIMEOUT, StoreOption, UID,
+    ValueType, WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec};
 

@@ -236,6 +236,15 @@ pub const QUOTA: StoreOption = StoreOption::new(
 )
 .not_in_datasets();
 
+/// Keeps data and credentials on the nodes that use them. Masters with an access policy read it.
+pub const ISOLATED: StoreOption = StoreOption::new(
+    "isolated",
+    ValueType::Boolean,
+    DefaultValue::Value("false"),
+    "Set by the operator from `spec.isolated` of the Dataset; has no effect without Kubernetes",
+)
+.not_in_datasets();
+
 /// Permissions in octal digits, such as `0755`.
 pub fn parse_mode(text: &str) -> Option<u16> {
     let digits = text.bytes().all(|digit| matches!(digit, b'0'..=b'7'));

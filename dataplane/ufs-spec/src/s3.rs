@@ -4,8 +4,8 @@ use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE,
         DefaultValue::{Described, Value},
-        FILE_MODE, GID, IDLE_TIMEOUT, LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES,
-        RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, endpoint,
+        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT,
+        RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, endpoint,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
 };
@@ -56,6 +56,7 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        ISOLATED,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,

@@ -295,10 +295,7 @@ impl Vfs {
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
-        let Some(local) = &self.local else {
-            return self.finish(handle, self.remote.read(handle.file(), range).await);
-        };
-        if let Source::Cached { file, lease, .. } = handle.source() {
+        if let (Source::Cached { file, lease, .. }, Some(local)) = (handle.source(), &self.local) {
             match local.ensure(*lease, range.clone()).await {
                 Ok(Ensured::Present) => {
                     let len = (range.end - range.start) as usize;
@@ -316,13 +313,27 @@ impl Vfs {
                 }
             }
         }
-        let file = if handle.file().is_located() {
-            handle.file().clone()
-        } else {
-            let ino = handle.file().id.ino;
-            self.namespace.file_ref(ino, true).await?
-        };
-        self.finish(handle, local.read(&file, range).await)
+        let file = handle.file();
+        if file.is_located() {
+            match self.read_uncached(file, range.clone()).await {
+                // The file was opened before the cluster had an access policy.
+                Err(error) if error.code == Code::PermissionDenied && file.signature.is_empty() => {
+                }
+                read => return self.finish(handle, read),
+            }
+        }
+        let located = self.namespace.file_ref(file.id.ino, true).await?;
+        if located.id != file.id {
+            return Err(self.stale_handle(handle));
+        }
+        self.finish(handle, self.read_uncached(&located, range).await)
+    }
+
+    async fn read_uncached(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
+        match &self.local {
+            Some(local) => local.read(file, range).await,
+            None => self.remote.read(file, range).await,
+        }
     }
 
     /// Has the rest of an open file cached, before the under store loses its content. Where the cache cannot take it,

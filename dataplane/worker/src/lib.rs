@@ -115,7 +115,10 @@ impl Worker {
             // Other nodes may call as soon as the master knows this worker.
             let server = Server::bind(&config.listen, dialer.transport()).await?;
             let address = server.address().clone();
-            let service = WorkerDataServer::new(WorkerService::new(engine.clone()));
+            let service = WorkerDataServer::new(WorkerService::new(
+                engine.clone(),
+                dialer.transport().clone(),
+            ));
             let routes = Routes::new(service.max_decoding_message_size(MAX_MESSAGE));
             server
                 .guarded(may_call)

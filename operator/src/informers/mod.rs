@@ -46,6 +46,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use tokio::sync::watch;
 
 /// The watched objects.
 pub(crate) struct Informers {
@@ -59,6 +60,10 @@ pub(crate) struct Informers {
     classes: Store<StorageClass>,
     pub(crate) volumes: Store<PersistentVolume>,
     pub(crate) pods: Store<ObservedPod>,
+    /// Pods of users that have a node and a claim.
+    pub(crate) claim_users: Store<ObservedPod>,
+    /// Notified of changes that may concern an access policy.
+    pub(crate) access: watch::Sender<()>,
     pub(crate) config_maps: Store<ConfigMap>,
     services: Store<PartialObjectMeta<Service>>,
     budgets: Store<PartialObjectMeta<PodDisruptionBudget>>,
@@ -105,6 +110,7 @@ impl Informers {
     pub(crate) fn watch(client: &Client, queues: &Queues, reflector: &Reflector<'_>) -> Informers {
         let ours = || watcher::Config::default().labels(&format!("{MANAGED_BY}={MANAGER}"));
         let all = watcher::Config::default;
+        let access = watch::Sender::new(());
         let policies = {
             let queue = queues.policies.clone();
             let changed = move |policy: &WarmupPolicy| queue.push(&Key::of(policy));
@@ -176,7 +182,9 @@ impl Informers {
         let clusters = {
             let (queues, versions, datasets) =
                 (queues.clone(), Versions::default(), datasets.clone());
+            let access = access.clone();
             let changed = move |cluster: &CacheCluster| {
+                access.send_replace(());
                 let key = Key::of(cluster);
                 queues.clusters.push(&key);
                 if versions.changed(&key, &cluster.metadata) {
@@ -207,9 +215,11 @@ impl Informers {
             },
             volumes: {
                 let (queue, notify) = (queues.claims.clone(), of_dataset(queues));
+                let access = access.clone();
                 let changed = move |volume: &PersistentVolume| {
+                    access.send_replace(());
                     notify(volume.meta());
-                    if let Some(claim) = holder(volume) {
+                    if let Some(claim) = volume::holder(volume) {
                         queue.push(&claim);
                     }
                 };
@@ -217,9 +227,27 @@ impl Informers {
             },
             pods: {
                 let notify = of_cluster(queues);
-                let changed = move |pod: &ObservedPod| notify(pod.meta());
+                let access = access.clone();
+                let changed = move |pod: &ObservedPod| {
+                    access.send_replace(());
+                    notify(pod.meta());
+                };
                 reflector.objects(client.clone(), ours(), ObservedPod::shrink, changed)
             },
+            claim_users: {
+                let access = access.clone();
+                let changed = move |_: &ObservedPod| access.send_replace(());
+                let scheduled = all().fields("spec.nodeName!=");
+                let has_claim = |pod: &ObservedPod| pod.claims().next().is_some();
+                reflector.selected(
+                    client.clone(),
+                    scheduled,
+                    has_claim,
+                    ObservedPod::shrink_to_claims,
+                    changed,
+                )
+            },
+            access,
             config_maps: {
                 let notify = of_dataset(queues);
                 let changed = move |map: &ConfigMap| notify(map.meta());
@@ -267,6 +295,7 @@ impl Informers {
             self.budgets.wait_until_ready(),
             self.network_policies.wait_until_ready(),
             self.classes.wait_until_ready(),
+            self.claim_users.wait_until_ready(),
         );
         ready.0.is_ok() && ready.1.is_ok() && ready.2.is_ok() && ready.7.is_ok() && ready.11.is_ok()
     }
@@ -345,7 +374,7 @@ impl Informers {
         };
         let user_volumes = self.volumes.state_filter(of).into_iter();
         let user_volumes = user_volumes.map(|volume| {
-            let claim = holder(&volume).filter(|key| {
+            let claim = volume::holder(&volume).filter(|key| {
                 let claim = self.claims.get(&Ref::new(&key.name).within(&key.namespace));
                 let has_it =
                     |claim: &PersistentVolumeClaim| volume::name(&uid(claim)) == volume.name_any();
@@ -416,12 +445,6 @@ fn dataset_key_of(policy: &WarmupPolicy) -> Key {
         policy.namespace().unwrap_or_default(),
         &policy.spec.dataset_ref.name,
     )
-}
-
-/// The claim that a volume is for.
-fn holder(volume: &PersistentVolume) -> Option<Key> {
-    let claim = volume.spec.as_ref()?.claim_ref.as_ref()?;
-    Some(Key::new(claim.namespace.clone()?, claim.name.clone()?))
 }
 
 /// Whether a claim is ours, or was created from a Dataset by a user.

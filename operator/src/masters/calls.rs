@@ -134,6 +134,7 @@ async fn make(masters: &MasterGroup, call: Call) -> Result<(), CallError> {
 }
 
 async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
+    masters.mounts_allowed().await;
     let request = mount_request(&wanted.spec());
     let mount = |mut admin: Admin| async move { admin.mount(request).await };
     masters.call("mount", mount).await.map(|_| ())

@@ -21,12 +21,15 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
+use tokio::sync::watch;
 use tonic::{Status, transport::Channel};
 
 /// The masters of a cluster.
 pub(crate) struct MasterGroup {
     names: Names,
     observed: AtomicBool,
+    /// False until the masters have an access policy: without one, every node could read a new mount.
+    may_mount: watch::Sender<bool>,
     settings: RwLock<Settings>,
     view: RwLock<Arc<View>>,
     /// Changes by calls that the view may not show yet; locked while a view is replaced.
@@ -50,6 +53,7 @@ impl MasterGroup {
         MasterGroup {
             names,
             observed: AtomicBool::new(false),
+            may_mount: watch::Sender::new(false),
             settings: RwLock::default(),
             view: RwLock::new(Arc::new(View {
                 seen: now,
@@ -83,6 +87,16 @@ impl MasterGroup {
     /// Notes that they have been sent a request. True: it was the first.
     pub(super) fn set_observed(&self) -> bool {
         !self.observed.swap(true, Ordering::AcqRel)
+    }
+
+    pub(super) fn allow_mounts(&self) {
+        self.may_mount.send_replace(true);
+    }
+
+    /// Waits until mounts may be created.
+    pub(super) async fn mounts_allowed(&self) {
+        // The sender is ours and does not end.
+        let _ = self.may_mount.subscribe().wait_for(|may| *may).await;
     }
 
     /// What they reported last.

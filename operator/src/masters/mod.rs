@@ -1,6 +1,7 @@
 //! The masters of every cluster: what they report, calls to their leaders, and probes of under
 //! stores.
 
+mod access;
 pub(crate) mod calls;
 pub(crate) mod group;
 pub(crate) mod monitor;

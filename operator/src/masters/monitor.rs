@@ -5,6 +5,7 @@ use crate::{
     clock,
     informers::{Informers, Queues},
     masters::{
+        access,
         calls::remove_warmup,
         group::{MasterGroup, Settings},
         probe,
@@ -46,6 +47,8 @@ pub type Dial = Arc<dyn Fn(&Names, u64) -> Result<Address, String> + Send + Sync
 pub(crate) struct MasterMonitor {
     dialer: Dialer,
     dial: Dial,
+    /// Processes of a version before 0.2.0 may be running, which know no access policy.
+    pub(crate) is_upgrading: bool,
     queues: Queues,
     shutdown: Shutdown,
     informers: Weak<Informers>,
@@ -62,6 +65,7 @@ impl MasterMonitor {
     pub(crate) fn new(
         dialer: Dialer,
         dial: Dial,
+        is_upgrading: bool,
         queues: Queues,
         informers: &Arc<Informers>,
         shutdown: Shutdown,
@@ -69,6 +73,7 @@ impl MasterMonitor {
         MasterMonitor {
             dialer,
             dial,
+            is_upgrading,
             queues,
             shutdown,
             informers: Arc::downgrade(informers),
@@ -98,6 +103,13 @@ impl MasterMonitor {
             monitored.task.spawn(observing);
             let probing = probe::run(Arc::clone(masters), self.queues.datasets.clone());
             monitored.task.spawn(probing);
+            if self.is_upgrading {
+                masters.allow_mounts();
+            } else if let Some(informers) = self.informers.upgrade() {
+                monitored
+                    .task
+                    .spawn(access::publish(Arc::clone(masters), informers));
+            }
         }
         Arc::clone(masters)
     }

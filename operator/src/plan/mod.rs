@@ -2,6 +2,7 @@
 //! the masters, and conditions. No I/O, no clock, no randomness; the other modules of this crate
 //! act.
 
+pub mod access;
 pub mod admission;
 pub mod certificate;
 pub mod cluster;

@@ -29,7 +29,8 @@ reasons! {
     Accepted AccessDenied ApiServerFailed Binding ChangingMasters CleanupDeferred ClusterNotFound
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting FilesFailed Forbidden GroupsOverlap
     Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
-    InvalidStorageClass InvalidTimeZone InvalidWarmup MastersDown MastersStarting MastersUnavailable ModeNotSupported
+    InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
+    MastersDown MastersStarting MastersUnavailable ModeNotSupported
     MountFailed Mounting NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable Readable Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecretNotFound SecretTooLarge SecretUnreadable Serving

@@ -1,4 +1,4 @@
-use crate::{CachedFile, Error, Lease, Store, index::Index, tier::Tier};
+use crate::{CachedFile, Error, Lease, Store, index::Index, tenant::Reservation, tier::Tier};
 use forebay_kv::Batch;
 use forebay_types::{PAGE_SIZE, PageIndex, page};
 use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
@@ -23,6 +23,8 @@ pub struct PageWriter {
     failed: bool,
     /// Bytes still reserved on the tier.
     reserved: u64,
+    /// The same within the limit of the tenant.
+    share: Reservation,
     lease: Lease,
 }
 
@@ -35,7 +37,7 @@ impl PageWriter {
         disk: File,
         first: PageIndex,
         reserved: u64,
-    ) -> PageWriter {
+share: Reservation,    ) -> PageWriter {
         PageWriter {
             store,
             tier,
@@ -46,7 +48,7 @@ impl PageWriter {
             dirty: false,
             failed: false,
             reserved,
-            lease,
+share,            lease,
         }
     }
 
@@ -109,6 +111,7 @@ impl PageWriter {
         self.crc = 0;
         if !self.skip && self.reserved < len {
             let more = len - self.reserved;
+self.share = self.store.admit_bytes(self.file().mount(), len)?;
             if !self.tier.reserve(more) {
                 self.tier.want(more);
                 return Err(Error::NoSpace(more));
@@ -146,10 +149,12 @@ impl PageWriter {
         if let Some(weight) = weight {
             self.tier.policy.lock().weigh(id, weight);
         }
+        self.store.update_tenant(file);
         self.dirty = false;
         let len = page::page_len(size, page).min(self.reserved);
         self.reserved -= len;
         self.tier.unreserve(len);
+self.share.release(len);
         Ok(())
     }
 }

@@ -45,6 +45,7 @@ impl Store {
             self.trim(&file);
         }
         let mut leased = Vec::new();
+        self.evict_tenants(&mut leased);
         // Slowest first, because demotion from a faster tier needs space there.
         for n in (0..self.tiers.len()).rev() {
             if !self.tiers[n].is_faulty() {
@@ -183,7 +184,7 @@ impl Store {
     }
 
     /// Whether a file may be evicted. Leased files are added to `leased`.
-    fn is_evictable(&self, id: FileId, leased: &mut Vec<FileId>) -> bool {
+    pub(crate) fn is_evictable(&self, id: FileId, leased: &mut Vec<FileId>) -> bool {
         let Some(file) = self.find(id) else {
             return true;
         };
@@ -227,15 +228,27 @@ impl Store {
             self.counters.demoted_files.fetch_add(1, Relaxed);
             return bytes;
         }
+        self.evict_file(&file, tier, need, retired)
+    }
+
+    /// Evicts a file, or only its last `need` bytes. Returns the bytes freed.
+    pub(crate) fn evict_file(
+        &self,
+        file: &Arc<CachedFile>,
+        tier: &Arc<Tier>,
+        need: u64,
+        retired: &mut Vec<RetiredFile>,
+    ) -> u64 {
+        let (id, bytes) = (file.id(), file.cached_bytes());
         if need < bytes
-            && let Some(cut) = self.truncate(&file, tier, need)
+            && let Some(cut) = self.truncate(file, tier, need)
         {
             return cut;
         }
         let evicted = {
             let mut state = file.state.lock();
             let goes = state.is_evictable() && Arc::ptr_eq(&state.tier, tier);
-            if goes { state.retire(&file) } else { None }
+            if goes { state.retire(file) } else { None }
         };
         let Some(evicted) = evicted else {
             self.keep(tier, id);

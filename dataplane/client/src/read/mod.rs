@@ -235,14 +235,14 @@ impl Inner {
         let mut topology = self.topology.get().await?;
         loop {
             let mut failure = None;
-            let mut homes = topology.homes(file.id, at).into_iter();
+            let mut homes = topology.sources(file, at).into_iter();
             while at < range.end {
                 let Some(home) = homes.next() else { break };
                 let extent_end = (at / EXTENT_SIZE + 1) * EXTENT_SIZE;
                 let part = at..range.end.min(extent_end);
                 match self.stream(file, &part, home, &mut at, &mut take).await {
                     // The next extent has homes of its own.
-                    Ok(()) => homes = topology.homes(file.id, at).into_iter(),
+                    Ok(()) => homes = topology.sources(file, at).into_iter(),
                     Err(error) if error.code == Code::Stale => return Err(error),
                     Err(error) => failure = Some(error),
                 }
@@ -251,7 +251,12 @@ impl Inner {
                 return Ok(());
             }
             let failure = failure.unwrap_or_else(|| {
-                let text = format!("read of {}: the cluster has no live worker", file.id);
+                let why = if file.is_isolated {
+                    "an isolated Dataset needs a worker on this node"
+                } else {
+                    "the cluster has no live worker"
+                };
+                let text = format!("read of {}: {why}", file.id);
                 Error::new(Code::Unavailable, text)
             });
             if !failure.code.is_transient() || Instant::now() >= end {

@@ -346,6 +346,7 @@ fn file_ref(attr: &v1::Attr) -> v1::FileRef {
             mtime_ns: 0,
             etag: format!("\"{}\"", attr.ino),
         }),
+        ..v1::FileRef::default()
     }
 }
 
@@ -445,6 +446,13 @@ impl Metadata for FakeMaster {
 
     async fn following(&self, _: Request<v1::FollowingRequest>) -> Answer<v1::FollowingResponse> {
         Err(status(Code::Unsupported, "not needed"))
+    }
+
+    async fn await_ticket(
+        &self,
+        _: Request<v1::AwaitTicketRequest>,
+    ) -> Result<Response<v1::AwaitTicketResponse>, Status> {
+        Ok(Response::new(v1::AwaitTicketResponse {}))
     }
 
     async fn quotas(&self, _: Request<v1::QuotasRequest>) -> Answer<v1::QuotasResponse> {

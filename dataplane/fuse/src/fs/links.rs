@@ -9,25 +9,23 @@ use forebay_types::{Access, Attr, Code, FileKind, Ino, Name};
 use forebay_vfs::{Data, Leased, Listing};
 use std::{sync::Arc, time::Duration};
 
-const SUFFIX: &[u8] = b".rclonelink";
-
 /// Longest target (`PATH_MAX` of Linux).
 const TARGET: u64 = 4096;
 
 /// The name of the file that is a link with this name; none if that would be too long.
 fn stored(name: &Name) -> Option<Name> {
-    Name::new([name.as_bytes(), SUFFIX].concat()).ok()
+    Name::new([name.as_bytes(), Name::LINK_SUFFIX].concat()).ok()
 }
 
 fn too_long() -> Failure {
-    let most = Name::MAX - SUFFIX.len();
+    let most = Name::MAX - Name::LINK_SUFFIX.len();
     let text = format!("the name of a symbolic link is longer than {most} bytes");
     Failure::new(Failure::NAME_TOO_LONG, text)
 }
 
 /// The name of the link that a file is.
 fn shown(name: &Name, attr: &Attr) -> Option<Name> {
-    let link = name.as_bytes().strip_suffix(SUFFIX)?;
+    let link = name.as_bytes().strip_suffix(Name::LINK_SUFFIX)?;
     let is_file = attr.kind == FileKind::File;
     Name::new(link.to_vec()).ok().filter(|_| is_file)
 }

@@ -338,15 +338,15 @@ mod tests {
 
     fn inode(ino: u64, passthrough: bool) -> Inode<Number> {
         let lease = LeaseId(ino);
-        let file = FileRef {
-            id: FileId {
+        let file = FileRef::new(
+            FileId {
                 ino: Ino(ino),
                 version: ContentVersion(1),
             },
-            mount: MountId(1),
-            key: "k".into(),
-            fingerprint: Fingerprint::default(),
-        };
+            MountId(1),
+            "k".into(),
+            Fingerprint::default(),
+        );
         if passthrough {
             return Inode::passthrough(file, Number(ino as u32), Some(lease));
         }

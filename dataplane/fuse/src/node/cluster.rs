@@ -1,6 +1,7 @@
 //! The clusters whose volumes are mounted on the node.
 
 use forebay_client::{Error, Master, ReadAhead, RemoteReader, Result};
+use forebay_proto::v1::AwaitTicketRequest;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
 use forebay_types::{Addresses, ByteSize, Code};
@@ -16,10 +17,28 @@ const LEAST: ByteSize = ByteSize(8 << 20);
 
 /// What the volumes of one cluster share; dropped with the last of them.
 pub(super) struct Cluster {
+    master: Master,
     pub(super) namespace: Namespace,
     pub(super) remote: Arc<RemoteReader>,
     part: Shutdown,
     shares: Arc<Shares>,
+}
+
+impl Cluster {
+    /// Waits until this node may serve a volume, so that no pod starts before it can read.
+    pub(super) async fn await_ticket(&self, volume: &str) -> Result<()> {
+        let ask = || {
+            let (mut metadata, volume) = (self.master.metadata(), volume.to_owned());
+            async move {
+                match metadata.await_ticket(AwaitTicketRequest { volume }).await {
+                    // Masters before version 0.2.0 require no tickets.
+                    Err(status) if status.code() == tonic::Code::Unimplemented => Ok(()),
+                    answer => answer.map(drop),
+                }
+            }
+        };
+        self.master.retrying("ticket", ask).await
+    }
 }
 
 impl Drop for Cluster {
@@ -109,9 +128,10 @@ impl Clusters {
         }
         let share = self.shares.of_one_more()?;
         let part = self.shutdown.part();
-        let namespace =
-            Namespace::connect(Master::new(&self.dialer, masters), share, part.token()).await?;
+        let master = Master::new(&self.dialer, masters);
+        let namespace = Namespace::connect(master.clone(), share, part.token()).await?;
         let cluster = Arc::new(Cluster {
+            master,
             namespace,
             remote: Arc::new(RemoteReader::new(&self.dialer, masters, &self.ahead)),
             part,

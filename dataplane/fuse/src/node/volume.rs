@@ -70,6 +70,8 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         .map_err(|error| Status::internal(error.to_string()))?
         .map_err(|error| Status::failed_precondition(error.to_string()))?;
     let prepared = prepare(node, &volume).await?;
+    let ticket = prepared.cluster.await_ticket(&volume.id).await;
+    ticket.map_err(|error| status(Code::Unavailable, error.message))?;
     let root = prepared.fs.getattr(Ino::ROOT).await;
     root.map_err(|failure| {
         let code = if failure.errno == Code::NotFound.errno() {

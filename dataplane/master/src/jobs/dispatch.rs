@@ -246,12 +246,7 @@ mod tests {
             version: ContentVersion(1),
         };
         let fingerprint = Fingerprint::default();
-        Item::new(FileRef {
-            id,
-            mount: MountId(1),
-            key: "k".into(),
-            fingerprint,
-        })
+        Item::new(FileRef::new(id, MountId(1), "k".into(), fingerprint))
     }
 
     fn fill(dispatch: &mut Dispatch, files: u64) {

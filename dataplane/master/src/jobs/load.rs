@@ -9,13 +9,15 @@ use super::{
     walk::{File, Filter, Found, Unlisted, walk},
 };
 use crate::{
+    access::node::{Need, permits},
     error::{Error, Result},
     metrics::Metrics,
     namespace::tree::{Namespace, Resolved},
     workers::fleet::{Client, FILES, Fleet},
 };
+use forebay_client::Topology;
 use forebay_proto::v1;
-use forebay_types::{Code, FileId, Ino, WorkerId};
+use forebay_types::{Code, FileId, Ino, WorkerId, policy::is_within};
 use std::{
     collections::{HashMap, VecDeque},
     sync::Arc,
@@ -80,15 +82,40 @@ impl Load {
         }
     }
 
+    /// The workers that may cache the files: for isolated mounts, those whose nodes may read all of them.
+    fn workers(&self) -> Result<Topology> {
+        let meta = self.namespace.meta();
+        let path = meta.last_path(self.start.attr.ino)?.unwrap_or_default();
+        let is_isolated = meta.mounts().iter().any(|(_, mount)| {
+            let top = mount.spec.path.as_bytes();
+            mount.spec.is_isolated() && (is_within(&path, top) || is_within(top, &path))
+        });
+        let (topology, none) = match meta.policy().filter(|_| is_isolated) {
+            Some(policy) => {
+                let may_read = |node: &str| {
+                    let node = policy.access.nodes.get(node);
+                    node.is_some_and(|node| permits(&node.tickets, Need::Read, &path))
+                };
+                let topology = self.fleet.workers().topology_of(may_read, Instant::now());
+                (
+                    topology,
+                    "an isolated Dataset is cached only where pods use it: start a pod first",
+                )
+            }
+            None => (
+                self.fleet.topology(),
+                "no worker is registered: start one, or load only the metadata",
+            ),
+        };
+        if topology.workers.is_empty() && !self.metadata_only {
+            return Err(Error::new(Code::Unavailable, none));
+        }
+        Ok(topology)
+    }
+
     /// Runs until everything is loaded, and calls `tell` regularly.
     pub(crate) async fn work(self, mut tell: impl FnMut(&mut Progress) + Send) -> Result<Progress> {
-        let topology = self.fleet.topology();
-        if topology.workers.is_empty() && !self.metadata_only {
-            return Err(Error::new(
-                Code::Unavailable,
-                "no worker is registered: start one, or load only the metadata",
-            ));
-        }
+        let topology = self.workers()?;
         let (out, mut found) = mpsc::channel(16);
         let mut tasks = JoinSet::new();
         let Load {

@@ -55,14 +55,21 @@ impl QuotaCounter {
         }
     }
 
-    /// All quotas of a mount, with the usage that the request asks for.
-    pub(crate) async fn quotas(&self, request: v1::QuotasRequest) -> Result<Vec<v1::Quota>> {
+    /// The quotas of a mount whose prefixes the caller may see, with the usage that the request asks for.
+    pub(crate) async fn quotas(
+        &self,
+        request: v1::QuotasRequest,
+        is_visible: impl Fn(&str) -> bool,
+    ) -> Result<Vec<v1::Quota>> {
         let id = MountId(request.mount);
         let Some(mount) = self.namespace.meta().mount(id) else {
             return Ok(Vec::new());
         };
         let mut quotas = Vec::new();
         for (prefix, limit) in mount.spec.quotas().limits() {
+            if !is_visible(prefix) {
+                continue;
+            }
             let directory = (id, format!("{}/{prefix}", mount.spec.path));
             let prefix = Bytes::copy_from_slice(prefix.as_bytes());
             let (used, is_cached) = if request.recount.contains(&prefix) {

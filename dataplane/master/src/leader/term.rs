@@ -5,6 +5,7 @@
 //! leader in between has done: a listing of an under store that began earlier, for example.
 
 use crate::{
+    access::changes::for_workers,
     error::{Error, Result},
     jobs::{
         quota::QuotaCounter,
@@ -92,6 +93,7 @@ impl MasterContext {
             &shutdown,
         );
         let workers = Arc::new(Workers::new(term, !founded, Instant::now()));
+        workers.set_policy(for_workers(meta));
         shutdown.spawn(reap::run(proposer.clone(), sync.clone()));
         shutdown.spawn(membership::promote(proposer.raft().clone()));
         shutdown.spawn(publish_topology(

@@ -6,7 +6,7 @@ use crate::{
     raft::proposer::Proposer,
 };
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
-use forebay_types::{Code, MountId, MountSpec, SyncPolicy};
+use forebay_types::{Code, MountId, MountSpec, SyncPolicy, policy::is_within};
 use forebay_ufs::{UnderStore, sync_timeout};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
@@ -227,10 +227,7 @@ impl Mounts {
     /// The usage of the mounts at and below `path`, or of the one that contains it.
     pub(crate) fn usage(&self, path: &str) -> Usage {
         let rows = self.meta.mounts();
-        let part_of = |inner: &str, outer: &str| {
-            let rest = inner.strip_prefix(outer.trim_end_matches('/'));
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
+        let part_of = |inner: &str, outer: &str| is_within(inner.as_bytes(), outer.as_bytes());
         let mut found: Vec<MountId> = rows
             .iter()
             .filter(|(_, mount)| part_of(&mount.spec.path, path))

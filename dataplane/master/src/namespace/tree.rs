@@ -10,10 +10,14 @@ use crate::{
     raft::proposer::Proposer,
 };
 use forebay_meta::{Meta, Placed, SmallDirEntry};
+use forebay_seal::reference::Signer;
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name,
 };
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Most entries in a message of a listing.
@@ -55,6 +59,7 @@ pub(crate) struct Namespace {
     sync: Sync,
     proposer: Arc<Proposer>,
     large_listings: Arc<Semaphore>,
+    signer: Arc<OnceLock<Signer>>,
 }
 
 impl Namespace {
@@ -64,6 +69,7 @@ impl Namespace {
             sync,
             proposer,
             large_listings: Arc::new(Semaphore::new(LARGE_LISTINGS)),
+            signer: Arc::default(),
         }
     }
 
@@ -186,10 +192,11 @@ impl Namespace {
         let Some(lease) = self.sync.directory_now(dir)? else {
             return Ok(None);
         };
-        let Some(entries) = self.meta.small_dir(dir, SMALL)? else {
+        let Some(mut entries) = self.meta.small_dir(dir, SMALL)? else {
             return Ok(None);
         };
         let placed = self.meta.attr_within(dir)?.ok_or_else(|| unknown(dir))?;
+        self.sign(entries.iter_mut().filter_map(|entry| entry.file.as_mut()));
         Ok(Some(SmallDir {
             attr: placed.attr,
             parent: placed.dir.map_or(dir, |(parent, _)| parent),
@@ -233,7 +240,23 @@ impl Namespace {
         let next = self.meta.read_dir(dir, Some(&name), count.min(FOLLOWING))?;
         let files = next.into_iter().filter(|(_, a)| a.kind == FileKind::File);
         let files = files.filter_map(|(_, attr)| self.meta.file_ref(attr.ino).transpose());
-        Ok(files.collect::<std::result::Result<_, _>>()?)
+        let mut files = files.collect::<std::result::Result<Vec<_>, _>>()?;
+        self.sign(&mut files);
+        Ok(files)
+    }
+
+    /// Signs references before they leave the master, if the cluster has an access policy.
+    fn sign<'a>(&self, files: impl IntoIterator<Item = &'a mut FileRef>) {
+        let Some(policy) = self.meta.policy() else {
+            return;
+        };
+        let signer = self.signer.get_or_init(|| Signer::new(&policy.signing_key));
+        for file in files {
+            // Workers may still cache files of a mount that is gone, and it may have been isolated.
+            let mount = self.meta.mount(file.mount);
+            file.is_isolated = mount.is_none_or(|mount| mount.spec.is_isolated());
+            signer.sign(file);
+        }
     }
 
     /// Where the under store gets a new file of a directory.
@@ -244,15 +267,15 @@ impl Namespace {
         }
         let state = self.meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
         let none = || Error::new(Code::ReadOnly, "the directory only leads to mounts");
-        Ok(FileRef {
-            id: FileId {
+        Ok(FileRef::new(
+            FileId {
                 ino: Ino(0),
                 version: ContentVersion(0),
             },
-            mount: state.mount.ok_or_else(none)?,
-            key: [&state.prefix, name.as_bytes()].concat().into(),
-            fingerprint: Fingerprint::default(),
-        })
+            state.mount.ok_or_else(none)?,
+            [&state.prefix, name.as_bytes()].concat().into(),
+            Fingerprint::default(),
+        ))
     }
 
     /// What a worker needs to fetch the file. A replaced or removed file is available only to clients that have
@@ -265,7 +288,8 @@ impl Namespace {
                 return Err(Error::new(Code::Stale, text));
             }
         }
-        if let Some(file) = self.meta.file_ref(ino)? {
+        if let Some(mut file) = self.meta.file_ref(ino)? {
+            self.sign([&mut file]);
             return Ok(file);
         }
         Err(match self.meta.attr(ino)?.map(|attr| attr.kind) {
@@ -281,7 +305,7 @@ impl Namespace {
     }
 }
 
-fn unknown(ino: Ino) -> Error {
+pub(crate) fn unknown(ino: Ino) -> Error {
     Error::new(
         Code::NotFound,
         format!("no file or directory has inode {ino}"),

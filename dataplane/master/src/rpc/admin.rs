@@ -2,6 +2,7 @@
 
 use super::{Answer, backup::Backups};
 use crate::{
+    access::{Authorizer, changes},
     error::{Error, Result, blocking},
     jobs::{
         dispatch::Copies, free::free, load::Load, location::location, pin, refresh::refresh,
@@ -21,7 +22,7 @@ use forebay_rpc::{Dialer, caller};
 use forebay_service::audit::Entry;
 use forebay_types::{Address, Code};
 use futures::StreamExt;
-use std::{sync::Arc, time::Instant};
+use std::{collections::BTreeSet, sync::Arc, time::Instant};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -33,6 +34,9 @@ const PROBLEMS: usize = 1_000;
 const PROBLEMS_MAX: usize = 10_000;
 
 pub(crate) struct AdminService {
+    pub(crate) authorizer: Arc<Authorizer>,
+    /// Held while the access policy is replaced.
+    pub(crate) policy_turn: tokio::sync::Mutex<()>,
     pub(crate) dialer: Dialer,
     pub(crate) backups: Backups,
     pub(crate) leadership: Arc<Leadership>,
@@ -174,7 +178,9 @@ impl Admin for AdminService {
         let (now, rows) = (Instant::now(), term.mounts.rows());
         let mut reported = term.workers().usage(now);
         let meta = term.namespace.meta();
-        let usage = rows.iter().map(|(id, _)| {
+        let mut at_file_limit: BTreeSet<_> = rows.iter().map(|(_, m)| m.spec.tenant()).collect();
+        at_file_limit.retain(|tenant| meta.file_limit(tenant).is_some());
+        let usage = rows.iter().map(|(id, mount)| {
             let listed = meta.usage(*id).unwrap_or_default();
             let usage = reported
                 .remove(id)
@@ -182,6 +188,8 @@ impl Admin for AdminService {
                 .with_metadata(*id, listed);
             v1::MountUsage {
                 stale_since_ns: term.namespace.sync().stale_since_ns(*id).unwrap_or(0),
+                at_file_limit: at_file_limit.contains(mount.spec.tenant()),
+                at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),
                 ..usage
             }
         });
@@ -324,6 +332,20 @@ impl Admin for AdminService {
         let refused = term.mounts.check_health(&path).await?.err();
         let refusal = refused.map(|error| refusal(&Error::from(error).into()));
         Ok(Response::new(v1::ProbeMountResponse { refusal }))
+    }
+
+    async fn set_access_policy(
+        &self,
+        request: Request<v1::AccessPolicy>,
+    ) -> std::result::Result<Response<v1::SetAccessPolicyResponse>, Status> {
+        self.metrics.call("SetAccessPolicy");
+        let who = who(&request);
+        let _turn = self.policy_turn.lock().await;
+        let term = self.leadership.confirmed_term().await?;
+        let meta = term.namespace.meta();
+        changes::replace(meta, &self.proposer, request.into_inner().into(), &who).await?;
+        term.workers().set_policy(changes::for_workers(meta));
+        Ok(Response::new(v1::SetAccessPolicyResponse {}))
     }
 
     async fn start_warmup(

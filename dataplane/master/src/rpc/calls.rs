@@ -6,6 +6,7 @@
 
 use super::millis;
 use crate::{
+    access::Authorizer,
     error::{Error, Result},
     leader::source::Source,
     metrics::Metrics,
@@ -25,6 +26,7 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
+use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
 /// Most unanswered calls of a stream.
@@ -37,9 +39,14 @@ pub(super) struct Calls {
     /// `None` once the client has finished.
     incoming: Option<Streaming<v1::CallBatch>>,
     source: Source,
+    authorizer: Arc<Authorizer>,
+    /// The caller, if it is a FUSE host with a certificate.
+    node: Option<String>,
     proposer: Arc<Proposer>,
     metrics: Arc<Metrics>,
     in_flight: usize,
+    /// Calls that wait because their tenant has reached its request limit.
+    delayed: FuturesUnordered<BoxFuture<'static, v1::Call>>,
     /// Reads that wait until everything that was acknowledged before them is applied here.
     early: FuturesUnordered<BoxFuture<'static, (Result<Namespace>, Vec<Read>)>>,
     /// Calls that wait for an under store.
@@ -52,24 +59,46 @@ impl Calls {
     pub(super) fn new(
         incoming: Streaming<v1::CallBatch>,
         source: Source,
+        authorizer: Arc<Authorizer>,
+        node: Option<String>,
         proposer: Arc<Proposer>,
         metrics: Arc<Metrics>,
     ) -> Calls {
         Calls {
             incoming: Some(incoming),
             source,
+            authorizer,
+            node,
             proposer,
             metrics,
             in_flight: 0,
+            delayed: FuturesUnordered::new(),
             early: FuturesUnordered::new(),
             slow: FuturesUnordered::new(),
             operations: FuturesUnordered::new(),
         }
     }
 
-    /// Starts all calls of a message.
-    fn accept(&mut self, calls: Vec<v1::Call>, answers: &mut Vec<v1::Answer>) {
+    /// Refuses, delays or starts each call of a message.
+    fn accept(&mut self, mut calls: Vec<v1::Call>, answers: &mut Vec<v1::Answer>) {
         self.in_flight += calls.len();
+        if let Some(node) = self.authorizer.restrict(self.node.as_deref()) {
+            calls.retain_mut(|call| {
+                match call.what.as_mut().map(|what| node.admit_call(what)) {
+                    None | Some(Ok(Duration::ZERO)) => return true,
+                    Some(Ok(turn)) => {
+                        let call = std::mem::take(call);
+                        self.delayed.push(sleep(turn).map(|()| call).boxed());
+                    }
+                    Some(Err(error)) => answers.push(to_answer(call.id, Err(error))),
+                }
+                false
+            });
+        }
+        self.start(calls, answers);
+    }
+
+    fn start(&mut self, calls: Vec<v1::Call>, answers: &mut Vec<v1::Answer>) {
         let mut reads = Vec::new();
         let (mut ids, mut commands) = (Vec::new(), Vec::new());
         for call in calls {
@@ -186,6 +215,9 @@ impl Stream for Calls {
                     Some(Err(_)) => return Poll::Ready(None),
                     None => this.incoming = None,
                 }
+            }
+            while let Poll::Ready(Some(call)) = this.delayed.poll_next_unpin(context) {
+                this.start(vec![call], &mut answers);
             }
             while let Poll::Ready(Some((tree, reads))) = this.early.poll_next_unpin(context) {
                 this.answer(&tree, reads, &mut answers);

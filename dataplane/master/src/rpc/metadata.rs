@@ -2,6 +2,12 @@
 
 use super::{Answer, calls::Calls, listing::Listing};
 use crate::{
+    access::{
+        Authorizer,
+        node::{Need, join, session_client},
+        node_of,
+        watch::WatchFilter,
+    },
     error::Error,
     leader::leadership::Leadership,
     metrics::Metrics,
@@ -13,17 +19,33 @@ use forebay_proto::{
     v1::{self, metadata_server::Metadata},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, Ino, Name};
+use forebay_types::{Code, FileRef, Ino, MountId, Name};
 use futures::{StreamExt, future, stream};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status, Streaming};
 
+/// How long a node waits for a ticket: the kubelet and the operator see a new pod at the same time.
+const TICKET_WAIT: Duration = Duration::from_secs(5);
+const TICKET_POLL: Duration = Duration::from_millis(20);
+
 pub(crate) struct MetadataService {
+    pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) hub: Arc<Hub>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) shutdown: Shutdown,
+}
+
+impl MetadataService {
+    /// Refuses a node that may not read an inode.
+    async fn admit(&self, node: Option<String>, ino: Ino) -> Result<(), Error> {
+        match self.authorizer.restrict(node.as_deref()) {
+            Some(node) => node.admit(Need::Read, &node.path(ino)?).await,
+            None => Ok(()),
+        }
+    }
 }
 
 #[tonic::async_trait]
@@ -33,8 +55,14 @@ impl Metadata for MetadataService {
         request: Request<v1::OpenSessionRequest>,
     ) -> Result<Response<v1::OpenSessionResponse>, Status> {
         self.metrics.call("OpenSession");
-        let client = request.into_inner().client;
+        let node = node_of(&request);
+        let client = node
+            .as_deref()
+            .map_or(request.into_inner().client, session_client);
         let term = self.leadership.term().await?;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            node.admit_opening().await?;
+        }
         match self
             .proposer
             .propose(Command::OpenSession { client })
@@ -58,12 +86,15 @@ impl Metadata for MetadataService {
         request: Request<Streaming<v1::CallBatch>>,
     ) -> Result<Response<Self::CallsStream>, Status> {
         self.metrics.call("Calls");
+        let node = node_of(&request);
         // The stream ends with this term; the next leader answers the calls after it.
         let source = self.leadership.source(wants_any_voter(&request)).await?;
         let shutdown = source.shutdown().clone();
         let calls = Calls::new(
             request.into_inner(),
             source,
+            self.authorizer.clone(),
+            node,
             self.proposer.clone(),
             self.metrics.clone(),
         );
@@ -78,6 +109,7 @@ impl Metadata for MetadataService {
         request: Request<v1::ReadDirRequest>,
     ) -> Result<Response<Self::ReadDirStream>, Status> {
         self.metrics.call("ReadDir");
+        let node = node_of(&request);
         let source = self.leadership.source(wants_any_voter(&request)).await?;
         let tree = source.ready().await?;
         let request = request.into_inner();
@@ -85,6 +117,14 @@ impl Metadata for MetadataService {
         let after = after.map(Name::new).transpose().map_err(Error::from)?;
         let dir = Ino(request.ino);
         let limit = Some(request.limit).filter(|limit| *limit > 0);
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            let path = node.path(dir)?;
+            // FUSE hosts prefetch directories with many lookups, also those above a volume.
+            if request.ahead && !node.permits(Need::Read, &path) {
+                return Ok(Response::new(stream::empty().boxed()));
+            }
+            node.admit(Need::Read, &path).await?;
+        }
         if request.ahead && !tree.is_quickly_listed(dir).await? {
             return Ok(Response::new(stream::empty().boxed()));
         }
@@ -101,12 +141,23 @@ impl Metadata for MetadataService {
 
     async fn watch(
         &self,
-        _request: Request<v1::WatchRequest>,
+        request: Request<v1::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         self.metrics.call("Watch");
+        let node = node_of(&request);
         let leadership = self.leadership.clone();
         let term = leadership.confirmed_term().await?;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            node.admit_opening().await?;
+        }
+        let (authorizer, mut filter) = (self.authorizer.clone(), WatchFilter::default());
         let changes = self.hub.subscribe(term.shutdown.clone());
+        let changes = changes.map(move |mut message| {
+            if let Some(node) = authorizer.restrict(node.as_deref()) {
+                filter.apply(&node, &mut message);
+            }
+            message
+        });
         // Clients keep their leases while messages arrive. A partitioned master misses changes, so it must
         // prove that it leads before it sends a heartbeat.
         let proven = changes.then(move |message| {
@@ -131,8 +182,10 @@ impl Metadata for MetadataService {
         request: Request<v1::FileRef>,
     ) -> Result<Response<v1::ReportStaleResponse>, Status> {
         self.metrics.call("ReportStale");
+        let node = node_of(&request);
         let file = FileRef::try_from(request.into_inner())?;
         let term = self.leadership.confirmed_term().await?;
+        self.admit(node, file.id.ino).await?;
         term.namespace.is_current(file.id.ino, true).await?;
         Ok(Response::new(v1::ReportStaleResponse {}))
     }
@@ -142,8 +195,10 @@ impl Metadata for MetadataService {
         request: Request<v1::FileRef>,
     ) -> Result<Response<v1::IsCurrentResponse>, Status> {
         self.metrics.call("IsCurrent");
+        let node = node_of(&request);
         let file = FileRef::try_from(request.into_inner())?;
         let term = self.leadership.confirmed_term().await?;
+        self.admit(node, file.id.ino).await?;
         let current = term.namespace.is_current(file.id.ino, false).await?;
         Ok(Response::new(v1::IsCurrentResponse { current }))
     }
@@ -153,11 +208,36 @@ impl Metadata for MetadataService {
         request: Request<v1::FollowingRequest>,
     ) -> Result<Response<v1::FollowingResponse>, Status> {
         self.metrics.call("Following");
+        let node = node_of(&request);
         let v1::FollowingRequest { ino, count } = request.into_inner();
         let term = self.leadership.confirmed_term().await?;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            let path = node.path(Ino(ino))?;
+            let slash = path.iter().rposition(|byte| *byte == b'/');
+            node.admit(Need::Read, &path[..slash.unwrap_or(0)]).await?;
+        }
         let files = term.namespace.following(Ino(ino), count as usize)?;
         let files = files.into_iter().map(v1::FileRef::from).collect();
         Ok(Response::new(v1::FollowingResponse { files }))
+    }
+
+    async fn await_ticket(
+        &self,
+        request: Request<v1::AwaitTicketRequest>,
+    ) -> Result<Response<v1::AwaitTicketResponse>, Status> {
+        self.metrics.call("AwaitTicket");
+        let node = node_of(&request);
+        self.leadership.confirmed_term().await?;
+        let deadline = Instant::now() + TICKET_WAIT;
+        while let Some(node) = self.authorizer.restrict(node.as_deref())
+            && !node.has_ticket(&request.get_ref().volume)
+        {
+            if Instant::now() >= deadline {
+                return Err(node.refusal().into());
+            }
+            sleep(TICKET_POLL).await;
+        }
+        Ok(Response::new(v1::AwaitTicketResponse {}))
     }
 
     async fn quotas(
@@ -165,8 +245,22 @@ impl Metadata for MetadataService {
         request: Request<v1::QuotasRequest>,
     ) -> Result<Response<v1::QuotasResponse>, Status> {
         self.metrics.call("Quotas");
+        let node = node_of(&request);
         let term = self.leadership.confirmed_term().await?;
-        let quotas = term.quotas.quotas(request.into_inner()).await?;
+        let request = request.into_inner();
+        let Some(mount) = term.mounts.path(MountId(request.mount)) else {
+            return Ok(Response::new(v1::QuotasResponse::default()));
+        };
+        let node = self.authorizer.restrict(node.as_deref());
+        if let Some(node) = &node {
+            node.admit(Need::Traverse, mount.as_bytes()).await?;
+        }
+        let is_visible = |prefix: &str| {
+            let path = join(mount.clone().into_bytes(), prefix.as_bytes());
+            node.as_ref()
+                .is_none_or(|node| node.permits(Need::Traverse, &path))
+        };
+        let quotas = term.quotas.quotas(request, is_visible).await?;
         Ok(Response::new(v1::QuotasResponse { quotas }))
     }
 
@@ -175,8 +269,13 @@ impl Metadata for MetadataService {
         request: Request<v1::UsageRequest>,
     ) -> Result<Response<v1::UsageResponse>, Status> {
         self.metrics.call("Usage");
+        let node = node_of(&request);
         let term = self.leadership.confirmed_term().await?;
-        let usage = term.mounts.usage(&request.into_inner().path);
+        let path = request.into_inner().path;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            node.admit(Need::Traverse, path.as_bytes()).await?;
+        }
+        let usage = term.mounts.usage(&path);
         Ok(Response::new(v1::UsageResponse {
             files: usage.files,
             bytes: usage.bytes,

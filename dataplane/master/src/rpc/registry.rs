@@ -1,7 +1,12 @@
 //! The gRPC service for registrations, heartbeats and the topology.
 
 use super::millis;
-use crate::{error::Error, leader::leadership::Leadership, metrics::Metrics};
+use crate::{
+    access::{Authorizer, node_of},
+    error::Error,
+    leader::leadership::Leadership,
+    metrics::Metrics,
+};
 use forebay_proto::v1::{self, registry_server::Registry};
 use forebay_rpc::caller;
 use forebay_types::{Code, MountId, Principal};
@@ -9,6 +14,7 @@ use std::{sync::Arc, time::Instant};
 use tonic::{Request, Response, Status};
 
 pub(crate) struct RegistryService {
+    pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) metrics: Arc<Metrics>,
 }
@@ -31,6 +37,7 @@ impl Registry for RegistryService {
         let node = node(&request);
         let request = request.into_inner();
         let term = self.leadership.term().await?;
+        self.authorizer.admit_worker(node.as_deref())?;
         if !request.cluster.is_empty() && request.cluster != term.cluster {
             return Err(Error::new(
                 Code::InvalidArgument,
@@ -63,6 +70,7 @@ impl Registry for RegistryService {
         self.metrics.call("Heartbeat");
         let node = node(&request);
         let term = self.leadership.term().await?;
+        self.authorizer.admit_worker(node.as_deref())?;
         let (workers, now) = (term.workers(), Instant::now());
         let interval = workers.heartbeat(request.into_inner(), node.as_deref(), now);
         Ok(Response::new(v1::HeartbeatResponse {
@@ -77,9 +85,17 @@ impl Registry for RegistryService {
         request: Request<v1::TopologyRequest>,
     ) -> Result<Response<v1::TopologyResponse>, Status> {
         self.metrics.call("Topology");
+        let (host, node) = (node_of(&request), node(&request));
         let term = self.leadership.term().await?;
+        self.authorizer.admit_worker(node.as_deref())?;
         term.publish();
-        let answer = term.workers().answer(&request.into_inner(), Instant::now());
+        let asked = request.into_inner();
+        let mut answer = term.workers().answer(&asked, Instant::now());
+        let is_unchanged = answer.version.is_some() && answer.version == asked.known;
+        if let Some(host) = host.filter(|_| !is_unchanged) {
+            (answer.mounts, answer.policy) = (Vec::new(), None);
+            answer.local_worker = term.workers().of_node(&host);
+        }
         Ok(Response::new(v1::TopologyResponse {
             cluster: term.cluster.clone(),
             ..answer
@@ -91,9 +107,15 @@ impl Registry for RegistryService {
         request: Request<v1::CredentialsRequest>,
     ) -> Result<Response<v1::CredentialsResponse>, Status> {
         self.metrics.call("Credentials");
+        let node = node(&request);
         let id = MountId(request.into_inner().mount);
         let term = self.leadership.term().await?;
+        self.authorizer.admit_worker(node.as_deref())?;
         let row = term.mounts.rows().into_iter().find(|(row, _)| *row == id);
+        if let Some((_, mount)) = &row {
+            self.authorizer
+                .admit_to_store(node.as_deref(), &mount.spec)?;
+        }
         let sealed = row.and_then(|(_, mount)| mount.spec.credentials.clone());
         let sealed = sealed.ok_or_else(|| {
             let text = format!("mount {id} has no credentials of its own");

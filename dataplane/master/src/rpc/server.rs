@@ -31,7 +31,7 @@ pub(crate) fn serve(
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
         .add_service(MetadataServer::new(metadata))
         .add_service(RegistryServer::new(registry))
-        .add_service(AdminServer::new(admin));
+        .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }
 

@@ -240,6 +240,30 @@ impl Workers {
         self.published.read().log.answer(asked, settling)
     }
 
+    /// Publishes the part of the access policy that workers enforce.
+    pub(crate) fn set_policy(&self, policy: Option<v1::WorkerPolicy>) {
+        self.published.write().log.set_policy(policy);
+    }
+
+    /// The worker whose certificate names this node.
+    pub(crate) fn of_node(&self, node: &str) -> Option<v1::Worker> {
+        let known = self.known.lock();
+        let worker = known.values().find(|w| w.node.as_deref() == Some(node))?;
+        Some(to_wire(&worker.info))
+    }
+
+    /// As [`Workers::topology`], with only the workers of some nodes.
+    pub(crate) fn topology_of(&self, is_wanted: impl Fn(&str) -> bool, now: Instant) -> Topology {
+        let known = self.known.lock();
+        let live = known.values().filter(|w| w.is_live(now));
+        let wanted = live.filter(|w| w.node.as_deref().is_some_and(&is_wanted));
+        Topology::new(
+            String::new(),
+            Vec::new(),
+            wanted.map(|w| w.info.clone()).collect(),
+        )
+    }
+
     /// The number of live workers in the published topology.
     pub(crate) fn count(&self) -> usize {
         self.published.read().log.workers()

@@ -22,6 +22,7 @@ pub(crate) type MountRow = (MountId, Arc<MountSpec>);
 pub(crate) struct TopologyLog {
     version: v1::TopologyVersion,
     mounts: Vec<MountRow>,
+    policy: Option<v1::WorkerPolicy>,
     workers: BTreeMap<WorkerId, WorkerInfo>,
     digests: Digests,
     /// The versions that changed a worker, the oldest first …
@@ -36,6 +37,7 @@ impl TopologyLog {
         TopologyLog {
             version: v1::TopologyVersion { term, number: 0 },
             mounts: Vec::new(),
+            policy: None,
             workers: BTreeMap::new(),
             digests: Digests::default(),
             changes: VecDeque::new(),
@@ -89,6 +91,13 @@ impl TopologyLog {
         }
     }
 
+    pub(crate) fn set_policy(&mut self, policy: Option<v1::WorkerPolicy>) {
+        if self.policy != policy {
+            self.policy = policy;
+            self.version.number += 1;
+        }
+    }
+
     /// Answers a client. While the leader is `settling`, no worker is reported as removed.
     pub(crate) fn answer(
         &self,
@@ -98,6 +107,7 @@ impl TopologyLog {
         let version = (!settling).then_some(self.version);
         let answer = v1::TopologyResponse {
             version,
+            policy: self.policy.clone(),
             mounts: self
                 .mounts
                 .iter()

@@ -17,6 +17,8 @@ pub(crate) struct ReportedUsage {
     most: u64,
     opens: u64,
     opens_whole: u64,
+    at_cache_limit: bool,
+    at_pin_limit: bool,
     /// The workers with the most cached bytes, the fullest first.
     holders: BTreeSet<(Reverse<u64>, WorkerId)>,
 }
@@ -30,6 +32,8 @@ impl ReportedUsage {
         add(&mut self.home, counters.home_bytes);
         add(&mut self.opens, counters.opens);
         add(&mut self.opens_whole, counters.opens_whole);
+        self.at_cache_limit |= counters.at_cache_limit;
+        self.at_pin_limit |= counters.at_pin_limit;
         self.most = self.most.max(counters.cached_bytes);
         if counters.cached_bytes > 0 {
             self.holders
@@ -66,7 +70,9 @@ impl ReportedUsage {
             opens: self.opens,
             opens_whole: self.opens_whole,
             holders: holders.collect(),
-            stale_since_ns: 0,
+            at_cache_limit: self.at_cache_limit,
+            at_pin_limit: self.at_pin_limit,
+            ..v1::MountUsage::default()
         }
     }
 }

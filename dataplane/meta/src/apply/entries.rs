@@ -1,7 +1,7 @@
 //! Applies what an under store has: changed and removed entries, and complete listings.
 
 use super::{
-    pin,
+    pin, policy,
     txn::{Fault, Txn},
 };
 use crate::{
@@ -32,6 +32,9 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
     });
     let names: Vec<&Name> = entries.iter().map(|entry| &entry.name).collect();
     let edges = edge::find(txn.kv, dir, &names)?;
+    if edges.iter().any(Option::is_none) {
+        policy::admit_files(txn, owner.mount)?;
+    }
     let rows = rows_to_compare(txn, &entries, &edges)?;
 
     let (mut added, mut replaced, mut updated) = (0, 0, 0);

@@ -18,6 +18,7 @@ pub(crate) mod mount;
 mod namespace;
 mod orphan;
 pub(crate) mod pin;
+mod policy;
 mod problem;
 mod session;
 mod tree;
@@ -120,6 +121,10 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         }
         Command::ForgetChanges { index } => changed::forget(txn, *index),
         Command::Made { op, moved } => namespace::made(txn, op, moved.as_ref()),
+        Command::UpdatePolicy {
+            changes,
+            signing_key,
+        } => Ok(policy::update(txn, changes, *signing_key)),
     }
 }
 

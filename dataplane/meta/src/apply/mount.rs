@@ -1,7 +1,7 @@
 //! Mounts and unmounts.
 
 use super::{
-    problem,
+    policy, problem,
     txn::{Fault, Txn, refused},
 };
 use crate::{
@@ -83,7 +83,7 @@ pub(crate) fn mount(txn: &mut Txn, spec: &MountSpec, configured: bool) -> Result
             forget(txn, id);
             find_ways(txn)?;
         }
-        None => {}
+        None => policy::admit_mount(txn, spec.tenant())?,
     }
     let counters = &mut txn.state.counters;
     let id = MountId(counters.next_mount);

@@ -8,6 +8,7 @@ use crate::{
         edge::{self, Edge},
         inode::{self, InodeCache, InodeRow},
         mount::Mounts,
+        policy::StoredPolicy,
         problem::Totals,
         schema,
         session::Sessions,
@@ -45,6 +46,7 @@ pub(crate) fn refused<T>(code: Code, reason: impl Into<String>) -> Result<T, Fau
 pub(crate) struct ApplyState {
     pub(crate) counters: Counters,
     pub(crate) mounts: Arc<Mounts>,
+    pub(crate) policy: Option<Arc<StoredPolicy>>,
     pub(crate) problems: Arc<BTreeMap<MountId, Totals>>,
 }
 
@@ -59,7 +61,7 @@ struct Slot {
 pub(crate) struct Txn<'a> {
     pub(crate) kv: &'a dyn Kv,
     cache: &'a InodeCache,
-    usages: &'a Usages,
+    pub(crate) usages: &'a Usages,
     pub(crate) state: ApplyState,
     pub(crate) sessions: Sessions,
     pub(crate) batch: Batch,

@@ -257,15 +257,15 @@ impl File {
         let mut key = Vec::with_capacity(prefix.len() + place.name.as_bytes().len());
         key.extend_from_slice(prefix);
         key.extend_from_slice(place.name.as_bytes());
-        Some(FileRef {
-            id: FileId {
+        Some(FileRef::new(
+            FileId {
                 ino,
                 version: self.version,
             },
-            mount: self.mount,
-            key: key.into(),
-            fingerprint: self.fingerprint(),
-        })
+            self.mount,
+            key.into(),
+            self.fingerprint(),
+        ))
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod edge;
 mod etag;
 pub(crate) mod inode;
 pub(crate) mod mount;
+pub(crate) mod policy;
 pub(crate) mod problem;
 pub(crate) mod schema;
 pub(crate) mod session;

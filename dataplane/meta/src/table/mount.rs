@@ -46,6 +46,12 @@ impl Mounts {
             .map(|(id, row)| (*id, row))
     }
 
+    pub(crate) fn of_tenant(&self, tenant: &str) -> impl Iterator<Item = MountId> {
+        let rows = self.rows.iter();
+        let own = rows.filter(move |(_, row)| row.spec.tenant() == tenant);
+        own.map(|(id, _)| *id)
+    }
+
     /// Except `/`, which has no name.
     pub(crate) fn is_mount_point(&self, ino: Ino) -> bool {
         self.points.contains(&ino)

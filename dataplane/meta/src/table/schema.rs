@@ -28,6 +28,8 @@ const WARMUP: u8 = 0x1b;
 const FILE_SYSTEM: u8 = 0x1c;
 const KEPT: u8 = 0x1d;
 const CHANGED: u8 = 0x1e;
+const POLICY: u8 = 0x1f;
+const NODE_POLICY: u8 = 0x20;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -122,6 +124,19 @@ pub(crate) fn file_system(mount: MountId) -> Vec<u8> {
     let mut key = vec![FILE_SYSTEM];
     key.extend_from_slice(&mount.0.to_be_bytes());
     key
+}
+
+/// The signing key and the limits of tenants.
+pub(crate) fn policy() -> Vec<u8> {
+    vec![POLICY]
+}
+
+pub(crate) fn node_policy(node: &str) -> Vec<u8> {
+    [&[NODE_POLICY], node.as_bytes()].concat()
+}
+
+pub(crate) fn node_policies() -> Range<Vec<u8>> {
+    table(NODE_POLICY)
 }
 
 pub(crate) fn warmup(name: &str) -> Vec<u8> {

@@ -311,7 +311,7 @@ impl Vfs {
     /// The mount of a directory, and what the keys of its files begin with.
     pub async fn keys_in(&self, dir: Ino) -> Result<(MountId, Bytes)> {
         // Where the under store would have a new file tells where it has the directory.
-        let nobody = Name::new(".forebay-new").map_err(invalid)?;
+        let nobody = Name::new(Name::PROBE).map_err(invalid)?;
         let new = self.namespace().new_file(dir, &nobody).await?;
         let length = new.key.len() - nobody.as_bytes().len();
         Ok((new.mount, new.key.slice(..length)))

@@ -79,7 +79,9 @@ impl Weighter<Ino, Cached<Arc<Listing>>> for Weight {
 impl Weighter<Ino, Cached<KnownFile>> for Weight {
     fn weight(&self, _: &Ino, known: &Cached<KnownFile>) -> u64 {
         let file = &known.value.file;
-        TABLE_ROW + 192 + (file.key.len() + file.fingerprint.etag.len()) as u64
+        TABLE_ROW
+            + 232
+            + (file.key.len() + file.signature.len() + file.fingerprint.etag.len()) as u64
     }
 }
 

@@ -123,6 +123,7 @@ impl View {
         asked: Instant,
     ) -> FileRef {
         file.key = compact(&file.key);
+        file.signature = compact(&file.signature);
         self.cache.put_file(mark, file.clone(), dir, asked);
         file
     }

@@ -1,6 +1,6 @@
 //! The gRPC service `WorkerData`, for other nodes and the master.
 
-use super::read_stream::ReadStream;
+use super::{read_stream::ReadStream, verifier::Verifier};
 use crate::{bandwidth::BandwidthLimiter, engine::Engine, source::Reach};
 use forebay_client::Error;
 use forebay_proto::{
@@ -10,6 +10,7 @@ use forebay_proto::{
         StatResponse, stat_response, worker_data_server::WorkerData,
     },
 };
+use forebay_rpc::{Transport, caller};
 use forebay_types::{Code, FileId, FileRef};
 use futures::{Stream, StreamExt};
 use std::{pin::Pin, sync::Arc};
@@ -18,14 +19,18 @@ use tonic::{Request, Response, Status, Streaming};
 /// Files of one `Load` call that are loaded at the same time.
 const MAX_LOADS: usize = 64;
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct WorkerService {
     engine: Arc<Engine>,
+    verifier: Verifier,
 }
 
 impl WorkerService {
-    pub fn new(engine: Arc<Engine>) -> WorkerService {
-        WorkerService { engine }
+    pub fn new(engine: Arc<Engine>, transport: Transport) -> WorkerService {
+        WorkerService {
+            engine,
+            verifier: Verifier::new(transport),
+        }
     }
 
     /// Calls `each` for every file, on a thread that may block, and adds up the results.
@@ -58,8 +63,11 @@ impl WorkerService {
             let Some(file) = engine.store.get(id) else {
                 return Ok(None);
             };
-            engine.store.set_pinned(id, pinned)?;
-            Ok(Some(file.cached_bytes()))
+            match engine.store.set_pinned(id, pinned) {
+                // The next heartbeat reports it.
+                Err(forebay_cache::Error::PinLimit(_)) => Ok(None),
+                done => done.map(|()| Some(file.cached_bytes())),
+            }
         })
         .await
     }
@@ -76,8 +84,12 @@ impl WorkerData for WorkerService {
         &self,
         request: Request<ReadRequest>,
     ) -> Result<Response<Self::ReadStream>, Status> {
+        let file = file_of(request.get_ref().file.clone())?;
+        if let Some(caller) = caller(&request) {
+            self.verifier
+                .check(caller, &file, &self.engine.sources.view().topology)?;
+        }
         let request = request.into_inner();
-        let file = file_of(request.file)?;
         let range = request.offset..request.offset.saturating_add(request.length);
         let reach = if request.from_peer {
             Reach::Origin

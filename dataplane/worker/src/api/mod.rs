@@ -5,3 +5,4 @@ pub mod grpc;
 pub mod local;
 mod read_stream;
 pub mod socket;
+mod verifier;

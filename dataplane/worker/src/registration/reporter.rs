@@ -8,8 +8,12 @@ use crate::{
         mounted_store::{MountedStore, OpenStore},
     },
 };
+use forebay_cache::TenantConfig;
 use forebay_client::{Master, Topology};
-use forebay_proto::v1::{MountCounters, Tier, Worker, WorkerCounters};
+use forebay_proto::{
+    policy::limits_from_wire,
+    v1::{MountCounters, Tier, Worker, WorkerCounters},
+};
 use forebay_service::data_dir::DataDir;
 use forebay_types::{Address, FileRef, MountId, ShownMount, WorkerId};
 use futures::{FutureExt, future::BoxFuture};
@@ -96,6 +100,11 @@ impl Registrant for Reporter {
             counters.cached_bytes = bytes.cached;
             counters.home_bytes = bytes.home;
         }
+        for (mount, reached) in self.engine.store.reached_limits() {
+            let counters = mounts.entry(mount).or_default();
+            counters.at_cache_limit = reached.cache;
+            counters.at_pin_limit = reached.pinned;
+        }
         for (mount, (all, whole)) in self.engine.metrics.opens.read() {
             let counters = mounts.entry(mount).or_default();
             counters.opens = all;
@@ -124,6 +133,11 @@ impl Registrant for Reporter {
         let mounts = mounted_stores(&view.mounts, &topology.mounts, &self.open);
         let first = view.topology.cluster.is_empty();
         let removed = view.mounts.keys().any(|id| !mounts.contains_key(id));
+        let (store, tenants) = (self.engine.store.clone(), tenants(topology));
+        self.engine
+            .disk
+            .blocking(move || store.set_tenants(tenants))
+            .await;
         self.engine.sources.set_view(View {
             topology: topology.clone(),
             mounts,
@@ -141,6 +155,29 @@ impl Registrant for Reporter {
                 .await;
         }
     }
+}
+
+/// The tenants whose share of the cache is limited.
+fn tenants(topology: &Topology) -> Vec<TenantConfig> {
+    let Some(policy) = &topology.policy else {
+        return Vec::new();
+    };
+    let limits = limits_from_wire(&policy.limits);
+    let mut mounts = BTreeMap::<&str, Vec<MountId>>::new();
+    for (id, spec) in &topology.mounts {
+        mounts.entry(spec.tenant()).or_default().push(*id);
+    }
+    let tenants = mounts.into_iter().filter_map(|(tenant, mounts)| {
+        let limits = limits.of(tenant);
+        let pinned = limits.pinned.or(limits.cache)?;
+        let cache = limits.cache.unwrap_or(u64::MAX);
+        Some(TenantConfig {
+            mounts,
+            cache,
+            pinned,
+        })
+    });
+    tenants.collect()
 }
 
 /// The under stores of a mount table. A store in use is kept as long as its settings stay the same.

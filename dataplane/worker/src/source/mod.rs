@@ -161,7 +161,7 @@ impl Sources {
     fn steps(&self, file: &FileRef, offset: u64, reach: Reach) -> VecDeque<Step> {
         let mut steps = VecDeque::new();
         let view = self.view();
-        if reach == Reach::Peers && view.topology.workers.len() > 1 {
+        if reach == Reach::Peers && !file.is_isolated && view.topology.workers.len() > 1 {
             let homes = view.topology.homes(file.id, offset);
             let now = Instant::now();
             let mut avoid = self.avoid.lock();

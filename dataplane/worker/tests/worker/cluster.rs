@@ -184,15 +184,15 @@ impl Cluster {
         let object = UnderStore::stat(&*store.unwrap(), key.as_bytes())
             .await
             .unwrap();
-        FileRef {
-            id: FileId {
+        FileRef::new(
+            FileId {
                 ino: Ino(ino),
                 version: ContentVersion(1),
             },
-            mount: MountId(1),
-            key: object.key,
-            fingerprint: object.fingerprint,
-        }
+            MountId(1),
+            object.key,
+            object.fingerprint,
+        )
     }
 
     fn sum(&self, what: impl Fn(&v1::WorkerCounters) -> u64) -> u64 {

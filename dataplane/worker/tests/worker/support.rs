@@ -185,15 +185,15 @@ pub(crate) async fn put(store: &MemStore, key: &str, content: Bytes) -> FileRef 
     static NEXT: AtomicU64 = AtomicU64::new(2);
     store.put(key, content);
     let object = store.stat(key.as_bytes()).await.unwrap();
-    FileRef {
-        id: FileId {
+    FileRef::new(
+        FileId {
             ino: Ino(NEXT.fetch_add(1, Ordering::Relaxed)),
             version: ContentVersion(1),
         },
-        mount: MOUNT,
-        key: object.key,
-        fingerprint: object.fingerprint,
-    }
+        MOUNT,
+        object.key,
+        object.fingerprint,
+    )
 }
 
 /// Waits until something is so, which other tasks bring about.

@@ -122,6 +122,7 @@ impl Registrant for SimulatedWorker {
             home_bytes: 320_000_000_000,
             opens: 100_000 + served * 5,
             opens_whole: 100_000 + served * 4,
+            ..MountCounters::default()
         };
         (1..=4).map(mount).collect()
     }

@@ -1,15 +1,15 @@
 //! The parts of a pod that the operator needs. Whole pods are never kept in memory.
 
 use crate::plan::{
-    name::{COMPONENT, GROUP, WORKER_PORTS},
+    name::{COMPONENT, GROUP, Key, WORKER_PORTS},
     reason::Reason,
 };
 use k8s_openapi::{
-    api::core::v1::{Affinity, ContainerStatus, PodCondition},
+    api::core::v1::{Affinity, ContainerStatus, PersistentVolumeClaimVolumeSource, PodCondition},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use kube::{Resource, ResourceExt};
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 use std::borrow::Cow;
 
 /// A pod without the fields that are not needed.
@@ -33,11 +33,23 @@ pub struct ObservedPodSpec {
     /// Source of `target_node`; dropped.
     #[serde(default)]
     affinity: Option<Affinity>,
+    #[serde(default)]
+    volumes: Vec<ObservedVolume>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ObservedVolume {
+    name: String,
+    persistent_volume_claim: Option<PersistentVolumeClaimVolumeSource>,
+    ephemeral: Option<IgnoredAny>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObservedPodStatus {
+    #[serde(default)]
+    pub phase: String,
     #[serde(default, rename = "podIP")]
     pub pod_ip: Option<String>,
     #[serde(default)]
@@ -109,9 +121,41 @@ impl ObservedPod {
         spec.node_name.as_deref().or(spec.target_node.as_deref())
     }
 
+    /// The claims that it uses; none once it has ended.
+    pub fn claims(&self) -> impl Iterator<Item = Key> {
+        let has_ended = matches!(self.status.phase.as_str(), "Succeeded" | "Failed");
+        let volumes = self.spec.volumes.iter().filter(move |_| !has_ended);
+        volumes.filter_map(|volume| {
+            let name = match &volume.persistent_volume_claim {
+                Some(claim) => claim.claim_name.clone(),
+                None => volume
+                    .ephemeral
+                    .map(|_| format!("{}-{}", self.name_any(), volume.name))?,
+            };
+            Some(Key::new(self.namespace()?, name))
+        })
+    }
+
+    /// Drops everything but name, node and claims.
+    pub fn shrink_to_claims(&mut self) {
+        let (name, namespace) = (self.metadata.name.take(), self.metadata.namespace.take());
+        self.metadata = ObjectMeta {
+            name,
+            namespace,
+            ..ObjectMeta::default()
+        };
+        self.spec.affinity = None;
+        let phase = std::mem::take(&mut self.status.phase);
+        self.status = ObservedPodStatus {
+            phase,
+            ..ObservedPodStatus::default()
+        };
+    }
+
     /// Drops fields that are not needed.
     pub fn shrink(&mut self) {
         self.spec.target_node = self.spec.affinity.take().and_then(target_node);
+        self.spec.volumes = Vec::new();
         self.metadata.managed_fields = None;
         self.metadata.annotations = None;
         self.status.conditions.retain(|c| c.type_ == "PodScheduled");

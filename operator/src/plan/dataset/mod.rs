@@ -31,7 +31,7 @@ use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
 use forebay_proto::v1::MountUsage;
 use forebay_seal::SealKey;
 use forebay_types::{Credentials, Sealed};
-use forebay_ufs_spec::QUOTA;
+use forebay_ufs_spec::{ISOLATED, QUOTA};
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
     jiff::{SignedDuration, Timestamp},
@@ -262,6 +262,15 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
             nodes,
         } => {
             mounts(observed, &mut plan, table, faults, fit);
+            let healthy = plan
+                .findings
+                .iter_mut()
+                .find(|f| f.reason == Reason::Healthy);
+            if let (Some(healthy), Some(message)) =
+                (healthy, status::reached_limits(dataset, usage))
+            {
+                *healthy = Finding::yes(DEGRADED, Reason::LimitReached, message);
+            }
             // Without workers the placement is unknown, and stays as it was.
             if let Some(held) = placement::held(dataset, usage).filter(|_| workers > 0) {
                 let nodes = placement::weights(&held, nodes, workers);
@@ -344,6 +353,11 @@ fn mounts(
         };
         for (name, value) in dataset.spec.write.iter().flat_map(Write::options) {
             wanted.options.entry(name).or_insert(value);
+        }
+        if dataset.spec.isolated {
+            wanted
+                .options
+                .insert(ISOLATED.key.to_owned(), true.to_string());
         }
         let quotas = quota::of_mount(dataset, mount, observed.user_volumes);
         if !quotas.is_empty() {

@@ -2,7 +2,7 @@
 
 use crate::plan::{
     dataset::mount,
-    name::{Key, root},
+    name::{Key, cluster_of, root},
     view,
 };
 use forebay_crds::{CacheStatus, Dataset, DatasetStatus, DatasetSummary, UnderStoreStatus};
@@ -59,6 +59,35 @@ pub fn figures(dataset: &Dataset, usage: Option<&BTreeMap<String, MountUsage>>) 
     status
 }
 
+/// A message about the limits that the namespace of a Dataset has reached, if any.
+pub fn reached_limits(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<String> {
+    let key = Key::of(dataset);
+    // All mounts of a namespace report the same.
+    let usage = dataset
+        .spec
+        .mounts
+        .iter()
+        .find_map(|m| usage.get(&mount::path(&root(&key), &m.path)))?;
+    let limits = [
+        (usage.at_cache_limit, "cache (its files evict each other)"),
+        (usage.at_pin_limit, "pinned (further files are not pinned)"),
+        (usage.at_file_limit, "files (no files can be added)"),
+        (usage.at_request_limit, "requests (they are delayed)"),
+    ];
+    let reached: Vec<_> = limits
+        .into_iter()
+        .filter_map(|(is_reached, text)| is_reached.then_some(text))
+        .collect();
+    (!reached.is_empty()).then(|| {
+        format!(
+            "namespace {} has reached its limit of {}: raise it in spec.limits of CacheCluster {}",
+            key.namespace,
+            reached.join(", "),
+            cluster_of(dataset)
+        )
+    })
+}
+
 /// The synchronization time to report, which is updated rarely: each time is a write.
 fn synced_at(before: &UnderStoreStatus, now: &UnderStoreStatus) -> Option<Time> {
     let same = UnderStoreStatus {
@@ -103,6 +132,7 @@ mod tests {
             opens_whole: 3,
             holders: Vec::new(),
             stale_since_ns: 0,
+            ..MountUsage::default()
         }
     }
 

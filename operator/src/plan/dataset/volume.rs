@@ -8,6 +8,7 @@ use crate::plan::{
     },
 };
 use forebay_crds::{CacheCluster, Dataset};
+use forebay_types::Ticket;
 use k8s_openapi::{
     api::core::v1::{
         CSIPersistentVolumeSource, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm,
@@ -115,6 +116,34 @@ pub fn handle(volume: &PersistentVolume) -> Option<&str> {
 /// The uid of the CacheCluster that serves a PersistentVolume.
 pub fn cluster(volume: &PersistentVolume) -> Option<&str> {
     attribute(volume, "cluster")
+}
+
+/// The claim of a volume, and the ticket for the nodes that use it. `None` once the claim was deleted,
+/// because another claim may have its name.
+pub fn ticket(volume: &PersistentVolume) -> Option<(Key, Ticket)> {
+    let phase = volume.status.as_ref().and_then(|s| s.phase.as_deref());
+    if matches!(phase, Some("Released" | "Failed")) {
+        return None;
+    }
+    let mut path = attribute(volume, "path")?.to_owned();
+    let below = attribute(volume, "subPath").unwrap_or_default().split('/');
+    path.extend(
+        below
+            .filter(|name| !name.is_empty())
+            .flat_map(|name| ["/", name]),
+    );
+    let ticket = Ticket {
+        volume: handle(volume)?.to_owned(),
+        path,
+        writable: attribute(volume, "writable") == Some("true"),
+    };
+    Some((holder(volume)?, ticket))
+}
+
+/// The claim that a volume is for.
+pub fn holder(volume: &PersistentVolume) -> Option<Key> {
+    let claim = volume.spec.as_ref()?.claim_ref.as_ref()?;
+    Some(Key::new(claim.namespace.clone()?, claim.name.clone()?))
 }
 
 /// The directory of a volume that was created for a StorageClass.

@@ -1,0 +1,96 @@
+//! Enforces the access policy (decision 23): a node reaches only the volumes for which it has tickets,
+//! and a tenant makes only as many requests as its limit allows.
+//!
+//! Callers without the certificate of a node or a worker are not restricted here, and neither is anybody
+//! in a cluster that has no policy.
+
+pub(crate) mod changes;
+pub(crate) mod node;
+mod rate;
+pub(crate) mod watch;
+
+use crate::{
+    error::{Error, Result},
+    raft::state_machine::Machine,
+};
+use forebay_rpc::{Transport, caller};
+use forebay_types::{Code, MountSpec, Principal};
+use node::{Need, NodeAccess};
+use rate::RateLimiter;
+use std::{sync::Arc, time::Instant};
+use tonic::Request;
+
+pub(crate) struct Authorizer {
+    machine: Arc<Machine>,
+    /// Counts refusals.
+    transport: Transport,
+    /// Requests by tenant.
+    requests: RateLimiter,
+    /// New sessions and watches by node.
+    openings: RateLimiter,
+}
+
+/// The node whose FUSE host sent a request.
+pub(crate) fn node_of<T>(request: &Request<T>) -> Option<String> {
+    match caller(request)? {
+        Principal::Node(node) => Some(node.clone()),
+        _ => None,
+    }
+}
+
+impl Authorizer {
+    pub(crate) fn new(machine: Arc<Machine>, transport: Transport) -> Authorizer {
+        Authorizer {
+            machine,
+            transport,
+            requests: RateLimiter::default(),
+            openings: RateLimiter::default(),
+        }
+    }
+
+    /// What a node may do now. `None`: the caller is not restricted.
+    pub(crate) fn restrict<'a>(&'a self, node: Option<&'a str>) -> Option<NodeAccess<'a>> {
+        let name = node?;
+        let meta = self.machine.meta();
+        let policy = meta.policy()?;
+        let own = policy.access.nodes.get(name).cloned().unwrap_or_default();
+        Some(NodeAccess {
+            authorizer: self,
+            name,
+            meta,
+            policy,
+            own,
+        })
+    }
+
+    /// Refuses a worker whose pod no longer exists. The error is transient, because a new worker may
+    /// call before the operator does.
+    pub(crate) fn admit_worker(&self, node: Option<&str>) -> Result<()> {
+        match self.restrict(node) {
+            Some(NodeAccess { name, own, .. }) if !own.has_worker => {
+                let text = format!("the operator has not admitted a worker on node {name}");
+                Err(self.refuse(Code::Unavailable, text))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses the credentials of an isolated mount to the worker of a node that does not use it.
+    pub(crate) fn admit_to_store(&self, node: Option<&str>, mount: &MountSpec) -> Result<()> {
+        match self.restrict(node) {
+            Some(node) if mount.is_isolated() => node.check(Need::Traverse, mount.path.as_bytes()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether requests of a tenant were delayed recently.
+    pub(crate) fn is_throttled(&self, tenant: &str) -> bool {
+        self.requests.has_delayed(tenant, Instant::now())
+    }
+
+    fn refuse(&self, code: Code, reason: String) -> Error {
+        self.transport.count_refusal();
+        tracing::debug!(reason, "refused a call");
+        Error::new(code, reason)
+    }
+}

@@ -1,0 +1,230 @@
+//! Decides what the tickets of a node permit.
+
+use super::Authorizer;
+use crate::{
+    error::{Error, Result},
+    namespace::tree::unknown,
+};
+use forebay_meta::{Meta, StoredPolicy};
+use forebay_proto::{
+    convert::operation_from_wire,
+    v1::{self, call::What},
+};
+use forebay_types::{
+    Code, Ino, Name, NodePolicy, Op, SessionId, SetAttr, Ticket, policy::tenant_of,
+};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+/// Sessions and watches that a node may open per second. It needs one of each.
+const OPENINGS: u64 = 10;
+
+/// What a request does with a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// Reads its attributes, which a node also needs of the directories above a volume.
+    Traverse,
+    Read,
+    /// Creates a directory, which may be the directory of a new volume or one above it.
+    Provision,
+    Write,
+}
+
+/// Whether one of the tickets permits that.
+pub(crate) fn permits(tickets: &[Ticket], need: Need, path: &[u8]) -> bool {
+    tickets.iter().any(|ticket| match need {
+        // A FUSE host that misses a directory asks whether it is a symbolic link.
+        Need::Traverse => {
+            ticket.covers(path)
+                || ticket.is_below(path)
+                || path
+                    .strip_suffix(Name::LINK_SUFFIX)
+                    .is_some_and(|link| ticket.is_below(link))
+        }
+        Need::Read => ticket.covers(path),
+        Need::Provision => ticket.writable && (ticket.covers(path) || ticket.is_below(path)),
+        Need::Write => ticket.writable && ticket.covers(path),
+    })
+}
+
+/// The name under which the sessions of a node are recorded.
+pub(crate) fn session_client(node: &str) -> String {
+    format!("node/{node}")
+}
+
+/// A node, and the policy at one moment.
+pub(crate) struct NodeAccess<'a> {
+    pub(super) authorizer: &'a Authorizer,
+    pub(super) name: &'a str,
+    pub(super) meta: Arc<Meta>,
+    pub(super) policy: Arc<StoredPolicy>,
+    pub(super) own: Arc<NodePolicy>,
+}
+
+impl NodeAccess<'_> {
+    /// The path by which access to an inode is decided.
+    pub(crate) fn path(&self, ino: Ino) -> Result<Vec<u8>> {
+        self.meta.last_path(ino)?.ok_or_else(|| unknown(ino))
+    }
+
+    pub(crate) fn permits(&self, need: Need, path: &[u8]) -> bool {
+        permits(&self.own.tickets, need, path)
+    }
+
+    pub(crate) fn has_ticket(&self, volume: &str) -> bool {
+        self.own
+            .tickets
+            .iter()
+            .any(|ticket| ticket.volume == volume)
+    }
+
+    /// The refusal of a request. It must not name the path, which the node may know only by its inode.
+    pub(crate) fn refusal(&self) -> Error {
+        let text = format!(
+            "node {} has no ticket for this access: the operator issues one while a pod on the node uses the volume",
+            self.name
+        );
+        self.authorizer.refuse(Code::PermissionDenied, text)
+    }
+
+    pub(super) fn check(&self, need: Need, path: &[u8]) -> Result<()> {
+        if self.permits(need, path) {
+            Ok(())
+        } else {
+            Err(self.refusal())
+        }
+    }
+
+    /// Checks a request, and waits for its turn among those of its tenant.
+    pub(crate) async fn admit(&self, need: Need, path: &[u8]) -> Result<()> {
+        self.check(need, path)?;
+        wait(self.turn(path)?).await;
+        Ok(())
+    }
+
+    /// Waits until the node may open another session or watch.
+    pub(crate) async fn admit_opening(&self) -> Result<()> {
+        let turn = self
+            .authorizer
+            .openings
+            .reserve(self.name, OPENINGS, Instant::now());
+        wait(turn.ok_or_else(|| self.too_many("node", self.name))?).await;
+        Ok(())
+    }
+
+    /// Checks a call, and returns how long it must wait for its turn.
+    pub(crate) fn admit_call(&self, call: &mut What) -> Result<Duration> {
+        let (need, path) = match call {
+            What::Lookup(lookup) => {
+                let parent = self.path(Ino(lookup.parent))?;
+                lookup.whole = lookup.whole && self.permits(Need::Read, &parent);
+                (Need::Traverse, join(parent, &lookup.name))
+            }
+            What::GetAttr(asked) => (Need::Traverse, self.path(Ino(asked.ino))?),
+            What::Resolve(asked) => (Need::Traverse, asked.path.to_vec()),
+            What::OpenFile(asked) if asked.new_name.is_empty() => {
+                (Need::Read, self.path(Ino(asked.ino))?)
+            }
+            What::OpenFile(asked) if asked.new_name == Name::PROBE => {
+                (Need::Traverse, self.path(Ino(asked.ino))?)
+            }
+            What::OpenFile(asked) => (Need::Write, self.path(Ino(asked.ino))?),
+            What::Operation(operation) => self.target(operation)?,
+        };
+        self.check(need, &path)?;
+        if adds_name(call)
+            && let Some(reason) = self.meta.file_limit(tenant_of(&path))
+        {
+            return Err(self.authorizer.refuse(Code::QuotaExceeded, reason));
+        }
+        self.turn(&path)
+    }
+
+    /// What an operation changes.
+    fn target(&self, operation: &v1::Operation) -> Result<(Need, Vec<u8>)> {
+        let (request, op) = operation_from_wire(operation.clone())
+            .map_err(|status| Error::new(Code::InvalidArgument, status.message()))?;
+        self.check_session(request.session)?;
+        // What the CSI driver sets on the directories that it creates.
+        let for_everybody = SetAttr {
+            mode: Some(0o777),
+            ..SetAttr::default()
+        };
+        Ok(match op {
+            Op::Mkdir { parent, name, .. } => {
+                (Need::Provision, join(self.path(parent)?, name.as_bytes()))
+            }
+            Op::SetAttr { ino, set } if set == for_everybody => (Need::Provision, self.path(ino)?),
+            Op::SetAttr { ino, .. } => (Need::Write, self.path(ino)?),
+            Op::Rename {
+                parent, new_parent, ..
+            } => {
+                self.check(Need::Write, &self.path(new_parent)?)?;
+                (Need::Write, self.path(parent)?)
+            }
+            Op::Create { parent, .. }
+            | Op::Remove { parent, .. }
+            | Op::RemoveDir { parent, .. }
+            | Op::Publish { parent, .. } => (Need::Write, self.path(parent)?),
+        })
+    }
+
+    /// With the session of another node, a caller could read the outcomes of that node's operations, or use
+    /// their numbers so that they have no effect. `Stale` makes a client open a new session.
+    fn check_session(&self, session: SessionId) -> Result<()> {
+        if self.meta.session_client(session)? == Some(session_client(self.name)) {
+            return Ok(());
+        }
+        let text = format!(
+            "node {} has no session {session}: open a new one",
+            self.name
+        );
+        Err(self.authorizer.refuse(Code::Stale, text))
+    }
+
+    fn turn(&self, path: &[u8]) -> Result<Duration> {
+        let tenant = tenant_of(path);
+        let Some(rate) = self.policy.access.limits.of(tenant).requests else {
+            return Ok(Duration::ZERO);
+        };
+        let turn = self
+            .authorizer
+            .requests
+            .reserve(tenant, rate, Instant::now());
+        turn.ok_or_else(|| self.too_many("namespace", tenant))
+    }
+
+    fn too_many(&self, kind: &str, name: &str) -> Error {
+        let text = format!("too many requests of {kind} {name} are waiting");
+        self.authorizer.refuse(Code::Busy, text)
+    }
+}
+
+/// Whether a call starts a new file or directory. Publishing does not, because the under store has the
+/// file by then, and neither does a repeated operation, which may have taken effect.
+fn adds_name(call: &What) -> bool {
+    use v1::operation::Op::{Create, Mkdir};
+    match call {
+        What::OpenFile(asked) => !asked.new_name.is_empty() && asked.new_name != Name::PROBE,
+        What::Operation(asked) => !asked.repeated && matches!(asked.op, Some(Create(_) | Mkdir(_))),
+        _ => false,
+    }
+}
+
+pub(crate) fn join(mut directory: Vec<u8>, name: &[u8]) -> Vec<u8> {
+    if !directory.ends_with(b"/") {
+        directory.push(b'/');
+    }
+    directory.extend_from_slice(name);
+    directory
+}
+
+/// Even a timer of zero length takes a millisecond.
+async fn wait(turn: Duration) {
+    if !turn.is_zero() {
+        sleep(turn).await;
+    }
+}
