@@ -8,7 +8,7 @@ spec:
   mounts:
   - uri: s3://bucket/checkpoints
     options: {endpoint: "http://minio.default:9000"}
-    secretRef: {name: minio-credentials}
+    auth: {secretRef: {name: minio-credentials}}
 ---
 apiVersion: batch/v1
 kind: Job

@@ -15,4 +15,4 @@ spec:
   mounts:
   - uri: s3://bucket/imagenet
     options: {endpoint: "http://minio.default:9000"}
-    secretRef: {name: minio-credentials}
+    auth: {secretRef: {name: minio-credentials}}

@@ -104,6 +104,15 @@ pub struct CacheClusterSpec {
     #[schemars(length(max = 256))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["namespace".into()]))]
     pub limits: Vec<NamespaceLimits>,
+    /// Internal hosts and address ranges at which Datasets may have their stores, such as
+    /// `minio.storage.svc` or `10.20.0.0/16`. Public addresses are always allowed, and private ones for
+    /// Datasets in the cluster's own namespace. Defaults to none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 64),
+        inner(length(max = 253), regex(pattern = "^[-.:a-zA-Z0-9]+(/[0-9]{1,3})?$"))
+    )]
+    pub allowed_endpoints: Vec<String>,
     /// Kerberos identity of masters and workers, for HDFS. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kerberos: Option<Kerberos>,

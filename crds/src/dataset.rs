@@ -1,6 +1,6 @@
 //! Dataset: remote data as a directory.
 
-use crate::{Access, Mount, Percent, Quantity};
+use crate::{Access, Auth, Mount, Percent, Quantity, mount_option};
 use forebay_ufs_spec::{DIR_MODE, FILE_MODE, WRITE, WRITE_THROUGH};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -70,6 +70,7 @@ use serde::{Deserialize, Serialize};
     )
 )]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = mount_option::require_auth)]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.
@@ -84,6 +85,9 @@ pub struct DatasetSpec {
             .message("each mount must have its own path"),
     )]
     pub mounts: Vec<Mount>,
+    /// How mounts authenticate to their stores, unless they have an `auth` of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auth: Option<Auth>,
     /// Namespaces whose PersistentVolumeClaims may use this Dataset, in addition to the Dataset's
     /// own. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,6 +14,7 @@
 )]
 
 mod access;
+mod auth;
 mod cache_cluster;
 mod crd;
 mod dataset;
@@ -30,6 +31,7 @@ mod tier;
 mod warmup_policy;
 
 pub use access::Access;
+pub use auth::Auth;
 pub use cache_cluster::*;
 pub use crd::{crds, unobserved};
 pub use dataset::*;

@@ -1,6 +1,7 @@
 //! Under stores in the directory tree of a Dataset.
 
-use crate::{OptionValue, SyncPolicy, mount_option};
+use crate::{Auth, OptionValue, SyncPolicy, mount_option};
+use forebay_ufs_spec::{ANONYMOUS, store_of};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,9 +30,11 @@ pub struct Mount {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "mount_option::options")]
     pub options: BTreeMap<String, OptionValue>,
-    /// Secret with the credentials.
+    /// How to authenticate to the store. Defaults to `auth` of the Dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(description = mount_option::secret_description())]
+    pub auth: Option<Auth>,
+    /// Deprecated: use `auth.secretRef`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretRef>,
     /// How long cached names, sizes and contents are used before they are compared with the store
     /// again, such as `500ms`, `30s`, `5m` or `12h`. `always` compares on every access, `never`
@@ -42,6 +45,22 @@ pub struct Mount {
 }
 
 impl Mount {
+    /// How it authenticates, given the default of its Dataset. No field is set if the store takes no
+    /// credentials, or the options say that it is public.
+    pub fn auth(&self, default: Option<&Auth>) -> Auth {
+        let is_public = self.options.get(ANONYMOUS.key) == Some(&OptionValue::Boolean(true));
+        if is_public || store_of(&self.uri).is_none_or(|store| store.credentials.is_empty()) {
+            return Auth::default();
+        }
+        if self.secret_ref.is_some() {
+            return Auth {
+                secret_ref: self.secret_ref.clone(),
+                ..Auth::default()
+            };
+        }
+        self.auth.as_ref().or(default).cloned().unwrap_or_default()
+    }
+
     /// The options by the names and in the form that masters use: `path_style` is `true`.
     pub fn store_options(&self) -> BTreeMap<String, String> {
         let options = self.options.iter();

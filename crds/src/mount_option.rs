@@ -76,7 +76,7 @@ fn message(text: String) -> Message {
     Message::Message(text)
 }
 
-/// Adds the rules of a mount: its options are those of its store, and it has credentials.
+/// Adds the rules of a mount: its options are those of its store, and it authenticates in one way.
 pub(crate) fn add_rules(mount: &mut Schema) {
     let mut add = |rule| validate(mount, rule).expect("a rule is JSON");
     for store in stores() {
@@ -94,14 +94,30 @@ pub(crate) fn add_rules(mount: &mut Schema) {
             names.join(", ")
         ))));
     }
-    let private = stores().filter(|store| store.credentials.iter().any(|key| key.required));
-    let private: Vec<_> = private.map(|store| store.scheme).collect();
-    let rule = format!(
-        "!self.uri.matches('^({})://') || has(self.secretRef) != (has(self.options) && has(self.options.anonymous) && self.options.anonymous)",
-        private.join("|")
+    add(
+        Rule::new(format!("{}.filter(x, x).size() <= 1", ways("self")))
+            .message("can have only one of auth, secretRef and the option anonymous: true"),
     );
-    add(Rule::new(rule)
-        .message("requires either secretRef or, for a public bucket, the option anonymous: true"));
+}
+
+/// Adds the rule of a Dataset that no mount falls back to the identity of the nodes.
+pub(crate) fn require_auth(spec: &mut Schema) {
+    let open = stores().filter(|store| store.credentials.is_empty());
+    let open = open.map(|store| format!("m.uri.startsWith('{}://')", store.scheme));
+    let cases: Vec<_> = open.chain([format!("true in {}", ways("m"))]).collect();
+    let rule = Rule::new(format!(
+        "has(self.auth) || self.mounts.all(m, {})",
+        cases.join(" || ")
+    ))
+    .message("each bucket requires auth, in its mount or for the whole Dataset");
+    validate(spec, rule).expect("a rule is JSON");
+}
+
+/// A list in CEL: for each way in which the mount `m` can say how it authenticates, whether it does.
+fn ways(m: &str) -> String {
+    format!(
+        "[has({m}.auth), has({m}.secretRef), has({m}.options) && has({m}.options.anonymous) && {m}.options.anonymous]"
+    )
 }
 
 /// The schema of the URI of a mount.
@@ -140,6 +156,10 @@ fn values(of: ValueType) -> Schema {
         ValueType::Text => text(
             "^[A-Za-z0-9._-]+$",
             "must be letters, digits, '.', '_' and '-'",
+        ),
+        ValueType::Resource => text(
+            "^[A-Za-z0-9._:/@+=,-]+$",
+            "must be the name of a cloud resource",
         ),
         ValueType::Url => text(
             "^https?://[^@?#]+$",
@@ -202,8 +222,7 @@ pub(crate) fn secret_description() -> String {
     });
     format!(
         "Secret with the credentials, in the namespace of the Dataset. Its keys are, {}. Changes of \
-         the Secret take effect without a restart. Required for these stores unless \
-         the option `anonymous` is `true`.",
+         the Secret take effect without a restart.",
         keys.collect::<Vec<_>>().join("; ")
     )
 }

@@ -14,5 +14,5 @@ spec:
   mounts:
   - uri: s3://team-a-models
     options: {region: eu-central-1}
-    secretRef: {name: models-s3}
+    auth: {secretRef: {name: models-s3}}
     sync: 5m

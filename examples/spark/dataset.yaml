@@ -6,6 +6,6 @@ spec:
   mounts:
   - uri: s3://bucket/events
     options: {endpoint: "http://minio.default:9000"}
-    secretRef: {name: minio-credentials}
+    auth: {secretRef: {name: minio-credentials}}
     # New files appear after one minute at the latest.
     sync: 1m

@@ -11,8 +11,12 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  # create: the key of a CacheCluster, once. Nothing is ever changed or deleted.
-  verbs: [list, watch, create]
+  # create, patch: the key of a CacheCluster, and its rotation.
+  verbs: [list, watch, create, patch]
+- apiGroups: [""]
+  # For Datasets with auth.serviceAccountName, always with the audience of a cloud.
+  resources: [serviceaccounts/token]
+  verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -22,8 +26,9 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: forebay-
 subjects:
 - {kind: ServiceAccount, name: forebay-operator, namespace: forebay-system}
 ---
-# The author of a Dataset must be allowed to read the Secrets that it refers to. Otherwise, the operator could be used to
-# bypass RBAC by sending credentials to another endpoint. Checked when a mount gets another Secret or another store.
+# The author of a Dataset must be allowed to read its Secrets, and to create tokens of its ServiceAccounts. Otherwise, the
+# operator could be used to bypass RBAC by sending credentials to another endpoint. Checked when a mount gets other
+# credentials or another store.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -37,20 +42,44 @@ spec:
       resources: [datasets]
       operations: [CREATE, UPDATE]
   variables:
-  # Each Secret with where it is sent.
+  # For each mount: its Secret, its ServiceAccount, and where they are sent.
   - name: before
     expression: >-
-      oldObject == null ? [] : oldObject.spec.mounts.filter(m, has(m.secretRef)).map(m, [m.secretRef.name, m.uri,
-      dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')), dyn(m.?options.?account.orValue(''))])
+      oldObject == null ? [] : oldObject.spec.mounts.filter(m, !m.?options.?anonymous.orValue(false)).map(m, [
+      dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth) ? m.auth.?secretRef.?name.orValue('') : oldObject.spec.?auth.?secretRef.?name.orValue('')),
+      dyn(has(m.secretRef) ? '' : has(m.auth) ? m.auth.?serviceAccountName.orValue('') : oldObject.spec.?auth.?serviceAccountName.orValue('')),
+      dyn(m.uri), dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')), dyn(m.?options.?account.orValue('')),
+      dyn(m.?options.?tokenEndpoint.orValue('')), dyn(m.?options.?roleArn.orValue('')), dyn(m.?options.?identityProvider.orValue('')),
+      dyn(m.?options.?tenantId.orValue('')), dyn(m.?options.?clientId.orValue(''))])
   - name: after
     expression: >-
-      object.spec.mounts.filter(m, has(m.secretRef)).map(m, [m.secretRef.name, m.uri,
-      dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')), dyn(m.?options.?account.orValue(''))])
-  - name: sent
-    expression: "variables.after.filter(s, !(s in variables.before)).map(s, s[0])"
+      object.spec.mounts.filter(m, !m.?options.?anonymous.orValue(false)).map(m, [
+      dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth) ? m.auth.?secretRef.?name.orValue('') : object.spec.?auth.?secretRef.?name.orValue('')),
+      dyn(has(m.secretRef) ? '' : has(m.auth) ? m.auth.?serviceAccountName.orValue('') : object.spec.?auth.?serviceAccountName.orValue('')),
+      dyn(m.uri), dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')), dyn(m.?options.?account.orValue('')),
+      dyn(m.?options.?tokenEndpoint.orValue('')), dyn(m.?options.?roleArn.orValue('')), dyn(m.?options.?identityProvider.orValue('')),
+      dyn(m.?options.?tenantId.orValue('')), dyn(m.?options.?clientId.orValue(''))])
+  - name: secrets
+    expression: "variables.after.filter(s, s[0] != '' && !(s in variables.before)).map(s, s[0])"
+  - name: accounts
+    expression: "variables.after.filter(s, s[1] != '' && !(s in variables.before)).map(s, s[1])"
+  # An expression can afford only two checks, so the right to all names is checked first.
+  - name: anySecrets
+    expression: "authorizer.group('').resource('secrets').namespace(object.metadata.namespace).check('get').allowed()"
+  - name: anyAccounts
+    expression: "authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).check('create').allowed()"
   validations:
-  - expression: "variables.sent.all(n, authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())"
-    messageExpression: "'a Dataset can only use Secrets that its author may read, and you may not read ' + variables.sent.join(', ')"
+  - expression: >-
+      variables.secrets.size() == 0 || variables.anySecrets ||
+      ([variables.secrets[0]] + variables.secrets.filter(n, n != variables.secrets[0])).all(n,
+      authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())
+    messageExpression: "'a Dataset can only use Secrets that its author may read, and you may not read ' + variables.secrets.join(', ')"
+    reason: Forbidden
+  - expression: >-
+      variables.accounts.size() == 0 || variables.anyAccounts ||
+      ([variables.accounts[0]] + variables.accounts.filter(n, n != variables.accounts[0])).all(n,
+      authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(n).check('create').allowed())
+    messageExpression: "'a Dataset can only use ServiceAccounts whose tokens its author may create, and you may not create those of ' + variables.accounts.join(', ')"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -34,6 +34,7 @@ mod metrics;
 pub mod operator;
 pub mod plan;
 mod status;
+mod tokens;
 
 pub use admission::placements::Placements;
 pub use masters::monitor::Dial;

@@ -21,6 +21,7 @@ use crate::{
     metrics::Metrics,
     plan::admission::host_path::HostPaths,
     status::StatusWriter,
+    tokens::TokenCache,
 };
 use forebay_rpc::Dialer;
 use forebay_service::{Shutdown, config::ConfigError, http};
@@ -293,6 +294,7 @@ impl Operator {
             events,
             secrets,
             monitor,
+            tokens: TokenCache::new(self.client.clone()),
             calls: Arc::new(calls),
             placements: Arc::clone(&self.settings.placements),
             started: clock::now(),

@@ -53,13 +53,13 @@ spec: {mounts: [{uri: "s3://bucket/a b/year=2026/a@b//ü", secretRef: {name: s}}
 refused: "spec.mounts[0].options.secretAccessKey: unknown field"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {secretAccessKey: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, listing, requesterPays, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, listing, requesterPays, roleArn, tokenEndpoint, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {account: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, listing, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, listing, identityProvider, tokenEndpoint, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
 spec: {mounts: [{uri: gs://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
-refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, listing, account, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, listing, account, tenantId, clientId, tokenEndpoint, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, retries, retryBudget"
 spec: {mounts: [{uri: az://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
 refused: "spec.mounts[0]: supported options of hdfs:// are user, fileMode, dirMode, uid, gid, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
@@ -86,10 +86,10 @@ spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {fileMode: 493, dir
 refused: "spec.mounts[0].options.region: must be letters, digits, '.', '_' and '-'"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {region: "eu central"}}]}
 ---
-refused: 'spec.mounts[0]: requires either secretRef or, for a public bucket, the option anonymous: true'
+refused: 'spec: each bucket requires auth, in its mount or for the whole Dataset'
 spec: {mounts: [{uri: s3://a}]}
 ---
-refused: 'spec.mounts[0]: requires either secretRef or, for a public bucket, the option anonymous: true'
+refused: 'spec.mounts[0]: can have only one of auth, secretRef and the option anonymous: true'
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {anonymous: true}}]}
 ---
 accepted: not anonymous
@@ -106,3 +106,22 @@ spec: {mounts: [{uri: s3://a, secretRef: {name: s}, sync: always}]}
 ---
 accepted: the CacheCluster with the name default
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}}], access: null}
+---
+accepted: auth of the Dataset is the default of its mounts
+spec:
+  auth: {serviceAccountName: trainer}
+  mounts:
+  - {uri: s3://a, options: {roleArn: "arn:aws:iam::123456789012:role/reader"}}
+  - {path: /public, uri: gs://b, auth: {anonymous: true}}
+---
+refused: "spec.auth: requires exactly one of secretRef, serviceAccountName and anonymous: true"
+spec: {auth: {anonymous: false}}
+---
+refused: "spec.auth: requires exactly one of secretRef, serviceAccountName and anonymous: true"
+spec: {auth: {serviceAccountName: trainer, secretRef: {name: s}}}
+---
+refusedEdit: "spec.isolated: cannot be changed: create another Dataset"
+spec: {isolated: true}
+---
+refused: "spec.mounts[0].options.roleArn: must be the name of a cloud resource"
+spec: {mounts: [{uri: s3://a, auth: {serviceAccountName: s}, options: {roleArn: "my role"}}]}

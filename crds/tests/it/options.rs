@@ -10,14 +10,14 @@ fn every_under_store_is_described() {
     let schema = serde_json::to_value(&dataset.unwrap().spec.versions[0].schema).unwrap();
     let spec = &schema["openAPIV3Schema"]["properties"]["spec"]["properties"];
     let mount = &spec["mounts"]["items"]["properties"];
-    let described = |field: &str, text: &str| {
-        let description = mount[field]["description"].as_str().unwrap();
+    let described = |field: &serde_json::Value, text: &str| {
+        let description = field["description"].as_str().unwrap();
         assert!(description.contains(text), "no {text} in {description}");
     };
     for store in STORES.iter().filter(|store| store.capabilities.datasets) {
-        described("uri", store.uri);
+        described(&mount["uri"], store.uri);
         for key in store.credentials {
-            described("secretRef", key.name);
+            described(&mount["auth"]["properties"]["secretRef"], key.name);
         }
         for option in store.options.iter().filter(|option| option.datasets) {
             let name = option_name(option.key);

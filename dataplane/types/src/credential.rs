@@ -5,6 +5,8 @@ use forebay_ufs_spec::store_of;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
 
+const TOKEN: &str = "SERVICE_ACCOUNT_TOKEN";
+
 /// Credentials in the clear, named like environment variables: `AWS_ACCESS_KEY_ID` and so on.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credentials(BTreeMap<String, String>);
@@ -13,6 +15,16 @@ impl Credentials {
     /// These.
     pub fn new(named: BTreeMap<String, String>) -> Credentials {
         Credentials(named)
+    }
+
+    /// A token of a ServiceAccount, to be exchanged for temporary credentials.
+    pub fn of_token(token: String) -> Credentials {
+        Credentials([(TOKEN.to_owned(), token)].into())
+    }
+
+    /// The token of [`Credentials::of_token`].
+    pub fn token(&self) -> Option<&str> {
+        self.get(TOKEN)
     }
 
     /// Those that the under store at `uri` uses.

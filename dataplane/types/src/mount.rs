@@ -3,7 +3,7 @@
 use crate::{Attr, FileKind, Quotas, Sealed, SealedId, policy::tenant_of};
 use forebay_ufs_spec::{
     DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, StoreOption, UID, WRITE, WRITE_BACK, WRITE_OFF,
-    parse_mode,
+    parse_mode, store_of,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
@@ -68,6 +68,16 @@ impl<C: PartialEq> MountSpec<C> {
     pub fn writes_back(&self) -> bool {
         let mode = self.options.get(WRITE.key);
         mode.is_some_and(|mode| mode == WRITE_BACK)
+    }
+
+    /// The options that decide to which service credentials are sent.
+    pub fn service_options(&self) -> impl Iterator<Item = (&String, &String)> {
+        let store = store_of(&self.uri);
+        self.options.iter().filter(move |(key, _)| {
+            store
+                .and_then(|store| store.option(key))
+                .is_some_and(|option| option.selects_service)
+        })
     }
 
     /// The tenant whose limits apply.

@@ -3,10 +3,10 @@
 use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID,
-        IDLE_TIMEOUT, ISOLATED, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, endpoint,
+        IDLE_TIMEOUT, ISOLATED, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
+        SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint, identity,
     },
-    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
+    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
 
 /// The declaration.
@@ -26,6 +26,17 @@ pub static STORE: StoreSpec = StoreSpec {
             "Storage account",
         )
         .selects_service(),
+        identity(
+            "tenant_id",
+            ValueType::Text,
+            "With a ServiceAccount: ID of the Microsoft Entra tenant",
+        ),
+        identity(
+            "client_id",
+            ValueType::Text,
+            "With a ServiceAccount: ID of the application or managed identity that trusts it",
+        ),
+        TOKEN_ENDPOINT,
         WRITE,
         QUOTA,
         FILE_MODE,
@@ -33,6 +44,7 @@ pub static STORE: StoreSpec = StoreSpec {
         UID,
         GID,
         ISOLATED,
+        NETWORKS,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,
@@ -46,6 +58,10 @@ pub static STORE: StoreSpec = StoreSpec {
         CredentialKey::required("AZURE_STORAGE_ACCOUNT_KEY"),
         CA_CERTIFICATE,
     ],
+    federation: Some(Federation {
+        audience: "api://AzureADTokenExchange",
+        options: &["tenant_id", "client_id"],
+    }),
     capabilities: Capabilities {
         datasets: true,
         any_key: true,

@@ -3,10 +3,10 @@
 use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, FILE_MODE, GID, IDLE_TIMEOUT,
-        ISOLATED, LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYNC_TIMEOUT, UID, WRITE, endpoint,
+        ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
+        SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint, identity,
     },
-    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
+    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
 
 /// The declaration.
@@ -19,6 +19,12 @@ pub static STORE: StoreSpec = StoreSpec {
         endpoint("Google Cloud"),
         ANONYMOUS,
         LISTING,
+        identity(
+            "identity_provider",
+            ValueType::Resource,
+            "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`",
+        ),
+        TOKEN_ENDPOINT,
         WRITE,
         QUOTA,
         FILE_MODE,
@@ -26,6 +32,7 @@ pub static STORE: StoreSpec = StoreSpec {
         UID,
         GID,
         ISOLATED,
+        NETWORKS,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,
@@ -40,6 +47,10 @@ pub static STORE: StoreSpec = StoreSpec {
         CredentialKey::required("GOOGLE_SERVICE_ACCOUNT_KEY"),
         CA_CERTIFICATE,
     ],
+    federation: Some(Federation {
+        audience: "https://iam.googleapis.com/{identity_provider}",
+        options: &["identity_provider"],
+    }),
     capabilities: Capabilities {
         datasets: true,
         any_key: true,

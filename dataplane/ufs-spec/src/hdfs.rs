@@ -3,7 +3,8 @@
 use crate::{
     option::{
         CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL,
-        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID, ValueType,
+        NETWORKS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID,
+        ValueType,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -29,6 +30,7 @@ pub static STORE: StoreSpec = StoreSpec {
         UID,
         GID,
         ISOLATED,
+        NETWORKS,
         REQUEST_TIMEOUT,
         SYNC_TIMEOUT,
         IDLE_TIMEOUT,
@@ -38,6 +40,7 @@ pub static STORE: StoreSpec = StoreSpec {
         RETRY_BUDGET,
     ],
     credentials: &[],
+    federation: None,
     capabilities: Capabilities {
         datasets: true,
         any_key: false,

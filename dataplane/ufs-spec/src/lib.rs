@@ -15,10 +15,10 @@ pub mod local;
 pub mod s3;
 
 pub use option::{
-    DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, QUOTA, SYNC_TIMEOUT, StoreOption, UID,
-    ValueType, WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
+    ANONYMOUS, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, NETWORKS, QUOTA, SYNC_TIMEOUT,
+    StoreOption, UID, ValueType, WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
 };
-pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec};
+pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
 
 /// Every under store, in the order of the documentation.
 pub static STORES: &[&StoreSpec] = &[

@@ -13,6 +13,7 @@ pub static STORE: StoreSpec = StoreSpec {
     authority: None,
     options: &[WRITE, QUOTA, FILE_MODE, DIR_MODE, UID, GID],
     credentials: &[],
+    federation: None,
     capabilities: Capabilities {
         datasets: false,
         any_key: false,

@@ -22,6 +22,8 @@ pub struct StoreOption {
 pub enum ValueType {
     /// Letters, digits, `.`, `_` and `-`.
     Text,
+    /// The name of a cloud resource, such as an ARN: text with `:`, `/`, `@`, `+`, `=` and `,`.
+    Resource,
     /// `http://` or `https://`.
     Url,
     /// A file.
@@ -97,7 +99,8 @@ pub(crate) const fn endpoint(default: &'static str) -> StoreOption {
     .selects_service()
 }
 
-pub(crate) const ANONYMOUS: StoreOption = StoreOption::new(
+/// Sends requests without credentials.
+pub const ANONYMOUS: StoreOption = StoreOption::new(
     "anonymous",
     ValueType::Boolean,
     DefaultValue::Value("false"),
@@ -235,6 +238,32 @@ pub const QUOTA: StoreOption = StoreOption::new(
     "Maximum total size of the files in the mount, or in directories of it; further writes fail with `EDQUOT`",
 )
 .not_in_datasets();
+
+/// Limits the addresses to which a mount connects.
+pub const NETWORKS: StoreOption = StoreOption::new(
+    "networks",
+    ValueType::Resource,
+    DefaultValue::Described("all but link-local addresses and metadata services"),
+    "Where the store may be: `public`, `private`, address ranges and host names, with commas",
+)
+.not_in_datasets();
+
+/// An option that names the cloud identity of a ServiceAccount.
+pub(crate) const fn identity(
+    key: &'static str,
+    value: ValueType,
+    help: &'static str,
+) -> StoreOption {
+    StoreOption::new(key, value, DefaultValue::Described("none"), help).selects_service()
+}
+
+pub(crate) const TOKEN_ENDPOINT: StoreOption = StoreOption::new(
+    "token_endpoint",
+    ValueType::Url,
+    DefaultValue::Described("that of the cloud"),
+    "With a ServiceAccount: URL of the service that exchanges its token, such as `https://host:port`",
+)
+.selects_service();
 
 /// Keeps data and credentials on the nodes that use them. Masters with an access policy read it.
 pub const ISOLATED: StoreOption = StoreOption::new(

@@ -4,10 +4,11 @@ use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE,
         DefaultValue::{Described, Value},
-        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, QUOTA, REQUEST_TIMEOUT,
-        RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, endpoint,
+        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA,
+        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID,
+        ValueType, WRITE, endpoint, identity,
     },
-    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
+    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
 
 /// The declaration.
@@ -50,6 +51,12 @@ pub static STORE: StoreSpec = StoreSpec {
             "Section of the AWS configuration files",
         )
         .not_in_datasets(),
+        identity(
+            "role_arn",
+            ValueType::Resource,
+            "With a ServiceAccount: ARN of the IAM role that trusts it",
+        ),
+        TOKEN_ENDPOINT,
         WRITE,
         QUOTA,
         FILE_MODE,
@@ -57,6 +64,7 @@ pub static STORE: StoreSpec = StoreSpec {
         UID,
         GID,
         ISOLATED,
+        NETWORKS,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,
@@ -73,6 +81,10 @@ pub static STORE: StoreSpec = StoreSpec {
         CredentialKey::optional("AWS_SESSION_TOKEN"),
         CA_CERTIFICATE,
     ],
+    federation: Some(Federation {
+        audience: "sts.amazonaws.com",
+        options: &["role_arn"],
+    }),
     capabilities: Capabilities {
         datasets: true,
         any_key: true,

@@ -1,6 +1,7 @@
 //! What is declared about an under store.
 
 use crate::option::StoreOption;
+use std::collections::BTreeMap;
 
 /// An under store.
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub struct StoreSpec {
     pub options: &'static [StoreOption],
     /// The credentials that it accepts from the environment or from a Secret.
     pub credentials: &'static [CredentialKey],
+    /// How it accepts tokens of ServiceAccounts, if it does.
+    pub federation: Option<Federation>,
     /// What it can do.
     pub capabilities: Capabilities,
     /// URI and options of an example, as arguments of `forebay local DIR`.
@@ -40,6 +43,27 @@ pub struct CredentialKey {
     pub name: &'static str,
     /// Whether a Secret must contain it.
     pub required: bool,
+}
+
+/// How a cloud exchanges the token of a ServiceAccount for temporary credentials.
+#[derive(Clone, Copy, Debug)]
+pub struct Federation {
+    /// The audience of the token; `{key}` stands for the value of one of `options`.
+    pub audience: &'static str,
+    /// Keys of the options that the exchange requires.
+    pub options: &'static [&'static str],
+}
+
+impl Federation {
+    /// The audience for a mount with these options, or the key of a missing option.
+    pub fn audience(&self, options: &BTreeMap<String, String>) -> Result<String, &'static str> {
+        self.options
+            .iter()
+            .try_fold(self.audience.to_owned(), |audience, key| {
+                let value = options.get(*key).ok_or(*key)?;
+                Ok(audience.replace(&format!("{{{key}}}"), value))
+            })
+    }
 }
 
 /// What an under store can do.

@@ -78,7 +78,7 @@ fn section(store: &StoreSpec) -> String {
 
 fn values(of: ValueType) -> String {
     match of {
-        ValueType::Text => "text".to_owned(),
+        ValueType::Text | ValueType::Resource => "text".to_owned(),
         ValueType::Url => "URL".to_owned(),
         ValueType::Path => "path".to_owned(),
         ValueType::Boolean => "`true`, `false`".to_owned(),

@@ -1,18 +1,15 @@
 //! What under stores learn from outside: variables, files, commands and services that name settings
 //! and credentials. The credential providers of the crate `reqsign` use it, too.
 
-use crate::http::tls;
-use bytes::Bytes;
+use crate::{http::identity::IdentityServices, options::Options};
 use forebay_types::Credentials;
 use forebay_ufs_spec::StoreSpec;
-use http::{Request, Response};
 use reqsign_core::{
-    CommandExecute, CommandOutput, Context, Error, FileRead, HttpSend, OsEnv, Result, StaticEnv,
+    CommandExecute, CommandOutput, Context, Error, FileRead, OsEnv, Result, StaticEnv,
     crypto::CryptoProvider,
 };
 use ring::{digest, hmac, rand::SystemRandom, signature};
 use rustls::pki_types::{PrivateKeyDer, pem::PemObject as _};
-use std::{net::IpAddr, time::Duration};
 use tokio::process::Command;
 
 /// The environment of the process.
@@ -21,13 +18,17 @@ pub(crate) fn of_process() -> Context {
         .with_env(OsEnv)
         .with_file_read(Files)
         .with_command_execute(Commands)
-        .with_http_send(IdentityServices::new(false))
+        .with_http_send(IdentityServices::OfProcess)
         .with_crypto(Ring)
 }
 
 /// Only the credentials of a mount: it must not use those of the process, nor the identity of the
 /// machine.
-pub(crate) fn of_mount(store: &StoreSpec, credentials: &Credentials) -> Context {
+pub(crate) fn of_mount(
+    store: &StoreSpec,
+    options: &Options,
+    credentials: &Credentials,
+) -> crate::error::Result<Context> {
     let named = store.credentials.iter().filter_map(|key| {
         let value = credentials.get(key.name)?;
         Some((key.name.to_owned(), value.to_owned()))
@@ -36,11 +37,10 @@ pub(crate) fn of_mount(store: &StoreSpec, credentials: &Credentials) -> Context 
         home_dir: None,
         envs: named.collect(),
     };
-    Context::new()
+    Ok(Context::new()
         .with_env(variables)
-        // Credential files can name any URL to fetch a token from. Metadata services speak only clear text.
-        .with_http_send(IdentityServices::new(true))
-        .with_crypto(Ring)
+        .with_http_send(IdentityServices::of_mount(options, credentials)?)
+        .with_crypto(Ring))
 }
 
 /// The value of a variable. An empty one is not set.
@@ -78,57 +78,6 @@ impl CommandExecute for Commands {
             stdout: output.stdout,
             stderr: output.stderr,
         })
-    }
-}
-
-/// Sends requests to services that issue credentials. A client is `None` if TLS cannot be set up.
-#[derive(Debug)]
-pub(crate) struct IdentityServices {
-    /// Through the proxy, if there is one.
-    remote: Option<reqwest::Client>,
-    /// Metadata services of clouds, which no proxy reaches.
-    local: Option<reqwest::Client>,
-}
-
-impl IdentityServices {
-    pub(crate) fn new(https_only: bool) -> IdentityServices {
-        tls::install_provider();
-        // Short: a machine without an identity service must say so soon.
-        let client = || {
-            reqwest::Client::builder()
-                .https_only(https_only)
-                .connect_timeout(Duration::from_secs(2))
-                .timeout(Duration::from_secs(5))
-        };
-        IdentityServices {
-            remote: client().build().ok(),
-            local: client().no_proxy().build().ok(),
-        }
-    }
-}
-
-impl HttpSend for IdentityServices {
-    async fn http_send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
-        let host = request.uri().host().unwrap_or_default();
-        let is_local = host == "metadata.google.internal"
-            || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-        let client = if is_local { &self.local } else { &self.remote };
-        let unusable = || {
-            Error::unexpected("cannot set up TLS for the identity service: install CA certificates")
-        };
-        let client = client.as_ref().ok_or_else(unusable)?;
-        let failed = |e: reqwest::Error| {
-            // Its URL may contain a token.
-            let text = "no response from the identity service";
-            Error::unexpected(text).with_source(e.without_url())
-        };
-        let request = reqwest::Request::try_from(request).map_err(failed)?;
-        let response = client.execute(request).await.map_err(failed)?;
-        let mut answer = Response::new(Bytes::new());
-        *answer.status_mut() = response.status();
-        *answer.headers_mut() = response.headers().clone();
-        *answer.body_mut() = response.bytes().await.map_err(failed)?;
-        Ok(answer)
     }
 }
 

@@ -8,6 +8,7 @@
 //! Each under store is a folder of `backend/`, and its declaration is a file of the crate
 //! `forebay-ufs-spec`. `docs/contributing.md` lists the steps to add one.
 
+mod address_filter;
 mod backend;
 pub mod conformance;
 mod counter;

@@ -10,19 +10,27 @@ use crate::{
 use forebay_seal::{SealError, SealKey};
 use forebay_types::{Code, Credentials, MountSpec};
 use forebay_ufs_spec::{DefaultValue, SYNC_TIMEOUT};
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 /// Opens the under stores of mounts, whose credentials are sealed.
 #[derive(Debug, Default)]
 pub struct UnderStores {
-    key: Option<SealKey>,
+    /// Read for each mount, because the keys in it are rotated.
+    key_file: Option<PathBuf>,
 }
 
 impl UnderStores {
     /// With the file of the key that opens the credentials.
     pub fn new(seal_key: Option<&Path>) -> Result<UnderStores, SealError> {
-        let key = seal_key.map(SealKey::read).transpose()?;
-        Ok(UnderStores { key })
+        seal_key.map(SealKey::read).transpose()?;
+        Ok(UnderStores {
+            key_file: seal_key.map(Path::to_owned),
+        })
     }
 
     /// Opens the under store of a mount. Sends no request: see [`UnderStore::probe`].
@@ -31,11 +39,11 @@ impl UnderStores {
             return open(&spec.uri, &spec.options);
         };
         let denied = |text| Error::new(Code::PermissionDenied, text);
-        let key = self.key.as_ref().ok_or_else(|| {
+        let file = self.key_file.as_ref().ok_or_else(|| {
             let text = "its credentials are sealed, and this process has no key: set seal_key";
             denied(text.to_owned())
         })?;
-        let credentials = key.open(&spec.path, sealed);
+        let credentials = SealKey::read(file).and_then(|key| key.open(spec, sealed));
         let credentials = credentials.map_err(|error| denied(error.to_string()))?;
         open_with(&spec.uri, &spec.options, Some(&credentials))
     }
@@ -54,7 +62,7 @@ fn open_with(
 ) -> Result<Arc<dyn UnderStore>> {
     let location = Location::parse(uri)?;
     let options = Options::parse(location.store, options)?;
-    if let Some(given) = credentials {
+    if let Some(given) = credentials.filter(|given| given.token().is_none()) {
         let mut required = location.store.credentials.iter().filter(|key| key.required);
         if let Some(key) = required.find(|key| given.get(key.name).is_none()) {
             let text = format!(
@@ -64,12 +72,11 @@ fn open_with(
             return Err(Error::new(Code::PermissionDenied, text));
         }
     }
-    let known = credentials.map(|given| given.known_to(uri));
     let backend = BACKENDS
         .iter()
         .find(|backend| backend.spec.scheme == location.store.scheme)
         .expect("every declared store has a backend");
-    (backend.open)(&location, &options, known.as_ref())
+    (backend.open)(&location, &options, credentials)
 }
 
 /// How long a comparison of metadata waits for the under store of a mount with these options.
@@ -102,13 +109,15 @@ mod tests {
                 .iter()
                 .map(|name| ((*name).to_owned(), "x".to_owned()));
             let credentials = Credentials::new(named.collect());
-            MountSpec {
+            let spec = MountSpec {
                 path: "/a".to_owned(),
                 uri: uri.to_owned(),
                 options: BTreeMap::new(),
                 sync: SyncPolicy::Never,
-                credentials: Some(key.seal("/a", &credentials).unwrap()),
-            }
+                credentials: None,
+            };
+            let sealed = key.seal(&spec, &credentials).unwrap();
+            spec.with(Some(sealed))
         };
         let with_key = UnderStores::new(Some(&file)).unwrap();
         let refused =

@@ -76,7 +76,7 @@ impl Value {
         };
         let value = match option.value {
             _ if text.is_empty() && matches!(option.default, DefaultValue::Described(_)) => None,
-            ValueType::Text | ValueType::Url | ValueType::Path => {
+            ValueType::Text | ValueType::Resource | ValueType::Url | ValueType::Path => {
                 Some(Value::Text(text.to_owned()))
             }
             ValueType::OneOf(words) => {

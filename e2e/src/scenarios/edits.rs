@@ -20,11 +20,11 @@ spec:
   mounts:
   - uri: {uri}
     options: {{endpoint: "{endpoint}", pathStyle: true}}
-    secretRef: {{name: edited}}
+    auth: {{secretRef: {{name: edited}}}}
   - path: {path}
     uri: s3://edits-more
     options: {{endpoint: "{endpoint}", pathStyle: true}}
-    secretRef: {{name: edited}}
+    auth: {{secretRef: {{name: edited}}}}
 "#
     )
 }

@@ -20,7 +20,7 @@ spec:
   - uri: s3://fresh/set
     sync: {}s
     options: {{endpoint: "http://minio.default:9000", pathStyle: true}}
-    secretRef: {{name: minio-credentials}}
+    auth: {{secretRef: {{name: minio-credentials}}}}
 "#,
         INTERVAL.as_secs()
     ))?;

@@ -36,7 +36,7 @@ spec:
   mounts:
   - uri: s3://namespace/set
     options: {{endpoint: "http://minio.default:9000", pathStyle: true}}
-    secretRef: {{name: minio-credentials}}
+    auth: {{secretRef: {{name: minio-credentials}}}}
 "#
         ))?;
         trial.ready(TEAM, name)?;

@@ -7,7 +7,7 @@ use crate::{
     event::Events,
     informers::{
         Informers,
-        secrets::{SecretState, Secrets, User},
+        secrets::{Contents, SecretState, Secrets, User},
     },
     masters::{
         calls,
@@ -27,7 +27,7 @@ use crate::{
     status::StatusWriter,
 };
 use forebay_crds::{CacheCluster, Dataset, ObjectRef};
-use forebay_seal::SealKey;
+use forebay_seal::{SealError, SealKey};
 use k8s_openapi::{
     ByteString,
     api::{
@@ -35,9 +35,12 @@ use k8s_openapi::{
         core::v1::{PersistentVolumeClaim, Secret},
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    jiff::{SignedDuration, Timestamp},
 };
 use kube::{
-    Api, Client, Resource, ResourceExt, api::PostParams, runtime::reflector::ObjectRef as Ref,
+    Api, Client, Resource, ResourceExt,
+    api::{Patch, PatchParams, PostParams},
+    runtime::reflector::ObjectRef as Ref,
 };
 use parking_lot::Mutex;
 use serde_json::json;
@@ -55,6 +58,10 @@ const CALL: Duration = Duration::from_secs(8);
 const MISSING_INTERVAL: Duration = Duration::from_secs(10);
 /// Requeue interval while the quorum changes.
 const QUORUM_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the key for credentials is rotated.
+const ROTATION: SignedDuration = SignedDuration::from_hours(30 * 24);
+/// Annotation of its Secret with the time of the last rotation. Removing it causes the next one.
+const ROTATED_AT: &str = "forebay.io/rotated-at";
 
 pub(crate) struct ClusterController {
     pub(crate) client: Client,
@@ -199,6 +206,12 @@ impl ClusterController {
             let unmounted = timeout(CALL, calls::unmount(masters, path)).await;
             tracing::info!(path, ?unmounted, "unmounting a deleted Dataset");
         }
+        if let SecretState::Present(secret) = seal
+            && cluster.metadata.deletion_timestamp.is_none()
+            && !self.monitor.is_upgrading
+        {
+            self.rotate_key(cluster, secret).await?;
+        }
         Ok(())
     }
 
@@ -227,10 +240,9 @@ impl ClusterController {
         let have = set.and_then(|set| set.spec.as_ref()?.replicas).unwrap_or(0);
         let have = u32::try_from(have).unwrap_or(0);
         let key = match seal {
-            SecretState::Present(contents) => contents.data.get("key"),
+            SecretState::Present(contents) => key_in(contents).ok().map(Arc::new),
             _ => None,
         };
-        let key = key.and_then(|bytes| SealKey::new(bytes).ok()).map(Arc::new);
         let replicas = have.max(cluster.spec.masters.replicas);
         let key_known = !matches!(seal, SecretState::Loading);
         self.monitor
@@ -263,11 +275,40 @@ impl ClusterController {
         });
     }
 
-    /// Creates the key with which credentials are encrypted. It is never replaced: they could not
-    /// be decrypted.
+    /// Rotates the key for credentials, if that is due. Datasets then seal theirs again.
+    async fn rotate_key(&self, cluster: &CacheCluster, secret: &Contents) -> Result<()> {
+        let now = clock::now();
+        let last = secret
+            .annotations
+            .get(ROTATED_AT)
+            .and_then(|at| at.parse::<Timestamp>().ok());
+        let is_due = last.is_none_or(|last| now.duration_since(last) >= ROTATION);
+        let Some(key) = key_in(secret).ok().filter(|_| is_due) else {
+            return Ok(());
+        };
+        // With the version, an outdated observation cannot rotate twice.
+        let change = Patch::Merge(json!({
+            "metadata": {"resourceVersion": secret.version, "annotations": {ROTATED_AT: now.to_string()}},
+            "data": {"key": ByteString(key.rotated()?)},
+        }));
+        let name = cluster::seal_key(cluster);
+        let api: Api<Secret> = Api::namespaced(self.client.clone(), &name.namespace);
+        self.metrics.write("patch");
+        match api
+            .patch(&name.name, &PatchParams::default(), &change)
+            .await
+        {
+            Err(error) if !has_code(&error, 409) => Err(Error::api(format!(
+                "cannot rotate the key in Secret {name}"
+            ))(error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates the key with which credentials are encrypted, and the next one.
     async fn create_key(&self, cluster: &CacheCluster) -> Result<()> {
         let names = Names::of(cluster);
-        let key = forebay_seal::generate()?;
+        let key = SealKey::new(&forebay_seal::generate()?)?.rotated()?;
         let labels = labels([
             (MANAGED_BY, MANAGER),
             (CLUSTER, &names.uid),
@@ -279,10 +320,11 @@ impl ClusterController {
                 name: Some(names.seal()),
                 namespace: Some(names.key.namespace.clone()),
                 labels: Some(labels),
+                annotations: Some([(ROTATED_AT.to_owned(), clock::now().to_string())].into()),
                 owner_references: Some(vec![owner("CacheCluster", &names.key.name, &names.uid)]),
                 ..ObjectMeta::default()
             },
-            data: Some([("key".to_owned(), ByteString(key.to_vec()))].into()),
+            data: Some([("key".to_owned(), ByteString(key))].into()),
             type_: Some("Opaque".to_owned()),
             ..Secret::default()
         };
@@ -374,6 +416,10 @@ fn by_group(sets: &BTreeMap<String, Arc<DaemonSet>>) -> BTreeMap<String, &Daemon
     sets.map(|(name, set)| (name.clone(), &**set)).collect()
 }
 
+fn key_in(secret: &Contents) -> std::result::Result<SealKey, SealError> {
+    SealKey::new(secret.data.get("key").map_or(&[], Vec::as_slice))
+}
+
 /// Why there is no key for credentials.
 fn key_fault(seal: &SecretState, key: &Key) -> Option<(Reason, String)> {
     match seal {
@@ -381,12 +427,10 @@ fn key_fault(seal: &SecretState, key: &Key) -> Option<(Reason, String)> {
             Some((Reason::SecretUnreadable, format!("Secret {key}: {why}")))
         }
         SecretState::Present(contents) => {
-            let length = contents.data.get("key").map_or(0, Vec::len);
-            let why = format!(
-                "Secret {key} must have {} bytes in 'key', not {length}: delete it, and the operator creates a new one",
-                forebay_seal::KEY_LEN
-            );
-            (length != forebay_seal::KEY_LEN).then_some((Reason::SealKeyInvalid, why))
+            let why = key_in(contents).err()?;
+            let text =
+                format!("Secret {key}: {why}: delete it, and the operator creates a new one");
+            Some((Reason::SealKeyInvalid, text))
         }
         SecretState::Loading | SecretState::Absent => None,
     }

@@ -20,6 +20,7 @@ use crate::{
         view::View,
     },
     status::StatusWriter,
+    tokens::TokenCache,
 };
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus};
 use k8s_openapi::{
@@ -33,12 +34,16 @@ use std::{
     time::Duration,
 };
 
+/// How soon a token is requested again after a failure. ServiceAccounts are not watched.
+const TOKEN_RETRY: Duration = Duration::from_secs(10);
+
 pub(crate) struct DatasetController {
     pub(crate) informers: Arc<Informers>,
     pub(crate) applier: Arc<Applier>,
     pub(crate) status: StatusWriter,
     pub(crate) events: Events,
     pub(crate) secrets: Secrets,
+    pub(crate) tokens: TokenCache,
     pub(crate) monitor: Arc<MasterMonitor>,
     pub(crate) calls: Arc<MountCalls>,
     pub(crate) placements: Arc<Placements>,
@@ -49,6 +54,7 @@ pub(crate) struct DatasetController {
 impl DatasetController {
     pub(crate) async fn reconcile(&self, dataset: Arc<Dataset>) -> Result<Option<Duration>> {
         let (key, uid) = (Key::of(&*dataset), uid(&*dataset));
+        let tokens = self.tokens.of(&dataset).await;
         let cluster = cluster_of(&dataset);
         let unreadable = &self.informers.unreadable;
         let volume = Key::new("", volume::name(&uid));
@@ -95,7 +101,7 @@ impl DatasetController {
         };
         let claim = claim.filter(|claim| label(claim.labels()));
         let user_volumes = self.informers.user_volumes(&uid);
-        let plan = dataset::plan(&Observed {
+        let mut plan = dataset::plan(&Observed {
             dataset: &dataset,
             cluster: cluster.as_deref(),
             masters: match &view {
@@ -118,12 +124,17 @@ impl DatasetController {
                 .and_then(|masters| masters.settings().key)
                 .as_deref(),
             secrets: &secrets,
+            tokens: &tokens,
+            is_upgrading: self.monitor.is_upgrading,
             attempts: &attempts,
             volume: volume.as_deref(),
             claim: claim.as_deref(),
             user_volumes: &user_volumes,
             now: clock::now(),
         });
+        if tokens.values().any(std::result::Result::is_err) {
+            plan.requeue_after.get_or_insert(TOKEN_RETRY);
+        }
         self.carry_out(&dataset, &key, &uid, masters.as_ref(), plan)
             .await
     }
@@ -144,6 +155,7 @@ impl DatasetController {
             let user = User::Dataset(key.clone());
             self.secrets.refer(&user, &BTreeSet::new());
             self.calls.forget(uid);
+            self.tokens.forget(uid);
             self.applier.forget(Kind::ConfigMap, &placement::key(key));
             self.placements.forget(key);
             self.status.set_finalizer(dataset, false).await?;
@@ -229,9 +241,7 @@ impl DatasetController {
 
     /// The Secrets that the mounts refer to, by name.
     fn secrets(&self, dataset: &Dataset, key: &Key) -> BTreeMap<String, dataset::Secret> {
-        let mounts = dataset.spec.mounts.iter();
-        let names = mounts.filter_map(|mount| mount.secret_ref.as_ref());
-        let names = names.map(|secret| Key::new(&key.namespace, &secret.name));
+        let names = dataset::auth::secrets(dataset).map(|name| Key::new(&key.namespace, name));
         let seen = self
             .secrets
             .refer(&User::Dataset(key.clone()), &names.collect());

@@ -43,6 +43,8 @@ pub(crate) enum SecretState {
 /// The contents of a Secret. Values are not part of its Debug output.
 pub(crate) struct Contents {
     pub(crate) uid: String,
+    pub(crate) version: Option<String>,
+    pub(crate) annotations: BTreeMap<String, String>,
     pub(crate) data: BTreeMap<String, Vec<u8>>,
 }
 
@@ -157,6 +159,8 @@ fn contents(secret: Secret) -> Contents {
     let data = secret.data.unwrap_or_default().into_iter();
     Contents {
         uid,
+        version: secret.metadata.resource_version,
+        annotations: secret.metadata.annotations.unwrap_or_default(),
         data: data.map(|(name, value)| (name, value.0)).collect(),
     }
 }

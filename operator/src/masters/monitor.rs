@@ -96,7 +96,11 @@ impl MasterMonitor {
             started: false,
         });
         let masters = &monitored.masters;
+        let is_rotated = masters.settings().key != settings.key;
         masters.configure(settings);
+        if let Some(informers) = self.informers.upgrade().filter(|_| is_rotated) {
+            self.queues.users(&informers.datasets, &names.key);
+        }
         if key_known && !monitored.started {
             monitored.started = true;
             let observing = observe(Arc::clone(self), Arc::clone(masters));

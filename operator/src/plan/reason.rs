@@ -35,7 +35,7 @@ reasons! {
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable Readable Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded TierFailed
-    Unreadable VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
+    TokenNotIssued Unreadable VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
     WebhookFailed WorkersDown WorkersStarting
 }
 

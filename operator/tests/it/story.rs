@@ -36,6 +36,7 @@ apiVersion: forebay.io/v1alpha1
 kind: CacheCluster
 metadata: {name: demo, namespace: default}
 spec:
+  allowedEndpoints: [127.0.0.0/8]
   workers:
   - name: default
     tiers:

@@ -62,7 +62,7 @@ pub(crate) struct Response {
 impl Client {
     pub(crate) fn new(endpoint: Endpoint, network: &Network) -> Result<Client, Error> {
         Ok(Client {
-            connector: Connector::new(endpoint, &network.proxies, &network.certificates)?,
+            connector: Connector::new(endpoint, network)?,
             limits: network.limits,
             idle: Mutex::default(),
             permits: Arc::new(Semaphore::new(network.connections)),

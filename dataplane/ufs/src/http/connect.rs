@@ -1,7 +1,10 @@
 //! Connections to the host of an endpoint: directly or through a proxy, in clear text or with TLS.
 
-use super::{endpoint::Endpoint, tls};
-use crate::error::{Error, Result};
+use super::{endpoint::Endpoint, network::Network, tls};
+use crate::{
+    address_filter::AddressFilter,
+    error::{Error, Result},
+};
 use forebay_types::Code;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use http::{HeaderValue, Request, Uri, header::PROXY_AUTHORIZATION};
@@ -10,13 +13,8 @@ use hyper_util::{
     rt::TokioIo,
 };
 use rand::seq::SliceRandom as _;
-use rustls::pki_types::{CertificateDer, ServerName};
-use std::{
-    future::pending,
-    io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    time::Duration,
-};
+use rustls::pki_types::ServerName;
+use std::{future::pending, io, net::SocketAddr, time::Duration};
 use tokio::{
     net::{TcpStream, lookup_host},
     time::sleep,
@@ -28,19 +26,12 @@ use tower::Service as _;
 /// Pause before the next address of a host is tried as well (RFC 8305, section 5).
 const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 
-/// Metadata services outside of the link-local ranges: Alibaba Cloud, Azure, and AWS and Google Cloud with IPv6.
-const METADATA_SERVICES: [IpAddr; 4] = [
-    IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
-    IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
-    IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
-    IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
-];
-
 /// Opens connections to one host.
 pub(crate) struct Connector {
     endpoint: Endpoint,
     tls: Option<(TlsConnector, ServerName<'static>)>,
     proxy: Option<Proxy>,
+    filter: AddressFilter,
 }
 
 /// An HTTP proxy.
@@ -52,27 +43,26 @@ struct Proxy {
 }
 
 impl Connector {
-    /// Connections to `endpoint`, through a proxy if `proxies` names one for it. `certificates` are
-    /// trusted besides those of the system.
-    pub(crate) fn new(
-        endpoint: Endpoint,
-        proxies: &Matcher,
-        certificates: &[CertificateDer<'static>],
-    ) -> Result<Connector> {
+    /// Connections to `endpoint`, through a proxy if `network` names one for it.
+    pub(crate) fn new(endpoint: Endpoint, network: &Network) -> Result<Connector> {
         let tls = if endpoint.https {
             let name = ServerName::try_from(endpoint.host.clone()).map_err(|e| {
                 let message = format!("invalid host name '{}' in the endpoint", endpoint.host);
                 Error::caused(Code::InvalidArgument, message, e)
             })?;
-            Some((TlsConnector::from(tls::config(certificates)?), name))
+            Some((
+                TlsConnector::from(tls::config(&network.certificates)?),
+                name,
+            ))
         } else {
             None
         };
-        let proxy = Proxy::of(&endpoint, proxies)?;
+        let proxy = Proxy::of(&endpoint, &network.proxies)?;
         Ok(Connector {
             endpoint,
             tls,
             proxy,
+            filter: network.filter.clone(),
         })
     }
 
@@ -99,8 +89,12 @@ impl Connector {
     }
 
     pub(crate) async fn connect(&self) -> io::Result<Socket> {
+        let Endpoint { host, port, .. } = &self.endpoint;
+        if self.proxy.is_some() {
+            self.filter.check(host, *port).await?;
+        }
         let tcp = match &self.proxy {
-            None => connect_any(store_addresses(&self.endpoint).await?).await?,
+            None => connect_any(self.filter.resolve(host, *port).await?).await?,
             Some(proxy) if self.tls.is_none() => connect(&proxy.host, proxy.port).await?,
             Some(proxy) => proxy.tunnel(&self.endpoint).await?,
         };
@@ -155,28 +149,6 @@ impl Proxy {
     }
 }
 
-/// Resolves the host of a store, without the addresses at which clouds hand out the credentials of the
-/// machine: tenants choose endpoints. `InvalidInput`: it has no others.
-async fn store_addresses(endpoint: &Endpoint) -> io::Result<Vec<SocketAddr>> {
-    let found = lookup_host((endpoint.host.as_str(), endpoint.port)).await?;
-    let (refused, allowed): (Vec<_>, Vec<_>) = found.partition(|address| {
-        let address = address.ip().to_canonical();
-        METADATA_SERVICES.contains(&address)
-            || match address {
-                IpAddr::V4(address) => address.is_link_local(),
-                IpAddr::V6(address) => address.is_unicast_link_local(),
-            }
-    });
-    if let ([address, ..], []) = (&refused[..], &allowed[..]) {
-        let text = format!(
-            "{} is link-local or a metadata service, which cannot be an under store",
-            address.ip()
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
-    }
-    Ok(allowed)
-}
-
 /// Connects to a proxy.
 async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     connect_any(lookup_host((host, port)).await?.collect()).await
@@ -219,29 +191,3 @@ async fn connect_any(mut addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
 
 /// A connection without or with TLS.
 pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::http::endpoint::parse;
-
-    #[tokio::test]
-    async fn metadata_services_are_refused_however_they_are_spelled() {
-        let resolve =
-            async |host| store_addresses(&parse(&format!("http://{host}")).unwrap()).await;
-        for host in [
-            "169.254.169.254",
-            "2852039166",
-            "[::ffff:169.254.170.2]",
-            "[fe80::1]",
-            "[fd00:ec2::254]",
-            "100.100.100.200",
-        ] {
-            let error = resolve(host).await.unwrap_err();
-            assert_eq!(error.kind(), io::ErrorKind::InvalidInput, "{host}");
-        }
-        for host in ["10.0.0.1", "127.0.0.1", "[fd00::1]"] {
-            assert_eq!(resolve(host).await.unwrap().len(), 1);
-        }
-    }
-}

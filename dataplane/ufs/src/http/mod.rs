@@ -4,5 +4,6 @@ pub(crate) mod client;
 mod connect;
 pub(crate) mod encode;
 pub(crate) mod endpoint;
+pub(crate) mod identity;
 pub(crate) mod network;
 pub(crate) mod tls;

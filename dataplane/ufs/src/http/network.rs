@@ -2,6 +2,7 @@
 
 use super::tls;
 use crate::{
+    address_filter::AddressFilter,
     error::{Error, Result},
     options::Options,
 };
@@ -29,6 +30,7 @@ pub(crate) struct Network {
     /// Maximum number of concurrent requests to a host.
     pub(crate) connections: usize,
     pub(crate) proxies: Arc<Matcher>,
+    pub(crate) filter: AddressFilter,
     /// Trusted besides the certificates of the system.
     pub(crate) certificates: Vec<CertificateDer<'static>>,
 }
@@ -61,6 +63,7 @@ impl Network {
             },
             connections: options.number("connections") as usize,
             proxies: Arc::new(Matcher::from_env()),
+            filter: AddressFilter::of(options)?,
             certificates,
         })
     }

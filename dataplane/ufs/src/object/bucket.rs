@@ -89,7 +89,14 @@ impl Bucket {
     ) -> Result<Response, Failure> {
         let endpoint = route.client.endpoint();
         let signed = route.protocol.sign(endpoint, &mut request).await;
-        signed.map_err(Failure::permanent)?;
+        signed.map_err(|error| Failure {
+            retry: if error.code.is_transient() {
+                Retry::Backoff
+            } else {
+                Retry::Never
+            },
+            error,
+        })?;
         let patience = request.patience;
         let request = request.finish(endpoint).map_err(Failure::permanent)?;
         route.client.send(request, patience).await

@@ -3,7 +3,7 @@
 use super::request::Draft;
 use crate::{
     error::{Error, Result},
-    http::endpoint::Endpoint,
+    http::{endpoint::Endpoint, identity::no_credentials},
 };
 use forebay_types::Code;
 use http::{Request, Uri};
@@ -40,7 +40,7 @@ pub(crate) async fn sign<K: SigningCredential>(
     let text = || format!("no credentials: {remedy}");
     match timeout(WAIT, signer.sign(&mut parts, None)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => return Err(Error::caused(Code::PermissionDenied, text(), error)),
+        Ok(Err(error)) => return Err(no_credentials(text(), error)),
         Err(late) => return Err(Error::caused(Code::PermissionDenied, text(), late)),
     }
     request.headers = parts.headers;

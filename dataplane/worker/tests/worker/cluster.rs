@@ -417,9 +417,10 @@ async fn credentials_are_fetched_once_when_a_mount_is_first_read() {
     let file = cluster.dir.path().join("key");
     std::fs::write(&file, key).unwrap();
     let named = [("AWS_ACCESS_KEY_ID".to_owned(), "secret".to_owned())];
-    let sealed = SealKey::new(&key)
-        .unwrap()
-        .seal("/", &Credentials::new(named.into()));
+    let sealed = SealKey::new(&key).unwrap().seal(
+        &cluster.master.mounts.lock().unwrap()[0].1,
+        &Credentials::new(named.into()),
+    );
     cluster.master.mounts.lock().unwrap()[0].1.credentials = Some(sealed.unwrap());
     let asked = || cluster.master.asked_credentials.load(Ordering::SeqCst);
     let (worker, stop) = cluster

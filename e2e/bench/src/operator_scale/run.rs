@@ -136,6 +136,7 @@ impl Scale<'_> {
                     },
                 ],
                 "access": {"namespaces": ["*"]},
+                "allowedEndpoints": ["minio.default"],
             },
         });
         self.kubectl.apply(&cluster.to_string())?;

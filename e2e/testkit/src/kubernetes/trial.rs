@@ -91,6 +91,7 @@ spec:
     tiers:
     - {{medium: SSD, quota: 2Gi, hostPath: /var/lib/forebay, minFreePercent: 0}}
   access: {{namespaces: ["*"]}}
+  allowedEndpoints: [minio.default]
 "#
         ))
     }
@@ -114,7 +115,7 @@ spec:
   mounts:
   - uri: s3://{bucket}/set
     options: {{endpoint: "http://minio.default:9000", pathStyle: true}}
-    secretRef: {{name: {secret}}}
+    auth: {{secretRef: {{name: {secret}}}}}
 "#
         ))
     }

@@ -145,12 +145,13 @@ impl Node {
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .into(),
             sync: SyncPolicy::Never,
-            credentials: Some(
-                self.key
-                    .seal(path, &Credentials::new(named.into()))
-                    .unwrap(),
-            ),
+            credentials: None,
         };
+        let sealed = self
+            .key
+            .seal(&spec, &Credentials::new(named.into()))
+            .unwrap();
+        let spec = spec.with(Some(sealed));
         self.runtime.block_on(self.master.mount(&spec)).map(|_| ())
     }
 

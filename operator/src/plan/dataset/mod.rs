@@ -1,5 +1,6 @@
 //! Plans of Datasets: their mounts, their volumes, and their deletion.
 
+pub mod auth;
 pub mod claim;
 mod deletion;
 pub mod mount;
@@ -30,8 +31,8 @@ use crate::plan::{
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
 use forebay_proto::v1::MountUsage;
 use forebay_seal::SealKey;
-use forebay_types::{Credentials, Sealed};
-use forebay_ufs_spec::{ISOLATED, QUOTA};
+use forebay_types::Credentials;
+use forebay_ufs_spec::{ISOLATED, NETWORKS, QUOTA};
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
     jiff::{SignedDuration, Timestamp},
@@ -47,6 +48,9 @@ pub struct Observed<'a> {
     pub key: Option<&'a SealKey>,
     /// By name.
     pub secrets: &'a BTreeMap<String, Secret>,
+    pub tokens: &'a auth::Tokens,
+    /// Workers of a version before 0.2.0 may be running. They could not use a mount that this operator has changed.
+    pub is_upgrading: bool,
     /// The last call for each path.
     pub attempts: &'a BTreeMap<String, Attempt>,
     pub volume: Option<&'a PersistentVolume>,
@@ -336,35 +340,15 @@ fn mounts(
     let mut found = Vec::new();
     let mut all = Vec::new();
     for mount in &dataset.spec.mounts {
-        let secret = mount.secret_ref.as_ref();
-        let credentials = secret.map(|s| (s.name.as_str(), observed.secrets.get(&s.name)));
-        let (mut wanted, trouble) = match credentials {
-            None => (Wanted::new(&root, mount, None), None),
-            Some((name, Some(Secret::Present(credentials)))) => {
-                match seal(observed, &root, mount, name, credentials) {
-                    Ok(sealed) => (Wanted::new(&root, mount, Some(sealed)), None),
-                    Err(standing) => (Wanted::new(&root, mount, None), Some(standing)),
-                }
-            }
-            Some((name, secret)) => (
-                Wanted::new(&root, mount, None),
-                Some(missing(dataset, name, secret)),
-            ),
-        };
-        for (name, value) in dataset.spec.write.iter().flat_map(Write::options) {
+        let mut wanted = Wanted::new(&root, mount, None);
+        for (name, value) in implied_options(observed, mount) {
             wanted.options.entry(name).or_insert(value);
         }
-        if dataset.spec.isolated {
-            wanted
-                .options
-                .insert(ISOLATED.key.to_owned(), true.to_string());
-        }
-        let quotas = quota::of_mount(dataset, mount, observed.user_volumes);
-        if !quotas.is_empty() {
-            wanted
-                .options
-                .insert(QUOTA.key.to_owned(), quotas.to_string());
-        }
+        let trouble = if observed.is_upgrading && table.contains_key(&wanted.path) {
+            Some(Standing::Pending)
+        } else {
+            auth::add(observed, mount, &mut wanted).err()
+        };
         let verdict = match trouble {
             None => {
                 let attempt = observed.attempts.get(&wanted.path);
@@ -400,37 +384,27 @@ fn mounts(
     plan.findings = findings(&found, fit, !plan.calls.is_empty());
 }
 
-/// Encrypts the credentials that the store of a mount needs.
-fn seal(
-    observed: &Observed<'_>,
-    root: &str,
-    mount: &Mount,
-    name: &str,
-    credentials: &Credentials,
-) -> Result<Sealed, Standing> {
-    let failed = |reason, message| Standing::Failed { reason, message };
-    let key = observed.key.ok_or_else(|| {
-        let text = "the Secret with the encryption key of the cluster does not exist yet";
-        failed(Reason::MastersUnavailable, text.to_owned())
-    })?;
-    let path = mount::path(root, &mount.path);
-    let sealed = key.seal(&path, &credentials.known_to(&mount.uri));
-    sealed.map_err(|error| failed(Reason::SecretTooLarge, format!("Secret {name}: {error}")))
-}
-
-fn missing(dataset: &Dataset, name: &str, secret: Option<&Secret>) -> Standing {
-    let namespace = dataset.namespace().unwrap_or_default();
-    match secret {
-        None | Some(Secret::Loading | Secret::Present(_)) => Standing::Pending,
-        Some(Secret::Absent) => Standing::Failed {
-            reason: Reason::SecretNotFound,
-            message: format!("Secret {name} does not exist in namespace {namespace}: create it"),
-        },
-        Some(Secret::Unreadable(why)) => Standing::Failed {
-            reason: Reason::SecretUnreadable,
-            message: format!("Secret {name} in namespace {namespace}: {why}"),
-        },
+/// The options of a mount that follow from other fields of the Dataset and of its cluster.
+fn implied_options(observed: &Observed<'_>, mount: &Mount) -> BTreeMap<String, String> {
+    let dataset = observed.dataset;
+    let mut options: BTreeMap<_, _> = dataset.spec.write.iter().flat_map(Write::options).collect();
+    if dataset.spec.isolated {
+        options.insert(ISOLATED.key.to_owned(), true.to_string());
     }
+    let quotas = quota::of_mount(dataset, mount, observed.user_volumes);
+    if !quotas.is_empty() {
+        options.insert(QUOTA.key.to_owned(), quotas.to_string());
+    }
+    let mut networks = vec!["public"];
+    if let Some(cluster) = observed.cluster {
+        // Its own namespace reaches the same addresses with any pod.
+        if cluster.namespace() == dataset.namespace() {
+            networks.push("private");
+        }
+        networks.extend(cluster.spec.allowed_endpoints.iter().map(String::as_str));
+    }
+    options.insert(NETWORKS.key.to_owned(), networks.join(","));
+    options
 }
 
 /// Unmounts paths that the Dataset no longer has, one by one, the deepest first. Returns the number

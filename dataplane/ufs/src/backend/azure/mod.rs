@@ -7,6 +7,7 @@ use crate::{
     http::{
         client::Client,
         endpoint::{self, Endpoint},
+        identity::FEDERATION_REMEDY,
         network::Network,
     },
     location::Location,
@@ -28,6 +29,7 @@ use forebay_types::{Code, Credentials};
 use http::header::{CONTENT_LENGTH, HeaderName, HeaderValue};
 use reqsign_azure_storage::{
     Credential, DefaultCredentialProvider, RequestSigner, StaticCredentialProvider,
+    WorkloadIdentityCredentialProvider,
 };
 use reqsign_core::Signer;
 use std::sync::Arc;
@@ -50,7 +52,7 @@ fn open(
     credentials: Option<&Credentials>,
 ) -> Result<Arc<dyn UnderStore>> {
     let environment = match credentials {
-        Some(given) => environment::of_mount(location.store, given),
+        Some(given) => environment::of_mount(location.store, options, given)?,
         None => environment::of_process(),
     };
     let account = options.text("account");
@@ -67,8 +69,19 @@ fn open(
         }
         (None, None) => return Err(no_account()),
     };
+    let token = credentials.and_then(Credentials::token);
+    let remedy = token.map_or(REMEDY, |_| FEDERATION_REMEDY);
     let signer = if options.boolean("anonymous") == Some(true) {
         None
+    } else if let Some(token) = token {
+        let mut provider = WorkloadIdentityCredentialProvider::new()
+            .with_tenant_id(options.text("tenant_id").unwrap_or_default())
+            .with_client_id(options.text("client_id").unwrap_or_default())
+            .with_subject_token(token);
+        if let Some(url) = options.text("token_endpoint") {
+            provider = provider.with_authority_host(url);
+        }
+        Some(Signer::new(environment, provider, RequestSigner::new()))
     } else {
         let key = variable(&environment, "AZURE_STORAGE_ACCOUNT_KEY");
         Some(if let Some(key) = key {
@@ -84,7 +97,7 @@ fn open(
     let endpoint = endpoint.bucket(&location.authority, true);
     let route = Route {
         client: Arc::new(Client::new(endpoint, &network)?),
-        protocol: Box::new(Azure { signer }),
+        protocol: Box::new(Azure { signer, remedy }),
     };
     // A listing cannot start in the middle.
     Ok(ObjectStore::open(location, options, route, 1))
@@ -93,6 +106,8 @@ fn open(
 struct Azure {
     /// `None`: requests are not signed.
     signer: Option<Signer<Credential>>,
+    /// What to do if there are no credentials.
+    remedy: &'static str,
 }
 
 #[async_trait]
@@ -113,7 +128,7 @@ impl Protocol for Azure {
             request.headers.insert(CONTENT_LENGTH, length);
         }
         if let Some(signer) = &self.signer {
-            sign(signer, endpoint, request, REMEDY).await?;
+            sign(signer, endpoint, request, self.remedy).await?;
             change::authorize_source(request);
         }
         Ok(())
@@ -182,6 +197,7 @@ mod tests {
         let token = StaticCredentialProvider::new_sas_token("sv=1&sig=s%2F");
         let signer = Signer::new(environment::of_process(), token, RequestSigner::new());
         Azure {
+            remedy: REMEDY,
             signer: Some(signer),
         }
     }

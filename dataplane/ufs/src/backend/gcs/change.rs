@@ -91,6 +91,7 @@ mod tests {
     #[test]
     fn a_refused_change_names_the_role() {
         let gcs = Gcs {
+            remedy: "",
             bucket: "b".to_owned(),
             signer: None,
         };

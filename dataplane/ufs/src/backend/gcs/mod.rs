@@ -8,6 +8,7 @@ use crate::{
     http::{
         client::Client,
         endpoint::{self, Endpoint},
+        identity::FEDERATION_REMEDY,
         network::Network,
     },
     location::Location,
@@ -28,7 +29,8 @@ use forebay_ufs_spec::{WRITE, WRITE_OFF};
 use http::header::{ACCEPT_ENCODING, HeaderValue};
 use reqsign_core::Signer;
 use reqsign_google::{
-    Credential, DefaultCredentialProvider, RequestSigner, StaticCredentialProvider,
+    Credential, DefaultCredentialProvider, ExternalAccountConfig,
+    ExternalAccountCredentialProvider, RequestSigner, StaticCredentialProvider,
 };
 use std::sync::Arc;
 
@@ -50,9 +52,11 @@ fn open(
     credentials: Option<&Credentials>,
 ) -> Result<Arc<dyn UnderStore>> {
     let environment = match credentials {
-        Some(given) => environment::of_mount(location.store, given),
+        Some(given) => environment::of_mount(location.store, options, given)?,
         None => environment::of_process(),
     };
+    let token = credentials.and_then(Credentials::token);
+    let remedy = token.map_or(REMEDY, |_| FEDERATION_REMEDY);
     let signer = if options.boolean("anonymous") == Some(true) {
         None
     } else {
@@ -61,12 +65,14 @@ fn open(
             .is_some_and(|mode| mode != WRITE_OFF);
         let scope = if writes { READ_WRITE } else { READ_ONLY };
         let request_signer = RequestSigner::new("storage").with_scope(scope);
-        Some(match variable(&environment, "GOOGLE_SERVICE_ACCOUNT_KEY") {
-            Some(key) => {
+        let key = variable(&environment, "GOOGLE_SERVICE_ACCOUNT_KEY");
+        Some(match (token, key) {
+            (Some(token), _) => Signer::new(environment, federated(options, token), request_signer),
+            (None, Some(key)) => {
                 let account = StaticCredentialProvider::new(key).with_scope(scope);
                 Signer::new(environment, account, request_signer)
             }
-            None => Signer::new(
+            (None, None) => Signer::new(
                 environment,
                 DefaultCredentialProvider::new(),
                 request_signer,
@@ -82,16 +88,32 @@ fn open(
         protocol: Box::new(Gcs {
             bucket: location.authority.clone(),
             signer,
+            remedy,
         }),
     };
     let list_parallel = options.number("list_parallel") as usize;
     Ok(ObjectStore::open(location, options, route, list_parallel))
 }
 
+/// Access tokens in exchange for the token of a ServiceAccount (RFC 8693).
+fn federated(options: &Options, token: &str) -> ExternalAccountCredentialProvider {
+    let provider = options.text("identity_provider").unwrap_or_default();
+    let service = options.text("token_endpoint");
+    let service = service.as_deref().unwrap_or("https://sts.googleapis.com");
+    let config = ExternalAccountConfig::new(
+        format!("//iam.googleapis.com/{provider}"),
+        "urn:ietf:params:oauth:token-type:jwt",
+        format!("{}/v1/token", service.trim_end_matches('/')),
+    );
+    ExternalAccountCredentialProvider::from_subject_token(config, token)
+}
+
 struct Gcs {
     bucket: String,
     /// `None`: requests are not signed.
     signer: Option<Signer<Credential>>,
+    /// What to do if there are no credentials.
+    remedy: &'static str,
 }
 
 #[async_trait]
@@ -112,7 +134,7 @@ impl Protocol for Gcs {
         let gzip = HeaderValue::from_static("gzip");
         request.headers.insert(ACCEPT_ENCODING, gzip);
         match &self.signer {
-            Some(signer) => sign(signer, endpoint, request, REMEDY).await,
+            Some(signer) => sign(signer, endpoint, request, self.remedy).await,
             None => Ok(()),
         }
     }

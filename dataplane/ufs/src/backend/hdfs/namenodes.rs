@@ -2,6 +2,7 @@
 
 use super::{configuration::addresses, failure::failure};
 use crate::{
+    address_filter::AddressFilter,
     error::{Error, Result},
     location::Location,
     options::Options,
@@ -14,7 +15,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
-use tokio::time::timeout;
+use tokio::{sync::OnceCell, time::timeout};
 
 /// Clients of all NameNodes. Each connects when it is first used.
 ///
@@ -22,6 +23,10 @@ use tokio::time::timeout;
 /// kernel does, and tries it first again in the next request.
 pub(super) struct NameNodes {
     clients: Vec<Client>,
+    addresses: Vec<String>,
+    filter: AddressFilter,
+    /// Set once the filter has allowed all addresses.
+    allowed: OnceCell<()>,
     /// Index of the one that is asked first.
     active: AtomicUsize,
     timeout: Duration,
@@ -49,9 +54,13 @@ impl NameNodes {
                 Error::new(Code::InvalidArgument, text)
             })
         };
-        let clients = addresses(&location.authority)?.into_iter().map(client);
+        let addresses = addresses(&location.authority)?;
+        let clients = addresses.iter().cloned().map(client);
         Ok(NameNodes {
             clients: clients.collect::<Result<_>>()?,
+            addresses,
+            filter: AddressFilter::of(options)?,
+            allowed: OnceCell::new(),
             active: AtomicUsize::new(0),
             timeout: options.duration("request_timeout"),
             policy: RetryPolicy::new(options.number("retries"), options.number("retry_budget")),
@@ -68,6 +77,9 @@ impl NameNodes {
     where
         F: Future<Output = hdfs_native::Result<T>> + Send,
     {
+        self.allowed
+            .get_or_try_init(|| self.check_addresses())
+            .await?;
         let mut turn = self.turn();
         let request = request(self.clients[turn.index].clone());
         let mut failure = match timeout(self.timeout, request).await {
@@ -90,6 +102,17 @@ impl NameNodes {
             failure.retry = Retry::Immediately;
         }
         Err(failure)
+    }
+
+    async fn check_addresses(&self) -> Result<(), Failure> {
+        for address in &self.addresses {
+            let host = address.split(':').next().unwrap_or_default();
+            self.filter.check(host, 0).await.map_err(|error| Failure {
+                error: Error::new(Code::InvalidArgument, error.to_string()),
+                retry: Retry::Never,
+            })?;
+        }
+        Ok(())
     }
 
     fn turn(&self) -> Turn<'_> {

@@ -4,11 +4,15 @@
 use crate::{
     environment,
     error::{Error, Result},
+    http::identity::{FEDERATION_REMEDY, no_credentials},
+    options::Options,
 };
 use forebay_types::Code;
 use parking_lot::RwLock;
-use reqsign_aws_v4::{Credential, DefaultCredentialProvider};
-use reqsign_core::{Context, ProvideCredential as _, SigningCredential as _};
+use reqsign_aws_v4::{
+    AssumeRoleWithWebIdentityCredentialProvider, Credential, DefaultCredentialProvider,
+};
+use reqsign_core::{Context, ProvideCredentialDyn, SigningCredential as _};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -26,7 +30,9 @@ const REMEDY: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or create
 /// The keys of a mount. No Debug: it holds secrets.
 pub(super) struct Keys {
     environment: Context,
-    provider: DefaultCredentialProvider,
+    provider: Box<dyn ProvideCredentialDyn<Credential = Credential>>,
+    /// What to do if there are none.
+    remedy: &'static str,
     current: RwLock<Option<Arc<Credential>>>,
     /// Locked during a lookup, so that one serves all requests.
     last: Mutex<Option<Lookup>>,
@@ -61,11 +67,37 @@ impl Keys {
             None => provider,
         };
         Ok(Keys {
-            provider: provider.build(),
+            provider: Box::new(provider.build()),
+            remedy: REMEDY,
             environment,
             current: RwLock::default(),
             last: Mutex::default(),
         })
+    }
+
+    /// Temporary keys in exchange for the token of a ServiceAccount (`AssumeRoleWithWebIdentity`).
+    pub(super) fn federated(
+        environment: Context,
+        options: &Options,
+        region: &str,
+        token: &str,
+    ) -> Keys {
+        let mut provider = AssumeRoleWithWebIdentityCredentialProvider::new()
+            .with_role_arn(options.text("role_arn").unwrap_or_default())
+            .with_role_session_name("forebay".to_owned())
+            .with_subject_token(token)
+            .with_region(region.to_owned())
+            .with_regional_sts_endpoint();
+        if let Some(url) = options.text("token_endpoint") {
+            provider = provider.with_sts_endpoint(url);
+        }
+        Keys {
+            provider: Box::new(provider),
+            remedy: FEDERATION_REMEDY,
+            environment,
+            current: RwLock::default(),
+            last: Mutex::default(),
+        }
     }
 
     /// Valid keys.
@@ -107,14 +139,19 @@ impl Keys {
     }
 
     async fn look_up(&self) -> Result<Arc<Credential>> {
-        let found = timeout(WAIT, self.provider.provide_credential(&self.environment)).await;
-        let denied = |text: &str| Error::new(Code::PermissionDenied, format!("{text}: {REMEDY}"));
+        let remedy = self.remedy;
+        let found = timeout(
+            WAIT,
+            self.provider.provide_credential_dyn(&self.environment),
+        )
+        .await;
+        let denied = |text: &str| Error::new(Code::PermissionDenied, format!("{text}: {remedy}"));
         let found = match found {
             Ok(Ok(Some(found))) => Arc::new(found),
             Ok(Ok(None)) => return Err(denied("no credentials for S3")),
             Ok(Err(error)) => {
-                let text = format!("no credentials for S3: {REMEDY}");
-                return Err(Error::caused(Code::PermissionDenied, text, error));
+                let text = format!("no credentials for S3: {remedy}");
+                return Err(no_credentials(text, error));
             }
             Err(_) => {
                 return Err(denied(
@@ -159,7 +196,7 @@ mod tests {
         let unreachable = "http://127.0.0.1:1";
         let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", unreachable)];
         let environment = environment(&variables)
-            .with_http_send(crate::environment::IdentityServices::new(false));
+            .with_http_send(crate::http::identity::IdentityServices::OfProcess);
         let keys = Keys::find(environment, None).unwrap();
         let error = keys.get().await.unwrap_err();
         assert_eq!(error.code(), Code::PermissionDenied);

@@ -39,7 +39,7 @@ fn open(
     credentials: Option<&Credentials>,
 ) -> Result<Arc<dyn UnderStore>> {
     let environment = match credentials {
-        Some(given) => environment::of_mount(location.store, given),
+        Some(given) => environment::of_mount(location.store, options, given)?,
         None => environment::of_process(),
     };
     let service = Service::find(location, options, environment, credentials)?;
@@ -93,6 +93,13 @@ impl Service {
         let network = Network::of(options, credentials, bundle.as_deref())?;
         let keys = if options.boolean("anonymous") == Some(true) {
             None
+        } else if let Some(token) = credentials.and_then(Credentials::token) {
+            Some(Arc::new(Keys::federated(
+                environment,
+                options,
+                &region,
+                token,
+            )))
         } else {
             Some(Arc::new(Keys::find(environment, wanted.as_deref())?))
         };

@@ -5,11 +5,10 @@ use super::*;
 #[test]
 fn conditions_say_what_is_the_matter() {
     let wanted = |key: &str| {
-        Some(Wanted::new(
-            "/ns/d",
-            &one().spec.mounts[0],
-            Some(sealed(key)),
-        ))
+        Some(Wanted {
+            options: row("s3://b", key).options,
+            ..Wanted::new("/ns/d", &one().spec.mounts[0], Some(sealed("s3://b", key)))
+        })
     };
     let table = |uri: &str| Some([("/ns/d".to_owned(), row(uri, "k"))].into());
     let secret = |secret: Secret| [("s".to_owned(), secret)].into();
@@ -35,7 +34,16 @@ fn conditions_say_what_is_the_matter() {
         // Existing use does not need the grant.
         (
             Case {
-                table: table("s3://b"),
+                table: Some(
+                    [(
+                        "/ns/d".to_owned(),
+                        Row {
+                            options: [("networks".to_owned(), "public".to_owned())].into(),
+                            ..row("s3://b", "k")
+                        },
+                    )]
+                    .into(),
+                ),
                 claim: Some(claim("Bound")),
                 volume: Some(volume("P")),
                 ..elsewhere(&[])

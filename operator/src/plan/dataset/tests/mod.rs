@@ -6,7 +6,7 @@ use crate::plan::{condition, dataset::mount::Row, object::Kind};
 use forebay_client::Error as CallError;
 use forebay_crds::{CacheClusterStatus, UnderStoreStatus, Write, WriteMode};
 use forebay_proto::v1::Holder;
-use forebay_types::Code;
+use forebay_types::{Code, Sealed};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
@@ -96,16 +96,19 @@ fn seal_key() -> SealKey {
     SealKey::new(&[7; forebay_seal::KEY_LEN]).unwrap()
 }
 
-fn sealed(key: &str) -> Sealed {
-    seal_key().seal("/ns/d", &credentials(key)).unwrap()
+fn sealed(uri: &str, key: &str) -> Sealed {
+    let mount = &dataset(&json!([{"uri": uri}])).spec.mounts[0];
+    seal_key()
+        .seal(&Wanted::new("/ns/d", mount, None).spec(), &credentials(key))
+        .unwrap()
 }
 
 fn row(uri: &str, key: &str) -> Row {
     Row {
         uri: uri.to_owned(),
-        options: BTreeMap::new(),
+        options: [(NETWORKS.key.to_owned(), "public,private".to_owned())].into(),
         sync: "auto".parse().unwrap(),
-        credentials: Some(sealed(key).id()),
+        credentials: Some(sealed(uri, key).id()),
     }
 }
 
@@ -166,6 +169,8 @@ impl Case {
             },
             key: Some(&seal_key()),
             secrets: &self.secrets,
+            tokens: &BTreeMap::new(),
+            is_upgrading: false,
             attempts: &self.attempts,
             volume: self.volume.as_ref(),
             claim: self.claim.as_ref(),
