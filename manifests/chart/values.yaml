@@ -5,8 +5,8 @@ image: forebay:dev
 # workers have their own: `template` in a CacheCluster.
 imagePullSecrets: []
 
-# Directories of nodes that CacheClusters may use as hostPath of a tier; subdirectories are not included. Workers run as
-# root with an image that the author of the CacheCluster chooses.
+# Directories of nodes that CacheClusters may use as hostPath of a tier; subdirectories are not included. Workers write
+# there with an image that the author of the CacheCluster chooses.
 hostPaths: [/var/lib/forebay]
 
 operator:

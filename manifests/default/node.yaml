@@ -116,7 +116,7 @@ spec:
       tolerations:
       # Pods that read may be on any node.
       - operator: Exists
-      # A sidecar: it ends after the FUSE host, whose volumes it unmounts.
+      # Sidecars: they end after the FUSE host, whose volumes they unmount.
       initContainers:
       - name: csi
         restartPolicy: Always
@@ -144,10 +144,31 @@ spec:
         - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
         - {name: run, mountPath: /run/forebay}
         - {name: api, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      - name: mounter
+        restartPolicy: Always
+        image: forebay:dev
+        command:
+        - /usr/bin/forebay
+        - mounter
+        - --socket=/run/mounter/mounter.sock
+        - --staging=/var/lib/kubelet/plugins/kubernetes.io/csi/csi.forebay.io
+        resources:
+          requests: {cpu: 10m, memory: 16Mi}
+          limits: {memory: 128Mi}
+        securityContext:
+          # It opens /dev/fuse and mounts for the FUSE host.
+          privileged: true
+          runAsUser: 0
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
+        - {name: mounter, mountPath: /run/mounter}
       containers:
       - name: fuse
         image: forebay:dev
         command: [/usr/bin/forebay, node, --config, /etc/forebay/node.toml]
+        env:
+        - {name: FOREBAY_MOUNTER, value: /run/mounter/mounter.sock}
         ports:
         - {name: fuse-http, containerPort: 7201}
         # After a new installation it waits for the end of the FUSE host of the old one.
@@ -159,13 +180,15 @@ spec:
           requests: {cpu: 100m, memory: 256Mi}
           limits: {memory: 1Gi}
         securityContext:
-          # It mounts, registers backing files, and sets the read-ahead of its mounts.
-          privileged: true
+          # SYS_ADMIN: FUSE passthrough requires it. The process forbids itself to mount, to enter namespaces and
+          # to start programs. DAC_OVERRIDE: the sockets of workers belong to their user.
+          capabilities: {drop: [ALL], add: [SYS_ADMIN, DAC_OVERRIDE]}
+          seccompProfile: {type: RuntimeDefault}
           runAsUser: 0
           readOnlyRootFilesystem: true
         volumeMounts:
         - {name: config, mountPath: /etc/forebay, readOnly: true}
-        - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
+        - {name: mounter, mountPath: /run/mounter}
         - {name: run, mountPath: /run/forebay}
         - {name: authority, mountPath: /etc/forebay-authority, readOnly: true}
         - {name: token, mountPath: /var/run/secrets/forebay, readOnly: true}
@@ -176,6 +199,8 @@ spec:
         hostPath: {path: /var/lib/kubelet, type: Directory}
       - name: run
         hostPath: {path: /run/forebay, type: DirectoryOrCreate}
+      - name: mounter
+        emptyDir: {medium: Memory}
       # The operator writes it when it first starts.
       - name: authority
         configMap: {name: forebay-authority}

@@ -171,8 +171,8 @@ fn values_of_the_chart_go_everywhere() {
     ]);
     let text = serde_json::to_string(&objects).unwrap();
     assert!(!text.contains("forebay:dev"));
-    // Operator, keeper, both containers of the node, and the image that masters and workers get.
-    assert_eq!(text.matches(r#""registry.example/forebay:9""#).count(), 5);
+    // Operator, keeper, three containers of the node, and the image that masters and workers get.
+    assert_eq!(text.matches(r#""registry.example/forebay:9""#).count(), 6);
     assert_eq!(text.matches(r#""pool":"gpu""#).count(), 2);
     assert!(text.contains(r#"memory = \"2GiB\""#));
     assert!(text.contains(r#""/mnt/a,/mnt/b""#));

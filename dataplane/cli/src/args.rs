@@ -57,6 +57,10 @@ pub(crate) enum Command {
     Node(DaemonArgs),
     /// Run the keeper of a Kubernetes node, which preserves mounts while the FUSE host restarts
     Keeper(DaemonArgs),
+    /// Run the mounter of a Kubernetes node, which has the privileges that the FUSE host lacks
+    Mounter(MounterArgs),
+    /// Give the directories of a worker to the user that it runs as
+    Chown(ChownArgs),
     /// Delete the files of a stopped worker from a disk
     Erase(EraseArgs),
 }
@@ -79,6 +83,26 @@ pub(crate) struct BackupArgs {
     /// Directory of the backup, created if missing; an existing backup is updated
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
+}
+
+#[derive(Args)]
+pub(crate) struct MounterArgs {
+    /// Unix socket on which to accept requests of the FUSE host
+    #[arg(long, value_name = "PATH")]
+    pub(crate) socket: PathBuf,
+    /// Directory in which the kubelet stages the volumes of the driver; nothing is mounted elsewhere
+    #[arg(long, value_name = "DIR")]
+    pub(crate) staging: PathBuf,
+}
+
+#[derive(Args)]
+pub(crate) struct ChownArgs {
+    /// Number of the user, and of its group
+    #[arg(long, value_name = "ID")]
+    pub(crate) user: u32,
+    /// Directories of a worker that is not running
+    #[arg(value_name = "DIR", required = true)]
+    pub(crate) dirs: Vec<PathBuf>,
 }
 
 #[derive(Args)]

@@ -1,6 +1,7 @@
-//! The daemons: `forebay master|worker|fuse|node|keeper`. Each prints `ready …` once it is serving.
+//! The daemons: `forebay master|worker|fuse|node|keeper|mounter`. Each prints `ready …` once it is serving.
 
 use crate::{
+    args::MounterArgs,
     certificate,
     failure::Failure,
     process::{init, print_ready},
@@ -131,6 +132,19 @@ pub(crate) async fn keeper(file: &Path) -> Result<(), Failure> {
         () = keeper.may_end() => {}
         () = stop.wait() => tracing::warn!("second signal received, exiting immediately"),
     }
+    shutdown.finish().await;
+    Ok(())
+}
+
+/// `forebay mounter`.
+pub(crate) async fn mounter(args: &MounterArgs) -> Result<(), Failure> {
+    let mut stop = StopSignals::install()?;
+    init();
+    let (shutdown, socket) = (Shutdown::new(), args.socket.display());
+    forebay_fuse::mounter::serve(&args.socket, &args.staging, &shutdown)
+        .map_err(|error| Failure::run(format!("cannot listen on {socket}: {error}")))?;
+    print_ready(&socket.to_string());
+    stop.wait().await;
     shutdown.finish().await;
     Ok(())
 }

@@ -8,6 +8,7 @@ mod args;
 mod backup;
 mod bench;
 mod certificate;
+mod chown;
 mod cluster;
 mod daemon;
 mod doctor;
@@ -99,6 +100,8 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Fuse(args) => daemon::fuse(&args.config).await,
             Command::Node(args) => daemon::node(&args.config).await,
             Command::Keeper(args) => daemon::keeper(&args.config).await,
+            Command::Mounter(args) => daemon::mounter(&args).await,
+            Command::Chown(args) => chown::run(&args),
             Command::Playground(args) => playground::run(&dialer()?, args).await,
             Command::Doctor(args) => doctor::run(&dialer()?, args).await,
             Command::Fs(args) => fs::run(&dialer()?, args).await,

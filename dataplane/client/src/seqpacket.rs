@@ -9,6 +9,7 @@ use rustix::{
         AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags,
         SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix, SocketFlags,
         SocketType, bind, connect, listen, recvmsg, sendmsg, socket_with,
+        sockopt::{Timeout, set_socket_timeout},
     },
 };
 use std::{
@@ -16,6 +17,7 @@ use std::{
     mem::MaybeUninit,
     os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd},
     path::Path,
+    time::Duration,
 };
 use tokio::{
     io::Interest,
@@ -90,6 +92,26 @@ impl Socket {
             .async_io(Interest::READABLE, || recv_now(self.fd.as_fd(), buffer))
             .await
     }
+}
+
+/// Sends one packet on a new connection, and blocks up to `limit` for the response. Needs no runtime.
+pub fn call(
+    path: &Path,
+    request: &[u8],
+    response: &mut [u8],
+    limit: Duration,
+) -> io::Result<Packet> {
+    let fd = socket_with(
+        AddressFamily::UNIX,
+        SocketType::SEQPACKET,
+        SocketFlags::CLOEXEC,
+        None,
+    )?;
+    set_socket_timeout(&fd, Timeout::Send, Some(limit))?;
+    set_socket_timeout(&fd, Timeout::Recv, Some(limit))?;
+    connect(&fd, &SocketAddrUnix::new(path)?)?;
+    send_now(fd.as_fd(), request, None)?;
+    recv_now(fd.as_fd(), response)?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 
 fn send_now(fd: BorrowedFd<'_>, packet: &[u8], passed: Option<BorrowedFd<'_>>) -> io::Result<()> {

@@ -53,6 +53,10 @@ pub struct NodeConfig {
     /// Unix socket of the keeper, with which mounts outlive this process. Absent: they end with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<PathBuf>,
+    /// Unix socket of `forebay mounter`. With it, this process forbids itself to mount and to start programs.
+    /// Absent: it mounts by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mounter: Option<PathBuf>,
     /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: they are not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,

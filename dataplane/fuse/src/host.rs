@@ -6,12 +6,12 @@ use crate::{
         adapter::Adapter,
         backing::{BackingFile, Device},
         cpu_latency::{self, CpuLatencyGuard},
-        invalidate,
-        mount::{self, Mounted},
+        invalidate, mount,
         notification::Epoch,
         takeover,
     },
     metrics::Metrics,
+    mounter::{Mounted, Mounter},
 };
 use anyhow::Context;
 use forebay_client::{LeaseEvent, LocalWorker, Master, ReadAhead, RemoteReader, SocketWorker};
@@ -46,6 +46,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A mounted file system.
 pub struct FuseHost {
+    mounter: Mounter,
     mount_point: PathBuf,
     fs: Arc<Fs<BackingFile>>,
     waiting: TaskTracker,
@@ -78,12 +79,21 @@ impl FuseHost {
             fs.resume_write_back().await;
             let cpu_latency = Arc::new(CpuLatencyGuard::default());
             if config.keep_cores_awake {
-                guard_cpu_latency(cpu_latency.clone(), shutdown);
+                guard_cpu_latency(cpu_latency.clone(), Mounter::Own, shutdown);
             }
             let link = Link::new(&mount_point, config.allow_other, config.writable)?;
-            let mounted = matches!(link, Link::Fresh(_)).then(|| Mounted(mount_point.clone()));
+            let mounted =
+                matches!(link, Link::Fresh(_)).then(|| Mounted(&Mounter::Own, &mount_point));
             let device = Device::default();
-            let serving = FuseHost::serve(fs, mount_point, link, device, cpu_latency, shutdown);
+            let serving = FuseHost::serve(
+                fs,
+                mount_point.clone(),
+                link,
+                device,
+                Mounter::Own,
+                cpu_latency,
+                shutdown,
+            );
             let host = serving.await?;
             std::mem::forget(mounted);
             Ok(host)
@@ -97,6 +107,7 @@ impl FuseHost {
         mount_point: PathBuf,
         link: Link,
         device: Device,
+        mounter: Mounter,
         cpu_latency: Arc<CpuLatencyGuard>,
         shutdown: &Shutdown,
     ) -> anyhow::Result<FuseHost> {
@@ -104,6 +115,7 @@ impl FuseHost {
         let waiting = TaskTracker::new();
         let capabilities = Arc::new(AtomicU64::new(0));
         let adapter = Adapter {
+            mounter: mounter.clone(),
             cpu_latency,
             device: device.clone(),
             capabilities: capabilities.clone(),
@@ -138,8 +150,9 @@ impl FuseHost {
             let fs = fs.clone();
             AbortOnDropHandle::new(tokio::spawn(async move { fs.write_back().await }))
         };
-        mount::raise_read_ahead(&mount_point);
+        mounter.raise_read_ahead(&mount_point);
         Ok(FuseHost {
+            mounter,
             mount_point,
             fs,
             waiting,
@@ -185,10 +198,9 @@ impl FuseHost {
     /// Unmounts (lazily if files are open) and waits for the session's threads, for some seconds if
     /// files stay open.
     pub async fn unmount(self) -> anyhow::Result<()> {
-        let at = self.mount_point.clone();
         let shown = self.mount_point.display();
         self.fs.save_all().await;
-        let busy = tokio::task::spawn_blocking(move || mount::unmount(&at)).await?;
+        let busy = self.mounter.unmount(&self.mount_point).await;
         if busy.with_context(|| format!("cannot unmount {shown}; run: umount -l {shown}"))? {
             tracing::warn!(mount_point = %shown, "files are still open; the mount is detached");
         }
@@ -272,11 +284,14 @@ fn count_stale(fs: &Arc<Fs<BackingFile>>, shutdown: &Shutdown) {
 }
 
 /// Keeps the wake-up latency of idle cores low while the mount is busy, where that helps.
-pub(crate) fn guard_cpu_latency(guard: Arc<CpuLatencyGuard>, shutdown: &Shutdown) {
-    let Some(device) = cpu_latency::device() else {
-        return;
-    };
-    shutdown.spawn(async move { guard.run(&device).await });
+pub(crate) fn guard_cpu_latency(
+    guard: Arc<CpuLatencyGuard>,
+    mounter: Mounter,
+    shutdown: &Shutdown,
+) {
+    if cpu_latency::helps() {
+        shutdown.spawn(async move { guard.run(|| mounter.keep_cores_awake()).await });
+    }
 }
 
 /// Where the session gets its device from.

@@ -3,8 +3,8 @@
 //!
 //! [`fs`] defines the meaning of every request, without a kernel and without fuser; [`inodes`] fixes the mode of
 //! every open inode (kernel passthrough, cached, streamed); `kernel` mounts, answers requests and sends notifications;
-//! [`node`] serves many volumes in one process, and [`keeper`] keeps their mounts while it is replaced. The
-//! promises to programs are in `SEMANTICS.md`.
+//! [`node`] serves many volumes in one process, [`keeper`] keeps their mounts while it is replaced, and [`mounter`] has
+//! the privileges that it lacks. The promises to programs are in `SEMANTICS.md`.
 
 pub mod fs;
 mod host;
@@ -12,6 +12,7 @@ pub mod inodes;
 pub mod keeper;
 mod kernel;
 pub mod metrics;
+pub mod mounter;
 pub mod node;
 mod slot_file;
 

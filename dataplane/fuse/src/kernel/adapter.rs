@@ -7,7 +7,7 @@ use super::{
     ahead::AHEAD,
     attributes::{BLOCK, access, file_type, no_entry, set_time_ns, stat},
     backing::{BackingFile, Device},
-    closing::{process_of, stays_open},
+    closing::process_of,
     cpu_latency::CpuLatencyGuard,
     killed::killed,
     notification::forget_attributes,
@@ -16,6 +16,7 @@ use crate::{
     fs::{Failure, Fs, RequestId, directory::rows, drafts::is_draft, usage::waiting},
     inodes::master_ino,
     metrics::Op,
+    mounter::Mounter,
 };
 use forebay_types::{Attr, Code, FileKind, Ino, Name, SetAttr};
 use forebay_vfs::Leased;
@@ -58,6 +59,7 @@ const FREE: (u64, u64) = (1 << 38, 1 << 32);
 pub(crate) struct Adapter {
     pub(crate) fs: Arc<Fs<BackingFile>>,
     pub(crate) device: Device,
+    pub(crate) mounter: Mounter,
     /// What the kernel supports, by its first message.
     pub(crate) capabilities: Arc<AtomicU64>,
     pub(crate) runtime: Handle,
@@ -527,7 +529,7 @@ impl Filesystem for Adapter {
             return reply.error(Errno::ENOSYS);
         }
         let ino = Ino(ino.0);
-        if self.fs.is_changed(ino) && stays_open(opener.0 as u32, req.pid(), ino) {
+        if self.fs.is_changed(ino) && self.mounter.stays_open(opener.0 as u32, req.pid(), ino) {
             return reply.ok();
         }
         self.save(req, ino, false, reply);

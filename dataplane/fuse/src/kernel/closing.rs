@@ -21,7 +21,7 @@ pub(super) fn process_of(thread: u32) -> u32 {
 
 /// Whether a file stays open for writing that `thread` has closed. `opener`: the process that opened it. Another one has
 /// inherited the descriptor.
-pub(super) fn stays_open(opener: u32, thread: u32, ino: Ino) -> bool {
+pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino) -> bool {
     let process = process_of(thread);
     opener != 0 && process != 0 && (process != opener || writes(process, ino))
 }

@@ -10,14 +10,14 @@
 use std::{
     fs::{self, File},
     io::{self, Write},
-    path::{Path, PathBuf},
+    path::Path,
     sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
 use tokio::sync::Notify;
 
 /// Where the kernel takes the request.
-const DEVICE: &str = "/dev/cpu_dma_latency";
+pub(crate) const DEVICE: &str = "/dev/cpu_dma_latency";
 /// Which driver idles the cores.
 const DRIVER: &str = "/sys/devices/system/cpu/cpuidle/current_driver";
 /// The one that only guests of a hypervisor have.
@@ -42,18 +42,18 @@ impl CpuLatencyGuard {
         }
     }
 
-    /// Runs until dropped. `device` takes the request.
-    pub(crate) async fn run(&self, device: &Path) {
+    /// Runs until dropped. `ask` makes the request.
+    pub(crate) async fn run(&self, ask: impl Fn() -> io::Result<File>) {
         loop {
             self.busy.notified().await;
             // The notification is from a window that is over.
             if self.requests.load(Ordering::Relaxed) < BUSY {
                 continue;
             }
-            let awake = match ask(device) {
+            let awake = match ask() {
                 Ok(awake) => awake,
                 Err(error) => {
-                    tracing::debug!(%error, device = %device.display(), "idle cores keep halting");
+                    tracing::debug!(%error, "idle cores keep halting");
                     return;
                 }
             };
@@ -68,14 +68,13 @@ impl CpuLatencyGuard {
     }
 }
 
-/// The device, if this machine gains by it: a guest, with the right to ask.
-pub(crate) fn device() -> Option<PathBuf> {
-    let driver = fs::read_to_string(DRIVER).ok()?;
-    (driver.trim() == GUEST).then(|| PathBuf::from(DEVICE))
+/// Whether this machine gains by it: it is the guest of a hypervisor.
+pub(crate) fn helps() -> bool {
+    fs::read_to_string(DRIVER).is_ok_and(|driver| driver.trim() == GUEST)
 }
 
 /// Cores poll until the file is closed.
-fn ask(device: &Path) -> io::Result<File> {
+pub(crate) fn ask(device: &Path) -> io::Result<File> {
     let mut file = File::options().write(true).open(device)?;
     file.write_all(&0_i32.to_ne_bytes())?;
     Ok(file)
@@ -112,7 +111,7 @@ mod tests {
         let burst = |count| (0..count).for_each(|_| guard.request());
         let running = tokio::spawn({
             let (guard, device) = (guard.clone(), device.clone());
-            async move { guard.run(&device).await }
+            async move { guard.run(|| ask(&device)).await }
         });
         for _ in 0..2 {
             burst(BUSY - 1);
@@ -130,6 +129,6 @@ mod tests {
     async fn without_the_right_to_ask_nothing_happens() {
         let guard = CpuLatencyGuard::default();
         (0..BUSY).for_each(|_| guard.request());
-        guard.run(Path::new("/nonexistent/device")).await;
+        guard.run(|| ask(Path::new("/nonexistent/device"))).await;
     }
 }

@@ -1,6 +1,7 @@
 //! The FUSE features of this node's kernel.
 
 use super::mount;
+use serde::{Deserialize, Serialize};
 use std::{
     fs,
     io::{self, Read},
@@ -17,7 +18,7 @@ const EPOCH_SINCE: u32 = 44;
 const MESSAGE: usize = 8192;
 
 /// FUSE features that a kernel may lack.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KernelFeatures {
     /// It reads files that are whole on the node without the FUSE host.
     pub(crate) passthrough: bool,

@@ -4,7 +4,7 @@ pub(crate) mod adapter;
 mod ahead;
 mod attributes;
 pub(crate) mod backing;
-mod closing;
+pub(crate) mod closing;
 pub(crate) mod cpu_latency;
 pub(crate) mod features;
 pub(crate) mod invalidate;

@@ -139,17 +139,6 @@ pub(crate) fn mount_at(at: &Path, allow_other: bool, writable: bool) -> io::Resu
     Ok(device.into())
 }
 
-/// A mount that is unmounted unless this is forgotten.
-pub(crate) struct Mounted(pub(crate) PathBuf);
-
-impl Drop for Mounted {
-    fn drop(&mut self) {
-        if let Err(error) = unmount(&self.0) {
-            tracing::warn!(%error, at = %self.0.display(), "cannot unmount");
-        }
-    }
-}
-
 /// Unmounts, lazily if files are open; returns whether they are. Succeeds if nothing is mounted there.
 pub fn unmount(mount_point: &Path) -> io::Result<bool> {
     match rustix::mount::unmount(mount_point, UnmountFlags::empty()) {

@@ -1,7 +1,7 @@
 //! What a process leaves of a volume to its successor: the descriptor of the mount, and a memory file with the volume's
 //! settings and its open inodes.
 
-use crate::{inodes::handover_table::ROWS, keeper::KeeperClient, kernel::mount};
+use crate::{inodes::handover_table::ROWS, keeper::KeeperClient, mounter::Mounter};
 use anyhow::Context as _;
 use forebay_proto::v1::{HandoverRecord, Volume};
 use prost::Message;
@@ -41,19 +41,17 @@ impl Handover {
     }
 
     /// Unmounts it. Programs that still read get an error.
-    pub(super) async fn end(self) -> Result<(), Status> {
+    pub(super) async fn end(self, mounter: &Mounter) -> Result<(), Status> {
         let at = PathBuf::from(&self.volume.mount_point);
         tracing::info!(
             volume = self.volume.id,
             at = self.volume.mount_point,
             "unmounting a volume that was not taken over yet"
         );
-        let ended = tokio::task::spawn_blocking(move || mount::unmount(&at)).await;
-        match ended {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(Status::internal(error.to_string())),
-            Err(error) => Err(Status::internal(error.to_string())),
-        }
+        let ended = mounter.unmount(&at).await;
+        ended
+            .map(drop)
+            .map_err(|error| Status::internal(error.to_string()))
     }
 
     /// Leaves it with the keeper.

@@ -17,6 +17,7 @@ use crate::{
     keeper::KeeperClient,
     kernel::{cpu_latency::CpuLatencyGuard, features::KernelFeatures},
     metrics::Metrics,
+    mounter::Mounter,
 };
 use anyhow::Context;
 use cluster::Clusters;
@@ -67,13 +68,18 @@ impl NodeHost {
             let turn = turn(&config.socket.with_extension("lock")).await;
             let turn = turn.context("cannot tell whether another process serves the volumes")?;
             let metrics = Metrics::register(registry);
-            let kernel = detect_features(&config.socket.with_extension("kernel"));
+            let mounter = match &config.mounter {
+                Some(socket) => Mounter::delegate(socket).await?,
+                None => Mounter::Own,
+            };
+            let kernel = detect_features(&mounter, &config.socket.with_extension("kernel"));
             metrics.set_kernel_features(kernel);
             let cpu_latency = Arc::new(CpuLatencyGuard::default());
             if config.keep_cores_awake {
-                guard_cpu_latency(cpu_latency.clone(), shutdown);
+                guard_cpu_latency(cpu_latency.clone(), mounter.clone(), shutdown);
             }
             let volumes = Volumes::new(NodeContext {
+                mounter,
                 clusters: Clusters::new(dialer, config.memory.0, shutdown.part()),
                 passthrough: config.passthrough,
                 metrics,
@@ -162,8 +168,8 @@ async fn turn(lock: &Path) -> std::io::Result<File> {
     }
 }
 
-fn detect_features(at: &Path) -> KernelFeatures {
-    match KernelFeatures::detect(at) {
+fn detect_features(mounter: &Mounter, at: &Path) -> KernelFeatures {
+    match mounter.features(at) {
         Ok(kernel) => {
             let KernelFeatures {
                 passthrough,

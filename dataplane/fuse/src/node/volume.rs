@@ -11,8 +11,9 @@ use crate::{
     inodes::handover_table::{HandoverTable, Row},
     kernel::{
         backing::{BackingFile, Device},
-        mount, takeover,
+        takeover,
     },
+    mounter::Mounted,
 };
 use forebay_client::{
     LocalWorker, SocketWorker,
@@ -64,10 +65,10 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     if volume.id.is_empty() || volume.mount_point.is_empty() {
         return Err(bad(&volume, "it needs an id and a mount point"));
     }
-    let at = volume.mount_point.clone();
-    let mount_point = tokio::task::spawn_blocking(move || mount::check(Path::new(&at)))
+    let mount_point = node
+        .mounter
+        .check(Path::new(&volume.mount_point))
         .await
-        .map_err(|error| Status::internal(error.to_string()))?
         .map_err(|error| Status::failed_precondition(error.to_string()))?;
     let prepared = prepare(node, &volume).await?;
     let ticket = prepared.cluster.await_ticket(&volume.id).await;
@@ -92,8 +93,11 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     let file = handover::create(&record(0)).map_err(cannot)?;
     let table = file.try_clone().and_then(HandoverTable::open);
     prepared.record_in(table.map_err(cannot)?.0, Vec::new());
-    let device = mount::mount_at(&mount_point, true, volume.writable).map_err(cannot)?;
-    let mounted = mount::Mounted(mount_point.clone());
+    let device = node
+        .mounter
+        .mount(&mount_point, volume.writable)
+        .map_err(cannot)?;
+    let mounted = Mounted(&node.mounter, &mount_point);
     let handover = Handover {
         volume: volume.clone(),
         capabilities: 0,
@@ -106,7 +110,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     let Handover { device, file, .. } = handover;
     let link = Link::Fresh(device);
     let served = prepared
-        .serve(node, volume.clone(), mount_point, link)
+        .serve(node, volume.clone(), mount_point.clone(), link)
         .await?;
     handover::write(&file, &record(served.capabilities())).map_err(cannot)?;
     std::mem::forget(mounted);
@@ -200,7 +204,16 @@ impl Prepared {
         link: Link,
     ) -> Result<Served, Status> {
         let cpu_latency = node.cpu_latency.clone();
-        let host = FuseHost::serve(self.fs, at, link, self.device, cpu_latency, &self.part.0).await;
+        let host = FuseHost::serve(
+            self.fs,
+            at,
+            link,
+            self.device,
+            node.mounter.clone(),
+            cpu_latency,
+            &self.part.0,
+        )
+        .await;
         let host = host.map_err(|error| Status::unavailable(format!("{error:#}")))?;
         tracing::info!(
             volume = volume.id,

@@ -171,7 +171,7 @@ impl Volumes {
         let mut state = slot.lock().await;
         let ended = match std::mem::take(&mut *state) {
             VolumeState::None => Ok(()),
-            VolumeState::Waiting(handover) => handover.end().await,
+            VolumeState::Waiting(handover) => handover.end(&self.context().mounter).await,
             VolumeState::Served(served) => served.end().await,
         };
         self.forget(id).await;

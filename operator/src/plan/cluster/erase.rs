@@ -6,9 +6,7 @@
 use crate::plan::{
     admission::host_path::HostPaths,
     cluster::{
-        pod::{
-            host_directory, mount, node_selector, quantities, seccomp, tolerations, unprivileged,
-        },
+        pod::{host_directory, mount, node_selector, quantities, root_with, seccomp, tolerations},
         worker::WORKER,
     },
     name::{CLUSTER, COMPONENT, GROUP, Labels, Names, labels},
@@ -93,7 +91,6 @@ fn daemon_set(
     let spec = PodSpec {
         automount_service_account_token: Some(false),
         enable_service_links: Some(false),
-        // The files belong to root, as which the worker ran.
         security_context: Some(PodSecurityContext {
             run_as_user: Some(0),
             run_as_group: Some(0),
@@ -157,7 +154,8 @@ fn container(name: &str, image: &str, flags: &[&str], directories: usize) -> Con
             limits: Some(quantities([("memory", "64Mi")])),
             ..ResourceRequirements::default()
         }),
-        security_context: Some(unprivileged()),
+        // The files belong to the user of the worker, or to root.
+        security_context: Some(root_with("DAC_OVERRIDE")),
         volume_mounts: Some(mounts.collect()),
         ..Container::default()
     }

@@ -4,7 +4,7 @@ use crate::plan::{
     cluster::{
         Setup, config,
         layout::MASTER_VOLUME,
-        pod::{Daemon, NOBODY, disk, field_variable, files, mount},
+        pod::{Daemon, disk, field_variable, files, mount},
     },
     name::{CLUSTER, COMPONENT, MANAGED_BY, MANAGER, MASTER_PORTS, Names, labels},
     object::Object,
@@ -17,8 +17,8 @@ use k8s_openapi::{
             StatefulSetSpec,
         },
         core::v1::{
-            Affinity, ConfigMap, PersistentVolumeClaim, PodAffinityTerm, PodAntiAffinity,
-            PodSecurityContext, Service, ServicePort, ServiceSpec, WeightedPodAffinityTerm,
+            Affinity, ConfigMap, PersistentVolumeClaim, PodAffinityTerm, PodAntiAffinity, Service,
+            ServicePort, ServiceSpec, WeightedPodAffinityTerm,
         },
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
     },
@@ -66,14 +66,6 @@ pub fn objects(
         mounts: vec![mount(DATA, MASTER_VOLUME)],
         volumes: Vec::new(),
         certificates: config::certificates(MASTER_VOLUME),
-        security: PodSecurityContext {
-            run_as_non_root: Some(true),
-            run_as_user: Some(NOBODY),
-            run_as_group: Some(NOBODY),
-            fs_group: Some(NOBODY),
-            fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-            ..PodSecurityContext::default()
-        },
         affinity: apart(&selector),
         config_map: names.master(),
         config_hash: file.hash,

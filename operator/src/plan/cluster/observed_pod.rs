@@ -56,6 +56,8 @@ pub struct ObservedPodStatus {
     pub conditions: Vec<PodCondition>,
     #[serde(default)]
     pub container_statuses: Vec<ContainerStatus>,
+    #[serde(default)]
+    pub init_container_statuses: Vec<ContainerStatus>,
 }
 
 impl Resource for ObservedPod {
@@ -112,7 +114,9 @@ impl ObservedPod {
             let message = condition.message.clone().unwrap_or_default();
             return Some((Reason::PodsUnschedulable, message));
         }
-        self.status.container_statuses.iter().find_map(trouble_of)
+        let init = self.status.init_container_statuses.iter();
+        init.chain(&self.status.container_statuses)
+            .find_map(trouble_of)
     }
 
     /// Its node, or the one on which it will be scheduled.

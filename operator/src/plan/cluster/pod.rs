@@ -25,7 +25,7 @@ pub const CONFIG_HASH: &str = "forebay.io/config-hash";
 /// Annotation of a pod template with the uid of the Secret with the key: a process reads it when it
 /// starts.
 pub const SEAL: &str = "forebay.io/seal";
-/// User of masters; the number that distroless images call nonroot.
+/// User of masters and workers; the number that distroless images call nonroot.
 pub const NOBODY: i64 = 65_532;
 /// Memory limit of masters and workers unless the user gives one.
 pub const MEMORY_LIMIT: u64 = 1 << 30;
@@ -49,8 +49,6 @@ pub struct Daemon<'a> {
     pub volumes: Vec<Volume>,
     /// Directory of its certificate.
     pub certificates: String,
-    /// Users and groups of the pod.
-    pub security: PodSecurityContext,
     pub affinity: Affinity,
     /// ConfigMap with `NAME.toml`.
     pub config_map: String,
@@ -185,9 +183,15 @@ impl Daemon<'_> {
                         type_: given.kind,
                         user: given.user,
                     }),
-                    ..self.security
+                    run_as_non_root: Some(true),
+                    run_as_user: Some(NOBODY),
+                    run_as_group: Some(NOBODY),
+                    fs_group: Some(NOBODY),
+                    fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+                    ..PodSecurityContext::default()
                 }),
                 affinity: Some(self.affinity),
+                init_containers: chown(&container, &volumes).map(|init| vec![init]),
                 containers: vec![container],
                 volumes: Some(volumes),
                 image_pull_secrets: Some(pull_secrets).filter(|secrets| !secrets.is_empty()),
@@ -199,6 +203,33 @@ impl Daemon<'_> {
             }),
         }
     }
+}
+
+/// The container that gives the host paths of a daemon to its user, if it has any.
+fn chown(daemon: &Container, volumes: &[Volume]) -> Option<Container> {
+    let is_host_path = |mount: &VolumeMount| {
+        volumes
+            .iter()
+            .any(|v| v.name == mount.name && v.host_path.is_some())
+    };
+    let mut mounts = daemon.volume_mounts.clone()?;
+    mounts.retain(is_host_path);
+    let command = ["/usr/bin/forebay", "chown", "--user", &NOBODY.to_string()].map(str::to_owned);
+    let command = command
+        .into_iter()
+        .chain(mounts.iter().map(|mount| mount.mount_path.clone()))
+        .collect();
+    (!mounts.is_empty()).then(|| Container {
+        name: "chown".to_owned(),
+        image: daemon.image.clone(),
+        command: Some(command),
+        termination_message_policy: daemon.termination_message_policy.clone(),
+        // The same, so that quotas and the QoS class of the pod are not affected.
+        resources: daemon.resources.clone(),
+        security_context: Some(root_with("CHOWN")),
+        volume_mounts: Some(mounts),
+        ..Container::default()
+    })
 }
 
 fn item(key: &str, path: &str, mode: Option<i32>) -> KeyToPath {
@@ -276,7 +307,7 @@ fn configuration(config_map: String, file: &str, secret: String) -> Volume {
         }),
         ..VolumeProjection::default()
     };
-    // Owned by the pod's group, if it has one; root can read it without a capability.
+    // Owned by the pod's group.
     let key = VolumeProjection {
         secret: Some(SecretProjection {
             name: secret,
@@ -346,7 +377,7 @@ pub fn field_variable(name: &str, field: &str) -> EnvVar {
 }
 
 /// A container without any privilege.
-pub fn unprivileged() -> SecurityContext {
+fn unprivileged() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         read_only_root_filesystem: Some(true),
@@ -356,6 +387,17 @@ pub fn unprivileged() -> SecurityContext {
         }),
         ..SecurityContext::default()
     }
+}
+
+/// A container of root with a single capability.
+pub fn root_with(capability: &str) -> SecurityContext {
+    let mut context = SecurityContext {
+        run_as_user: Some(0),
+        run_as_non_root: Some(false),
+        ..unprivileged()
+    };
+    context.capabilities.get_or_insert_default().add = Some(vec![capability.to_owned()]);
+    context
 }
 
 /// The system calls that container runtimes allow.

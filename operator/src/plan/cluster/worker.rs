@@ -15,8 +15,7 @@ use k8s_openapi::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet},
         core::v1::{
             Affinity, ConfigMap, EmptyDirVolumeSource, EnvVar, EphemeralVolumeSource,
-            PersistentVolumeClaimTemplate, PodAffinityTerm, PodAntiAffinity, PodSecurityContext,
-            Volume, VolumeMount,
+            PersistentVolumeClaimTemplate, PodAffinityTerm, PodAntiAffinity, Volume, VolumeMount,
         },
     },
     apimachinery::pkg::{
@@ -71,13 +70,6 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         mounts,
         volumes,
         certificates: config::certificates(&layout::worker_volume(group)),
-        // The directories of the node belong to root. Without any capability it can do no more than
-        // their owner.
-        security: PodSecurityContext {
-            run_as_user: Some(0),
-            run_as_group: Some(0),
-            ..PodSecurityContext::default()
-        },
         affinity: one_per_node(&names, group),
         config_map: name.clone(),
         config_hash: file.hash,
