@@ -9,6 +9,9 @@ imagePullSecrets: []
 # there with an image that the author of the CacheCluster chooses.
 hostPaths: [/var/lib/forebay]
 
+# Namespaces that the operator serves, such as [cache, team-a]; they must exist. It gets no rights in others. Empty: all.
+watchNamespaces: []
+
 operator:
   # With two or more replicas, one is the leader and the others stand by; a PodDisruptionBudget is created.
   replicas: 1

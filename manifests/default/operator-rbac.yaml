@@ -3,43 +3,15 @@ kind: ServiceAccount
 metadata:
   name: forebay-operator
 ---
-# Everywhere, since CacheClusters, Datasets and WarmupPolicies may be in any namespace. No wildcards, no pods/exec, no write to Nodes.
+# Objects without a namespace. No wildcards, and no access to Nodes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: forebay-operator
+  name: forebay-operator-cluster
 rules:
-- apiGroups: [forebay.io]
-  resources: [cacheclusters, datasets, warmuppolicies]
-  # patch: finalizers.
-  verbs: [get, list, watch, patch]
-- apiGroups: [forebay.io]
-  resources: [cacheclusters/status, datasets/status, warmuppolicies/status]
-  verbs: [patch]
-- apiGroups: [forebay.io]
-  # For owner references that block deletion, where the API server asks for it.
-  resources: [cacheclusters/finalizers, datasets/finalizers]
-  verbs: [update]
-- apiGroups: [apps]
-  resources: [statefulsets, daemonsets]
-  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
-  resources: [configmaps, services, persistentvolumeclaims, persistentvolumes]
+  resources: [persistentvolumes]
   verbs: [get, list, watch, create, patch, delete]
-- apiGroups: [""]
-  # The capacity of expanded claims.
-  resources: [persistentvolumeclaims/status]
-  verbs: [patch]
-- apiGroups: [policy]
-  resources: [poddisruptionbudgets]
-  verbs: [get, list, watch, create, patch, delete]
-- apiGroups: [networking.k8s.io]
-  resources: [networkpolicies]
-  verbs: [get, list, watch, create, patch, delete]
-- apiGroups: [""]
-  # Which masters and workers do not run, and which nodes need a ticket for a volume.
-  resources: [pods]
-  verbs: [list, watch]
 - apiGroups: [admissionregistration.k8s.io]
   # By it pods prefer nodes that hold what they mount. This one, and no other.
   resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings]
@@ -68,6 +40,52 @@ rules:
   # Which pod asks for a certificate.
   resources: [tokenreviews]
   verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: forebay-operator-cluster
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: forebay-operator-cluster}
+subjects:
+- {kind: ServiceAccount, name: forebay-operator, namespace: forebay-system}
+---
+# Objects in the namespaces that the operator serves: all, unless RoleBindings replace the ClusterRoleBinding (../README.md).
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: forebay-operator
+rules:
+- apiGroups: [forebay.io]
+  resources: [cacheclusters, datasets, warmuppolicies]
+  # patch: finalizers.
+  verbs: [get, list, watch, patch]
+- apiGroups: [forebay.io]
+  resources: [cacheclusters/status, datasets/status, warmuppolicies/status]
+  verbs: [patch]
+- apiGroups: [forebay.io]
+  # For owner references that block deletion, where the API server asks for it.
+  resources: [cacheclusters/finalizers, datasets/finalizers]
+  verbs: [update]
+- apiGroups: [apps]
+  resources: [statefulsets, daemonsets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [configmaps, services, persistentvolumeclaims]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  # The capacity of expanded claims.
+  resources: [persistentvolumeclaims/status]
+  verbs: [patch]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  # Which masters and workers do not run, and which nodes need a ticket for a volume.
+  resources: [pods]
+  verbs: [list, watch]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]

@@ -28,6 +28,9 @@ struct Flags {
         value_delimiter = ','
     )]
     host_paths: Vec<String>,
+    /// Namespaces to serve in addition to the operator's own, separated by commas [default: all]
+    #[arg(long, env = "FOREBAY_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',')]
+    watch_namespaces: Vec<String>,
     /// Address on which to serve /metrics, /healthz and /readyz
     #[arg(long, env = "FOREBAY_OPERATOR_HTTP", default_value = "0.0.0.0:7301")]
     http: SocketAddr,
@@ -91,6 +94,11 @@ async fn run(flags: Flags) -> Result<bool, String> {
     let settings = Settings {
         image: flags.image,
         host_paths: flags.host_paths.into_iter().collect(),
+        watch_namespaces: flags
+            .watch_namespaces
+            .into_iter()
+            .filter(|name| !name.is_empty())
+            .collect(),
         namespace,
         identity: flags.identity,
         http: flags.http,

@@ -29,6 +29,7 @@ use kube::Client;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, SocketAddr},
     sync::{
         Arc,
@@ -52,6 +53,8 @@ pub struct Settings {
     pub host_paths: HostPaths,
     /// Namespace of the Lease and of the pods that erase cache directories.
     pub namespace: String,
+    /// Namespaces to serve in addition to that one. Empty: all.
+    pub watch_namespaces: BTreeSet<String>,
     /// Unique name of this replica in the leader election.
     pub identity: String,
     /// Address on which `/metrics`, `/healthz` and `/readyz` are served.
@@ -195,8 +198,13 @@ impl Operator {
         let events = Events::new(client.clone(), self.settings.identity.clone());
         let unreadable =
             Unreadables::new(events.clone(), Arc::clone(&self.metrics), shutdown.clone());
+        let mut namespaces = self.settings.watch_namespaces.clone();
+        if !namespaces.is_empty() {
+            namespaces.insert(self.settings.namespace.clone());
+        }
         // Watches end last: reconciliations in progress use them.
         let reflector = Reflector {
+            namespaces: &namespaces,
             shutdown,
             metrics: &self.metrics,
             unreadable: &Arc::new(unreadable),

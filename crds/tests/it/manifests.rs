@@ -168,6 +168,7 @@ fn values_of_the_chart_go_everywhere() {
         "node.nodeSelector.pool=gpu",
         "node.fuse.memory=2GiB",
         "hostPaths={/mnt/a,/mnt/b}",
+        "watchNamespaces={a,b}",
     ]);
     let text = serde_json::to_string(&objects).unwrap();
     assert!(!text.contains("forebay:dev"));
@@ -176,6 +177,13 @@ fn values_of_the_chart_go_everywhere() {
     assert_eq!(text.matches(r#""pool":"gpu""#).count(), 2);
     assert!(text.contains(r#"memory = \"2GiB\""#));
     assert!(text.contains(r#""/mnt/a,/mnt/b""#));
+    assert!(text.contains(r#""a,b""#));
+    for role in ["forebay-operator", "forebay-operator-secrets"] {
+        assert!(!objects.contains_key(&format!("ClusterRoleBinding null {role:?}")));
+        for namespace in ["a", "b", "forebay-system"] {
+            assert!(objects.contains_key(&format!("RoleBinding {namespace:?} {role:?}")));
+        }
+    }
 }
 
 /// An editor of a Dataset must not have a Secret sent elsewhere: options that say where are compared by name.

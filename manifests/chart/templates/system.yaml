@@ -190,7 +190,6 @@ rules:
   - configmaps
   - services
   - persistentvolumeclaims
-  - persistentvolumes
   verbs:
   - get
   - list
@@ -233,6 +232,35 @@ rules:
   verbs:
   - list
   - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+- apiGroups:
+  - ""
+  resources:
+  - events
+  verbs:
+  - list
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: forebay-operator-cluster
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - persistentvolumes
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - patch
+  - delete
 - apiGroups:
   - admissionregistration.k8s.io
   resourceNames:
@@ -288,18 +316,6 @@ rules:
   - tokenreviews
   verbs:
   - create
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-- apiGroups:
-  - ""
-  resources:
-  - events
-  verbs:
-  - list
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -313,6 +329,13 @@ rules:
   verbs:
   - list
   - watch
+  - create
+  - patch
+- apiGroups:
+  - ""
+  resources:
+  - serviceaccounts/token
+  verbs:
   - create
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -391,24 +414,11 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: forebay-operator
+  name: forebay-operator-cluster
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: forebay-operator
-subjects:
-- kind: ServiceAccount
-  name: forebay-operator
-  namespace: {{ toJson $.Release.Namespace }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: forebay-operator-secrets
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: forebay-operator-secrets
+  name: forebay-operator-cluster
 subjects:
 - kind: ServiceAccount
   name: forebay-operator
@@ -506,6 +516,8 @@ spec:
           value: {{ toJson .Values.image }}
         - name: FOREBAY_OPERATOR_HOST_PATHS
           value: {{ join "," .Values.hostPaths | toJson }}
+        - name: FOREBAY_OPERATOR_WATCH_NAMESPACES
+          value: {{ join "," .Values.watchNamespaces | toJson }}
         - name: FOREBAY_OPERATOR_IDENTITY
           valueFrom:
             fieldRef:
@@ -582,21 +594,46 @@ spec:
       resources:
       - datasets
   validations:
-  - expression: variables.sent.all(n, authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())
+  - expression: variables.secrets.size() == 0 || variables.anySecrets || ([variables.secrets[0]]
+      + variables.secrets.filter(n, n != variables.secrets[0])).all(n, authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())
     messageExpression: '''a Dataset can only use Secrets that its author may read,
-      and you may not read '' + variables.sent.join('', '')'
+      and you may not read '' + variables.secrets.join('', '')'
+    reason: Forbidden
+  - expression: variables.accounts.size() == 0 || variables.anyAccounts || ([variables.accounts[0]]
+      + variables.accounts.filter(n, n != variables.accounts[0])).all(n, authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(n).check('create').allowed())
+    messageExpression: '''a Dataset can only use ServiceAccounts whose tokens its
+      author may create, and you may not create those of '' + variables.accounts.join('',
+      '')'
     reason: Forbidden
   variables:
-  - expression: 'oldObject == null ? [] : oldObject.spec.mounts.filter(m, has(m.secretRef)).map(m,
-      [m.secretRef.name, m.uri, dyn(m.?options.?endpoint.orValue('''')), dyn(m.?options.?region.orValue('''')),
-      dyn(m.?options.?account.orValue(''''))])'
+  - expression: 'oldObject == null ? [] : oldObject.spec.mounts.filter(m, !m.?options.?anonymous.orValue(false)).map(m,
+      [ dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth) ? m.auth.?secretRef.?name.orValue('''')
+      : oldObject.spec.?auth.?secretRef.?name.orValue('''')), dyn(has(m.secretRef)
+      ? '''' : has(m.auth) ? m.auth.?serviceAccountName.orValue('''') : oldObject.spec.?auth.?serviceAccountName.orValue('''')),
+      dyn(m.uri), dyn(m.?options.?endpoint.orValue('''')), dyn(m.?options.?region.orValue('''')),
+      dyn(m.?options.?account.orValue('''')), dyn(m.?options.?tokenEndpoint.orValue('''')),
+      dyn(m.?options.?roleArn.orValue('''')), dyn(m.?options.?identityProvider.orValue('''')),
+      dyn(m.?options.?tenantId.orValue('''')), dyn(m.?options.?clientId.orValue(''''))])'
     name: before
-  - expression: object.spec.mounts.filter(m, has(m.secretRef)).map(m, [m.secretRef.name,
-      m.uri, dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')),
-      dyn(m.?options.?account.orValue(''))])
+  - expression: 'object.spec.mounts.filter(m, !m.?options.?anonymous.orValue(false)).map(m,
+      [ dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth) ? m.auth.?secretRef.?name.orValue('''')
+      : object.spec.?auth.?secretRef.?name.orValue('''')), dyn(has(m.secretRef) ?
+      '''' : has(m.auth) ? m.auth.?serviceAccountName.orValue('''') : object.spec.?auth.?serviceAccountName.orValue('''')),
+      dyn(m.uri), dyn(m.?options.?endpoint.orValue('''')), dyn(m.?options.?region.orValue('''')),
+      dyn(m.?options.?account.orValue('''')), dyn(m.?options.?tokenEndpoint.orValue('''')),
+      dyn(m.?options.?roleArn.orValue('''')), dyn(m.?options.?identityProvider.orValue('''')),
+      dyn(m.?options.?tenantId.orValue('''')), dyn(m.?options.?clientId.orValue(''''))])'
     name: after
-  - expression: variables.after.filter(s, !(s in variables.before)).map(s, s[0])
-    name: sent
+  - expression: variables.after.filter(s, s[0] != '' && !(s in variables.before)).map(s,
+      s[0])
+    name: secrets
+  - expression: variables.after.filter(s, s[1] != '' && !(s in variables.before)).map(s,
+      s[1])
+    name: accounts
+  - expression: authorizer.group('').resource('secrets').namespace(object.metadata.namespace).check('get').allowed()
+    name: anySecrets
+  - expression: authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).check('create').allowed()
+    name: anyAccounts
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -694,6 +731,9 @@ spec:
         - node
         - --config
         - /etc/forebay/node.toml
+        env:
+        - name: FOREBAY_MOUNTER
+          value: /run/mounter/mounter.sock
         image: {{ toJson .Values.image }}
         livenessProbe:
           httpGet:
@@ -714,9 +754,16 @@ spec:
           timeoutSeconds: 5
         resources: {{ toJson .Values.node.fuse.resources }}
         securityContext:
-          privileged: true
+          capabilities:
+            add:
+            - SYS_ADMIN
+            - DAC_OVERRIDE
+            drop:
+            - ALL
           readOnlyRootFilesystem: true
           runAsUser: 0
+          seccompProfile:
+            type: RuntimeDefault
         startupProbe:
           failureThreshold: 300
           httpGet:
@@ -727,9 +774,8 @@ spec:
         - mountPath: /etc/forebay
           name: config
           readOnly: true
-        - mountPath: {{ .Values.node.kubeletDir }}
-          mountPropagation: Bidirectional
-          name: kubelet
+        - mountPath: /run/mounter
+          name: mounter
         - mountPath: /run/forebay
           name: run
         - mountPath: /etc/forebay-authority
@@ -792,6 +838,30 @@ spec:
         - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           name: api
           readOnly: true
+      - command:
+        - /usr/bin/forebay
+        - mounter
+        - --socket=/run/mounter/mounter.sock
+        - --staging={{ .Values.node.kubeletDir }}/plugins/kubernetes.io/csi/csi.forebay.io
+        image: {{ toJson .Values.image }}
+        name: mounter
+        resources:
+          limits:
+            memory: 128Mi
+          requests:
+            cpu: 10m
+            memory: 16Mi
+        restartPolicy: Always
+        securityContext:
+          privileged: true
+          readOnlyRootFilesystem: true
+          runAsUser: 0
+        volumeMounts:
+        - mountPath: {{ .Values.node.kubeletDir }}
+          mountPropagation: Bidirectional
+          name: kubelet
+        - mountPath: /run/mounter
+          name: mounter
       nodeSelector: {{ toJson .Values.node.nodeSelector }}
       priorityClassName: {{ toJson .Values.node.priorityClassName }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -810,6 +880,9 @@ spec:
           path: /run/forebay
           type: DirectoryOrCreate
         name: run
+      - emptyDir:
+          medium: Memory
+        name: mounter
       - configMap:
           name: forebay-authority
         name: authority

@@ -1,5 +1,6 @@
 //! The Kubernetes objects that the operator watches, and which controllers their changes concern.
 
+mod namespaces;
 pub(crate) mod reflector;
 pub(crate) mod secrets;
 pub(crate) mod unreadable;

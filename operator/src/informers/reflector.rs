@@ -1,6 +1,12 @@
 //! Watches objects of a kind, keeps them in memory, and reports changes.
 
-use crate::{informers::unreadable::Unreadables, metrics::Metrics};
+use crate::{
+    informers::{
+        namespaces::{Events, Scope, merge},
+        unreadable::Unreadables,
+    },
+    metrics::Metrics,
+};
 use forebay_crds::unobserved;
 use forebay_service::Shutdown;
 use futures::{Stream, StreamExt};
@@ -14,10 +20,12 @@ use kube::{
     },
 };
 use serde::de::DeserializeOwned;
-use std::{fmt::Debug, hash::Hash, sync::Arc};
+use std::{collections::BTreeSet, fmt::Debug, hash::Hash, sync::Arc};
 
 /// Starts watches.
 pub(crate) struct Reflector<'a> {
+    /// Empty: all.
+    pub(crate) namespaces: &'a BTreeSet<String>,
     pub(crate) shutdown: &'a Shutdown,
     pub(crate) metrics: &'a Arc<Metrics>,
     pub(crate) unreadable: &'a Arc<Unreadables>,
@@ -38,6 +46,7 @@ impl Reflector<'_> {
     ) -> Store<K>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+        K::Scope: Scope,
     {
         self.selected(client, config, |_| true, shrink, changed)
     }
@@ -53,12 +62,13 @@ impl Reflector<'_> {
     ) -> Store<K>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+        K::Scope: Scope,
     {
         let (store, writer) = reflector::store();
-        let api: Api<DeserializeGuard<K>> = Api::all(client);
+        let events = self.events::<DeserializeGuard<K>>(client, config);
         let (unreadable, former) = (Arc::clone(self.unreadable), store.clone());
         // An object that cannot be read must not end the watch.
-        let events = watcher::watcher(api, config).filter_map(move |event| {
+        let events = events.filter_map(move |event| {
             let event = event.map(|event| unreadable.filter(event, &former));
             let event = event.transpose();
             let event =
@@ -77,8 +87,9 @@ impl Reflector<'_> {
     ) -> Store<PartialObjectMeta<K>>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+        K::Scope: Scope,
     {
-        let events = watcher::watcher(Api::<PartialObjectMeta<K>>::all(client), config);
+        let events = self.events::<PartialObjectMeta<K>>(client, config);
         let (store, writer) = reflector::store();
         self.keep(
             events,
@@ -87,6 +98,20 @@ impl Reflector<'_> {
             |object| object.metadata.managed_fields = None,
             changed,
         )
+    }
+
+    fn events<K>(&self, client: kube::Client, config: watcher::Config) -> Events<K>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+        K::Scope: Scope,
+    {
+        let apis = K::Scope::apis(client, self.namespaces);
+        let watch = move |api: &Api<K>| {
+            watcher::watcher(api.clone(), config.clone())
+                .default_backoff()
+                .boxed()
+        };
+        merge(move || apis.iter().map(&watch).collect())
     }
 
     fn keep<K>(
@@ -104,7 +129,7 @@ impl Reflector<'_> {
     {
         let (reader, metrics) = (store.clone(), Arc::clone(self.metrics));
         self.shutdown.spawn(async move {
-            let mut events = Box::pin(events.default_backoff());
+            let mut events = Box::pin(events);
             let mut before: Vec<Arc<K>> = Vec::new();
             let kind = <K as Resource>::kind(&());
             while let Some(event) = events.next().await {

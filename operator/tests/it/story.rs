@@ -151,6 +151,7 @@ pub(crate) fn settings(masters: u16) -> Settings {
         image: "forebay:test".to_owned(),
         host_paths: ["/var/lib/forebay"].into_iter().collect(),
         namespace: "forebay-system".to_owned(),
+        watch_namespaces: [].into(),
         identity: "operator-1".to_owned(),
         http: "127.0.0.1:0".parse().unwrap(),
         webhook: "127.0.0.1:0".parse().unwrap(),

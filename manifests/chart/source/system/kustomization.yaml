@@ -15,6 +15,13 @@ patches:
     apiVersion: apiextensions.k8s.io/v1
     kind: CustomResourceDefinition
     metadata: {name: any}
+# scripts/chart writes these, for all namespaces or for some.
+- target: {kind: ClusterRoleBinding, name: "forebay-operator|forebay-operator-secrets"}
+  patch: |
+    $patch: delete
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: ClusterRoleBinding
+    metadata: {name: any}
 - target: {kind: Deployment, name: forebay-operator}
   patch: |
     - {op: replace, path: /spec/replicas, value: VALUE.operator.replicas}
