@@ -88,10 +88,21 @@ spec:
                     - message: "* allows all namespaces and must be the only item"
                       rule: "!('*' in self) || self.size() == 1"
                 type: object
+              allowedEndpoints:
+                description: >-
+                  Internal hosts and address ranges at which Datasets may have their stores, such
+                  as `minio.storage.svc` or `10.20.0.0/16`. Public addresses are always allowed,
+                  and private ones for Datasets in the cluster's own namespace. Defaults to none.
+                items:
+                  maxLength: 253
+                  pattern: ^[-.:a-zA-Z0-9]+(/[0-9]{1,3})?$
+                  type: string
+                maxItems: 64
+                type: array
               image:
                 description: >-
                   Container image of masters and workers, such as
-                  `registry.example/forebay:0.1.0`. Changing it starts a rolling update. Defaults to the operator's own image.
+                  `registry.example/forebay:0.2.0`. Changing it starts a rolling update. Defaults to the operator's own image.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -114,6 +125,70 @@ spec:
                 required:
                 - secretRef
                 type: object
+              limits:
+                description: >-
+                  Limits per namespace. A Dataset whose namespace has reached one has the
+                  condition `Degraded`. Defaults to none.
+                items:
+                  description: >-
+                    Limits for all Datasets of a namespace together. A limit that is not set does
+                    not apply.
+                  properties:
+                    cache:
+                      description: >-
+                        Cached data on each worker, such as `200Gi`. Beyond it, the namespace's own
+                        files are evicted.
+                      maxLength: 28
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                          8Ei
+                        rule: >-
+                          self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                          && quantity(self).compareTo(quantity('8Ei')) < 0
+                    files:
+                      description: >-
+                        Number of files that the masters know. Creating or listing further files fails
+                        with `EDQUOT`.
+                      minimum: 0.0
+                      type: integer
+                    mounts:
+                      description: Number of mounts. Further ones are refused.
+                      minimum: 0.0
+                      type: integer
+                    namespace:
+                      description: Name of the namespace, or `*` for each namespace without an entry of its own.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    pinned:
+                      description: >-
+                        Pinned data on each worker, such as `50Gi`. Further files are loaded but not
+                        pinned. Defaults to `cache`.
+                      maxLength: 28
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                          8Ei
+                        rule: >-
+                          self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                          && quantity(self).compareTo(quantity('8Ei')) < 0
+                    requests:
+                      description: >-
+                        Metadata requests per second that reach the masters, at least 10. Further ones
+                        wait.
+                      minimum: 10.0
+                      type: integer
+                  required:
+                  - namespace
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - namespace
+                x-kubernetes-list-type: map
               masters:
                 default:
                   replicas: 1

@@ -56,7 +56,7 @@ impl AddressFilter {
             "private" => Ok(Rule::Class(Class::Private)),
             range if range.contains('/') => range.parse().map(Rule::Range).map_err(|_| {
                 let text = format!(
-                    "invalid address range '{}': use one such as 10.1.0.0/16",
+                    "invalid address range '{}': use one such as 10.2.0.0/16",
                     range.escape_debug()
                 );
                 Error::new(Code::InvalidArgument, text)
