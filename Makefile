@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests build image bench bench-quick scale fleet operator-scale chaos soak field fsx programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests build image bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -102,6 +102,11 @@ fsx: build $(CACHE)/tools/bin/fsx
 
 $(CACHE)/tools/bin/fsx:
 	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.3.2 fsx
+
+# Damaged inputs for all that reads foreign bytes, SECONDS in total: make fuzz SECONDS=120. make test runs a sample.
+fuzz: build
+	FUZZ_SECONDS=$$(( $(SECONDS) / $$(grep -r --include='*.rs' 'fn fuzz_' csi dataplane e2e | wc -l) + 1 )) \
+	$(CARGO) test $(PROFILE) --workspace --tests --quiet -- --test-threads=1 --show-output fuzz_
 
 # git, tar, pip, SQLite, DuckDB, pandas and safetensors in mounts that can be written.
 programs: build

@@ -307,4 +307,18 @@ pub(crate) mod tests {
             assert!(VolumeId::try_from(bad.to_owned()).is_err(), "{bad}");
         }
     }
+
+    #[test]
+    fn fuzz_records() {
+        let mut record =
+            record::Record::staged(parse(&[("subPath", "a/b")]).unwrap(), "/staging".into());
+        record.targets.insert("/pod".into(), flag::Flags::default());
+        forebay_fuzz::fuzz(&[serde_json::to_vec(&record).unwrap()], |bytes| {
+            if let Ok(record) = serde_json::from_slice::<record::Record>(bytes) {
+                let mut names = record.volume.sub_path.iter().flat_map(SubPath::as_path);
+                assert!(names.all(|name| name != ".." && name != "/"));
+                assert!(!record.id().as_str().contains('/'));
+            }
+        });
+    }
 }

@@ -149,4 +149,26 @@ mod tests {
             ]
         );
     }
+
+    #[test]
+    fn fuzz_entries_of_raft() {
+        let change = ConfChangeV2 {
+            context: b"127.0.0.1:7000".to_vec(),
+            ..ConfChangeV2::default()
+        };
+        let entry = |entry_type| {
+            Entry {
+                entry_type,
+                index: 9,
+                term: 2,
+                data: change.to_bytes(),
+                ..Entry::default()
+            }
+            .to_bytes()
+        };
+        forebay_fuzz::fuzz(&[entry(0), entry(2)], |bytes| {
+            drop(Entry::from_bytes(bytes).map(record));
+            drop(crate::snapshot::Manifest::from_bytes(bytes));
+        });
+    }
 }

@@ -228,4 +228,16 @@ mod tests {
         fs::write(&file, "short").unwrap();
         assert!(said().ends_with("a key has 32 bytes, not 5"));
     }
+
+    #[test]
+    fn fuzz_sealed_credentials() {
+        let key = SealKey::new(&[7; KEY_LEN]).unwrap();
+        let sealed = key.seal(&own(), &credentials()).unwrap().0;
+        forebay_fuzz::fuzz(&[&sealed], |bytes| {
+            assert_eq!(
+                key.open(&own(), &Sealed(bytes.to_vec().into())).is_ok(),
+                bytes == sealed
+            );
+        });
+    }
 }

@@ -155,4 +155,31 @@ mod tests {
             assert!(!error.message.contains('\n'));
         }
     }
+
+    #[test]
+    fn fuzz_uris_and_options() {
+        let corpus = [
+            "s3://bucket/a/b",
+            "hdfs://a:8020,b/dir",
+            "file:///data",
+            "https://[::1]:9000/path",
+            "500ms",
+            "0755",
+            "1TiB,team=1.5GiB",
+            "public,10.0.0.0/8",
+        ];
+        let store = &forebay_ufs_spec::s3::STORE;
+        forebay_fuzz::fuzz(&corpus, |bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            drop(Location::parse(&text));
+            drop(crate::http::endpoint::parse(&text).map(|url| url.bucket("b", false).to_string()));
+            for key in ["quota", "idle_timeout", "file_mode", "networks"] {
+                let options = crate::options::Options::parse(
+                    store,
+                    &[(key.to_owned(), text.to_string())].into(),
+                );
+                drop(options.map(|options| crate::address_filter::AddressFilter::of(&options)));
+            }
+        });
+    }
 }

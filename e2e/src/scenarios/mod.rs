@@ -10,6 +10,7 @@ mod examples;
 mod faults;
 mod fresh;
 mod intruders;
+mod limits;
 mod locality;
 mod masters;
 mod namespace;
@@ -20,6 +21,7 @@ mod provisioning;
 mod reinstall;
 mod rollback;
 mod secrets;
+mod stolen_node;
 mod story;
 mod tenants;
 mod upgrade;
@@ -77,6 +79,18 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "who has no certificate, or the wrong one, reads and changes nothing",
         shares: true,
         run: intruders::run,
+    },
+    Scenario {
+        name: "stolen-node",
+        claim: "root on a node reaches the volumes of its pods, while they run, and nothing else",
+        shares: true,
+        run: stolen_node::run,
+    },
+    Scenario {
+        name: "limits",
+        claim: "a tenant who fills the cache, floods the masters and probes the network harms nobody",
+        shares: true,
+        run: limits::run,
     },
     Scenario {
         name: "examples",

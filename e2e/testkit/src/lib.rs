@@ -11,3 +11,4 @@ pub mod proc;
 pub mod process;
 pub mod report;
 pub mod s3;
+pub mod tls_cluster;

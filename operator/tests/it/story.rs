@@ -2,6 +2,7 @@
 
 mod deletion;
 mod gitops;
+mod identity;
 mod masters;
 
 use crate::{
@@ -548,6 +549,18 @@ async fn a_dataset_is_no_way_round_the_rights_to_secrets() {
         (json!({"options": {"retries": 3}}), true),
         (json!({"uri": "s3://mine"}), false),
         (json!({"options": {"endpoint": "http://mine"}}), false),
+        (
+            json!({"secretRef": null, "auth": {"secretRef": {"name": "credentials"}}}),
+            true,
+        ),
+        (
+            json!({"secretRef": null, "auth": {"secretRef": {"name": "other"}}}),
+            false,
+        ),
+        (
+            json!({"secretRef": null, "auth": {"serviceAccountName": "default"}}),
+            false,
+        ),
     ] {
         let mut mount = json!({"uri": "s3://b", "secretRef": {"name": "credentials"}});
         let change = change.as_object().unwrap().clone();
@@ -556,5 +569,25 @@ async fn a_dataset_is_no_way_round_the_rights_to_secrets() {
         let params = PatchParams::default();
         let patched = datasets.patch("secret", &params, &patch).await;
         assert_eq!(patched.is_ok(), allowed, "{mount}");
+    }
+    // The default of a Dataset, with as many mounts as it can have.
+    let mounts: Vec<_> = (0..64)
+        .map(|n| json!({"path": format!("/{n}"), "uri": "s3://b"}))
+        .collect();
+    for auth in [
+        json!({"secretRef": {"name": "other"}}),
+        json!({"secretRef": null, "serviceAccountName": "default"}),
+    ] {
+        let (patch, params) = (
+            Patch::Merge(json!({"spec": {"auth": auth, "mounts": mounts}})),
+            PatchParams::default(),
+        );
+        let refused = datasets
+            .patch("secret", &params, &patch)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(refused.contains("you may not"), "{refused}");
+        admin.patch("secret", &params, &patch).await.unwrap();
     }
 }

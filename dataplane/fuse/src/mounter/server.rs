@@ -101,4 +101,13 @@ mod tests {
             assert!(!is_admitted(at), "{at}");
         }
     }
+
+    #[test]
+    fn fuzz_requests_to_the_mounter() {
+        forebay_fuzz::fuzz(&[request("/staging/1234/globalmount")], |bytes| {
+            if let Ok(Action::Mount { at, .. }) = admit(bytes, Path::new("/staging")) {
+                assert!(at.starts_with("/staging") && at.iter().all(|name| name != ".."));
+            }
+        });
+    }
 }

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 mod concurrent;
+mod fuzz;
 mod model;
 mod mounting;
 mod once;

@@ -166,4 +166,14 @@ mod tests {
             "comp=list&delimiter=%2F&marker=t%2B&maxresults=1000&prefix=a%20b&restype=container"
         );
     }
+
+    #[test]
+    fn fuzz_azure_listings() {
+        let listing = "<EnumerationResults><Blobs><Blob><Name Encoded=\"true\">a%01</Name><Properties>\
+            <Last-Modified>Thu, 01 Jan 2026 00:00:00 GMT</Last-Modified><Etag>0x1</Etag><Content-Length>7</Content-Length>\
+            </Properties></Blob><BlobPrefix><Name>d/</Name></BlobPrefix></Blobs><NextMarker>m</NextMarker></EnumerationResults>";
+        forebay_fuzz::fuzz(&[listing], |document| {
+            drop(read(document).map(Listing::finish));
+        });
+    }
 }

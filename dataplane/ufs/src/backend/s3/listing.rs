@@ -294,4 +294,23 @@ mod tests {
             "encoding-type=url&list-type=2&prefix="
         );
     }
+
+    #[test]
+    fn fuzz_s3_responses() {
+        let corpus = [
+            "<ListBucketResult><EncodingType>url</EncodingType><KeyCount>2</KeyCount><IsTruncated>true</IsTruncated>\
+             <NextContinuationToken>t&amp;</NextContinuationToken><NextMarker>m</NextMarker><Contents><Key>a%20b</Key>\
+             <LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;e&quot;</ETag><Size>7</Size></Contents>\
+             <CommonPrefixes><Prefix>d/</Prefix></CommonPrefixes></ListBucketResult>",
+            "<Error><Code>AccessDenied</Code><Message>no</Message><Region>eu</Region></Error>",
+            "<InitiateMultipartUploadResult><UploadId>1</UploadId><ETag>e</ETag></InitiateMultipartUploadResult>",
+        ];
+        forebay_fuzz::fuzz(&corpus, |document| {
+            for version in [Version::First, Version::Second] {
+                drop(read(version, document).map(Listing::finish));
+            }
+            drop(crate::object::xml::error_document(document));
+            drop(crate::object::xml::change_document(document));
+        });
+    }
 }

@@ -1,0 +1,246 @@
+//! The token of a ServiceAccount is exchanged as AWS, Google and Microsoft document it. One server plays
+//! the token service and the store, which accepts only what the service has issued.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use forebay_seal::SealKey;
+use forebay_types::{Code, Credentials, MountSpec, SyncPolicy, error::chain};
+use forebay_ufs::{UnderStore, UnderStores};
+use percent_encoding::percent_decode;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU32, Ordering::SeqCst},
+};
+use std::time::{Duration, Instant};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::{TcpListener, TcpStream},
+};
+
+struct Cloud {
+    uri: &'static str,
+    options: &'static [(&'static str, &'static str)],
+    /// Path and fields of a valid exchange.
+    path: &'static str,
+    fields: &'static [&'static str],
+    /// Its response, with `SECONDS` or `DATE` for the expiry.
+    response: &'static str,
+    /// The header of a request with the temporary credentials.
+    proof: &'static str,
+}
+
+const OAUTH: &str =
+    r#"{"access_token": "temporary", "token_type": "Bearer", "expires_in": SECONDS}"#;
+
+static CLOUDS: [Cloud; 3] = [
+    Cloud {
+        uri: "s3://b",
+        options: &[("role_arn", "arn:aws:iam::123456789012:role/r")],
+        path: "/",
+        fields: &[
+            "Action=AssumeRoleWithWebIdentity",
+            "Version=2011-06-15",
+            "RoleArn=arn:aws:iam::123456789012:role/r",
+            "RoleSessionName=forebay",
+            "WebIdentityToken=trusted",
+        ],
+        response: "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+            <AccessKeyId>id</AccessKeyId><SecretAccessKey>key</SecretAccessKey><SessionToken>temporary</SessionToken>\
+            <Expiration>DATE</Expiration></Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>",
+        proof: "x-amz-security-token: temporary",
+    },
+    Cloud {
+        uri: "gs://b",
+        options: &[(
+            "identity_provider",
+            "projects/1/locations/global/workloadIdentityPools/p/providers/k",
+        )],
+        path: "/v1/token",
+        fields: &[
+            "grant_type=urn:ietf:params:oauth:grant-type:token-exchange",
+            "audience=//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/p/providers/k",
+            "scope=https://www.googleapis.com/auth/cloud-platform",
+            "requested_token_type=urn:ietf:params:oauth:token-type:access_token",
+            "subject_token_type=urn:ietf:params:oauth:token-type:jwt",
+            "subject_token=trusted",
+        ],
+        response: OAUTH,
+        proof: "authorization: Bearer temporary",
+    },
+    Cloud {
+        uri: "az://b",
+        options: &[("tenant_id", "tenant"), ("client_id", "client")],
+        path: "/tenant/oauth2/v2.0/token",
+        fields: &[
+            "grant_type=client_credentials",
+            "client_id=client",
+            "scope=https://storage.azure.com/.default",
+            "client_assertion_type=urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
+            "client_assertion=trusted",
+        ],
+        response: OAUTH,
+        proof: "authorization: Bearer temporary",
+    },
+];
+
+struct Service {
+    cloud: &'static Cloud,
+    port: u16,
+    exchanges: AtomicU32,
+    /// Lifetime of what it issues, in seconds.
+    lifetime: u32,
+}
+
+impl Service {
+    /// Serves until the runtime of the test ends.
+    async fn start(cloud: &'static Cloud, lifetime: u32) -> Arc<Service> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let service = Arc::new(Service {
+            cloud,
+            port,
+            exchanges: AtomicU32::new(0),
+            lifetime,
+        });
+        let serving = service.clone();
+        tokio::spawn(async move {
+            loop {
+                serving.respond(listener.accept().await.unwrap().0).await;
+            }
+        });
+        service
+    }
+
+    async fn respond(&self, stream: TcpStream) {
+        let (mut stream, mut head) = (BufReader::new(stream), String::new());
+        while stream.read_line(&mut head).await.unwrap() > 2 {}
+        let length = head
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length: "));
+        let mut form = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+        stream.read_exact(&mut form).await.unwrap();
+        let form = percent_decode(&form).decode_utf8_lossy();
+        let is_valid = self
+            .cloud
+            .fields
+            .iter()
+            .all(|field| form.split('&').any(|given| given == *field));
+        let (status, body) = if !head.starts_with(&format!("POST {} ", self.cloud.path)) {
+            (
+                if head.contains(self.cloud.proof) {
+                    200
+                } else {
+                    403
+                },
+                String::new(),
+            )
+        } else if self.exchanges.fetch_add(1, SeqCst) == 0 {
+            // The first exchange meets an outage.
+            (503, String::new())
+        } else if is_valid {
+            let expiry =
+                jiff::Timestamp::now() + jiff::SignedDuration::from_secs(self.lifetime.into());
+            (
+                200,
+                self.cloud
+                    .response
+                    .replace("SECONDS", &self.lifetime.to_string())
+                    .replace("DATE", &expiry.to_string()),
+            )
+        } else {
+            (400, form.into_owned())
+        };
+        let response = format!(
+            "HTTP/1.1 {status} X\r\nconnection: close\r\netag: \"e\"\r\nlast-modified: Thu, 01 Jan 2026 00:00:00 GMT\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        stream.write_all(response.as_bytes()).await.unwrap();
+    }
+
+    fn store(&self, token: &str, networks: &str) -> Arc<dyn UnderStore> {
+        let [store, tokens] =
+            ["127.0.0.1", "localhost"].map(|host| format!("http://{host}:{}", self.port));
+        let own = [
+            ("endpoint", &*store),
+            ("token_endpoint", &*tokens),
+            ("networks", networks),
+        ];
+        let options = own
+            .iter()
+            .chain(self.cloud.options)
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let spec = MountSpec {
+            path: "/a".into(),
+            uri: self.cloud.uri.into(),
+            options: options.collect(),
+            sync: SyncPolicy::Never,
+            credentials: None,
+        };
+        let key = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&key, [7; 32]).unwrap();
+        let sealed = SealKey::read(key.path())
+            .unwrap()
+            .seal(&spec, &Credentials::of_token(token.into()));
+        UnderStores::new(Some(key.path()))
+            .unwrap()
+            .open(&spec.with(sealed.ok()))
+            .unwrap()
+    }
+}
+
+#[tokio::test]
+async fn credentials_are_reused_until_they_are_about_to_expire() {
+    for cloud in &CLOUDS {
+        let service = Service::start(cloud, 3600).await;
+        let store = service.store("trusted", "127.0.0.0/8");
+        for _ in 0..3 {
+            store.stat(b"file").await.unwrap();
+        }
+        assert_eq!(service.exchanges.load(SeqCst), 2, "{}", cloud.uri);
+
+        // Those of Azure are renewed 20 s before their end, the others earlier.
+        let (service, started) = (Service::start(cloud, 25).await, Instant::now());
+        let store = service.store("trusted", "127.0.0.0/8");
+        let mut requests = tokio::time::interval(Duration::from_millis(100));
+        while service.exchanges.load(SeqCst) < 3 {
+            assert!(started.elapsed() < Duration::from_secs(25), "{}", cloud.uri);
+            requests.tick().await;
+            store.stat(b"file").await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_names_the_remedy_and_not_the_token() {
+    for cloud in &CLOUDS {
+        let service = Service::start(cloud, 3600).await;
+        let error = service
+            .store("t0ken", "127.0.0.0/8")
+            .stat(b"file")
+            .await
+            .unwrap_err();
+        let text = chain(&error);
+        assert_eq!(error.code, Code::PermissionDenied, "{text}");
+        assert!(
+            text.contains("trusts the ServiceAccount") && !text.contains("t0ken"),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_internal_token_service_is_not_asked() {
+    for cloud in &CLOUDS {
+        let service = Service::start(cloud, 3600).await;
+        let error = service
+            .store("trusted", "127.0.0.1")
+            .stat(b"file")
+            .await
+            .unwrap_err();
+        assert!(
+            chain(&error).contains("localhost is an internal address"),
+            "{error:?}"
+        );
+        assert_eq!(service.exchanges.load(SeqCst), 0);
+    }
+}
