@@ -1,11 +1,11 @@
-# syntax=docker/dockerfile:1
 # The image of every part: masters, workers, the pods of the nodes, the operator.
 #   docker buildx build -t forebay:dev .
 #   docker buildx build --platform linux/amd64,linux/arm64 -t registry.example/forebay:0.2.0 --push .
 # The first stage compiles every dependency once. It builds for the platform that it runs on: give
 # buildx a machine of each, for under emulation it takes hours. The end-to-end tests make the same image without a daemon,
 # from binaries that are built already (e2e/cluster/program-image.sh).
-FROM rust:1.95.0-bookworm AS build
+# Before a release, update both digests: docker buildx imagetools inspect IMAGE:TAG
+FROM rust:1.95.0-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1 AS build
 ARG TARGETARCH
 # That of the base image: rust-toolchain.toml asks for rustfmt and clippy besides.
 ENV RUSTUP_TOOLCHAIN=1.95.0
@@ -25,7 +25,7 @@ RUN library=$(ls /usr/lib/*/libgssapi_krb5.so.2) \
     && cp -L "$library" $(ldd "$library" | sed -nE 's#^.*=> (/[^ ]*/lib(krb5|k5crypto|krb5support|com_err|keyutils)\.so[^ ]*) .*#\1#p') /out/lib/
 
 # glibc, libstdc++ and the certificates of authorities; no shell, nothing to write to. Whoever needs root says so in the manifest.
-FROM gcr.io/distroless/cc-debian12:nonroot
+FROM gcr.io/distroless/cc-debian12:nonroot@sha256:9dac0a79194e45a7da0158a9c6da57b217585af0786db3845d1f0ec1a0dd182f
 COPY --from=build /out/ /usr/
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/forebay"]

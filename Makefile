@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests build image bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -35,6 +35,15 @@ image: build
 	WORKUSER=65532:65532 e2e/cluster/program-image.sh library/$(IMAGE) $(CACHE)/forebay.tar \
 		$(BIN)/forebay /usr/bin $(BIN)/forebay-operator $(BIN)/forebay-csi
 	@echo "$(IMAGE): $(CACHE)/forebay.tar"
+
+# What is in that archive, as CycloneDX. Needs Python.
+sbom: image
+	scripts/sbom $(CACHE)/forebay.tar >$(CACHE)/forebay.cdx.json
+	@echo "$(CACHE)/forebay.cdx.json"
+
+# The same programs give the same archive, at another time and with another umask.
+reproducible: image
+	sum=$$(sha256sum $(CACHE)/forebay.tar) && (umask 077 && $(MAKE) --assume-old=build image) && echo "$$sum" | sha256sum --check
 
 # Only what the demo needs: the operator and its Kubernetes client would double the first build.
 demo: deps
