@@ -13,7 +13,7 @@
 //! - `admission` has the API server give pods preferences for nodes that cache their data.
 //!
 //! The data path does not depend on it: masters keep the mount table, and reads continue while no
-//! operator runs.
+//! operator runs. Only a volume on another node waits for it, because the node needs a ticket.
 //!
 //! Invariants: only the holder of the Lease acts. An object of somebody else is never changed.
 //! Credentials are encrypted before they leave the process, and are in no log, event or status. At

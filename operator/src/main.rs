@@ -45,8 +45,8 @@ struct Flags {
         default_value = "0.0.0.0:7303"
     )]
     certificates: SocketAddr,
-    /// Let masters, workers and FUSE hosts connect in clear text to those that have no certificate. Only while
-    /// upgrading from a version without certificates
+    /// Let masters, workers and FUSE hosts connect in clear text to those that have no certificate. Also suspends
+    /// tickets and changes of mounts. Only while upgrading from a version before 0.2.0
     #[arg(long, env = "FOREBAY_OPERATOR_CLEAR_TEXT")]
     clear_text: bool,
     /// IP address of this pod, through which the API server reaches the webhook [default: no
