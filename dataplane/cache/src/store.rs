@@ -38,6 +38,9 @@ const MAX_HOT: usize = 1024;
 /// Files without pages that are kept at most.
 pub(crate) const MAX_EMPTY: usize = 4096;
 
+/// Larger files are read past the cache. The bitmaps of a file grow with the size that its store claims.
+const MAX_CACHED_FILE: u64 = 16 << 40;
+
 /// Files whose rows are deleted in one write.
 const CLEAN_UP_BATCH: usize = 64;
 
@@ -170,6 +173,9 @@ impl Store {
             };
             self.clean_up(retired.as_slice());
         }
+        if size > MAX_CACHED_FILE {
+            return Err(Error::NoSpace(size));
+        }
         let chosen = admission::choose(&self.capacities(), size).ok_or(Error::NoSpace(size))?;
         let file = Arc::new(CachedFile::new(
             id,
@@ -207,7 +213,7 @@ impl Store {
     ) -> Result<PageWriter, Error> {
         let (id, size) = (file.id(), file.size());
         let bytes = bytes.min(size.saturating_sub(u64::from(first) * PAGE_SIZE));
-        self.admit_bytes(file.mount(), bytes)?;
+        let share = self.admit_bytes(file.mount(), bytes)?;
         let (tier, disk) = {
             let mut state = file.state.lock();
             state.check(id)?;
@@ -241,9 +247,7 @@ impl Store {
             tier,
             lease,
             disk,
-            first,
-            bytes,
-        ))
+first, bytes, share,        ))
     }
 
     /// Drops a file, after its last lease if it is leased. Returns its cached bytes.

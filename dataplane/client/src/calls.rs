@@ -5,6 +5,7 @@
 //! flight then fail with `Unavailable`, and the caller may repeat them.
 
 use forebay_proto::{
+    MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, operation_to_wire, status, to_any_voter},
     v1::{
         self, answer::What as AnswerKind, call::What as CallKind, metadata_client::MetadataClient,
@@ -27,12 +28,6 @@ const ROOM: u32 = 8 << 20;
 
 /// What a call costs in addition to its message.
 const OVERHEAD: u32 = 256;
-
-/// Largest number of calls in a message: the master answers them together.
-const BATCH: usize = 1_024;
-
-/// Largest size of a message, in bytes.
-const BATCH_BYTES: u32 = 1 << 20;
 
 type Answered = Result<AnswerKind, Status>;
 
@@ -254,13 +249,13 @@ impl Stream for Outgoing {
             queue.waker = Some(context.waker().clone());
             return Poll::Pending;
         }
-        let mut room = BATCH_BYTES;
+        let mut room = MAX_BATCH_BYTES;
         let fits = |call: &&v1::Call| {
             let left = room.checked_sub(cost(call.what.as_ref()));
             room = left.unwrap_or_default();
             left.is_some()
         };
-        let fitting = queue.calls.iter().take(BATCH).take_while(fits).count();
+        let fitting = queue.calls.iter().take(MAX_BATCH).take_while(fits).count();
         let later = queue.calls.split_off(fitting.max(1));
         let calls = std::mem::replace(&mut queue.calls, later);
         Poll::Ready(Some(v1::CallBatch { calls }))
@@ -380,7 +375,7 @@ mod tests {
         }
         assert_eq!(sizes.iter().sum::<usize>(), answers.len());
         assert_eq!(sizes[..1], [3]);
-        assert!(sizes.iter().all(|size| *size <= BATCH));
+        assert!(sizes.iter().all(|size| *size <= MAX_BATCH));
     }
 
     #[test]

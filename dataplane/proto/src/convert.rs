@@ -358,6 +358,12 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
         WireOp::Publish(publish) => {
             let file = publish.file.ok_or_else(|| invalid("file"))?;
             let content = publish.content.ok_or_else(|| invalid("fingerprint"))?;
+            if content.size > MAX_FILE_SIZE || content.etag.len() > types::Fingerprint::MAX_ETAG {
+                return Err(status(
+                    Code::InvalidArgument,
+                    "no under store has a file with such a size or etag",
+                ));
+            }
             Op::Publish {
                 parent: Ino(file.parent),
                 access: access(&file),

@@ -15,3 +15,9 @@ pub mod policy;
 pub mod v1 {
     tonic::include_proto!("forebay.v1");
 }
+
+/// Most calls in a `CallBatch`: the master answers them together.
+pub const MAX_BATCH: usize = 1_024;
+
+/// Largest `CallBatch`, in bytes.
+pub const MAX_BATCH_BYTES: u32 = 1 << 20;

@@ -33,6 +33,11 @@ pub struct Fingerprint {
     pub etag: String,
 }
 
+impl Fingerprint {
+    /// Longest etag that is accepted, in bytes. Real ones have less than a hundred.
+    pub const MAX_ETAG: usize = 1_024;
+}
+
 /// All that a worker needs to fetch a file's bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FileRef {

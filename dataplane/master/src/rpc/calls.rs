@@ -15,6 +15,7 @@ use crate::{
 };
 use forebay_meta::{Command, Reply, SmallDirEntry};
 use forebay_proto::{
+    MAX_BATCH,
     convert::{operation_from_wire, refusal},
     v1::{self, answer::What as Response, call::What as Request},
 };
@@ -207,6 +208,12 @@ impl Stream for Calls {
                 && let Poll::Ready(message) = incoming.poll_next_unpin(context)
             {
                 match message {
+                    Some(Ok(batch)) if batch.calls.len() > MAX_BATCH => {
+                        let text = format!("a message has at most {MAX_BATCH} calls");
+                        return Poll::Ready(Some(Err(
+                            Error::new(Code::InvalidArgument, text).into()
+                        )));
+                    }
                     Some(Ok(batch)) => {
                         this.accept(batch.calls, &mut answers);
                         accepted = true;

@@ -29,7 +29,10 @@ pub(crate) fn serve(
     shutdown: &Shutdown,
 ) {
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
-        .add_service(MetadataServer::new(metadata))
+        .add_service(
+            MetadataServer::new(metadata)
+                .max_decoding_message_size(forebay_proto::MAX_BATCH_BYTES as usize),
+        )
         .add_service(RegistryServer::new(registry))
         .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);

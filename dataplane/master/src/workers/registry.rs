@@ -24,6 +24,9 @@ const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
 /// No node has this many bytes. Larger reports are refused, because they would distort all sums.
 const BYTES_MAX: u64 = 1 << 60;
 
+/// Bytes of the longest address. Every node gets it with the topology.
+const ADDRESS_MAX: usize = 512;
+
 pub(crate) struct Workers {
     known: Mutex<BTreeMap<WorkerId, Known>>,
     /// The approximate number of live workers, for the heartbeat interval.
@@ -96,6 +99,11 @@ impl Workers {
         let worker = request
             .worker
             .ok_or_else(|| invalid("the request names no worker".to_owned()))?;
+        if worker.address.len() > ADDRESS_MAX {
+            return Err(invalid(format!(
+                "an address has at most {ADDRESS_MAX} bytes"
+            )));
+        }
         let address: Address = worker.address.parse().map_err(invalid)?;
         if worker.capacity > BYTES_MAX || !is_plausible(&request.tiers, &request.mounts) {
             let text = format!(
@@ -310,9 +318,12 @@ impl Workers {
 }
 
 fn is_plausible(tiers: &[v1::Tier], mounts: &[v1::MountCounters]) -> bool {
-    let tiers = tiers.iter().map(|tier| tier.quota.max(tier.used));
+    let total = tiers
+        .iter()
+        .map(|tier| tier.quota.max(tier.used))
+        .fold(0, u64::saturating_add);
     let mounts = mounts.iter().map(|m| m.cached_bytes.max(m.home_bytes));
-    tiers.chain(mounts).all(|bytes| bytes <= BYTES_MAX)
+    mounts.chain([total]).all(|bytes| bytes <= BYTES_MAX)
 }
 
 #[cfg(test)]

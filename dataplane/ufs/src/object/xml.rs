@@ -152,10 +152,13 @@ pub(crate) fn nanoseconds(time: Timestamp) -> i64 {
     time.as_second().saturating_mul(1_000_000_000)
 }
 
-/// An entity tag as headers carry it. Some stores leave the quotes out in listings.
+/// An entity tag as headers carry it. Some stores leave the quotes out in listings. An absurdly long one
+/// counts as none.
 pub(crate) fn etag(text: &str) -> String {
     let text = text.trim();
-    if text.is_empty() || text.starts_with('"') || text.starts_with("W/") {
+    if text.len() > forebay_types::Fingerprint::MAX_ETAG {
+        String::new()
+    } else if text.is_empty() || text.starts_with('"') || text.starts_with("W/") {
         text.to_owned()
     } else {
         format!("\"{text}\"")

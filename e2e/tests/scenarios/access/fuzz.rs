@@ -8,8 +8,9 @@ use forebay_proto::{
     v1::{self, call::What, local_request::Call},
 };
 use forebay_testkit::tls_cluster::worker;
-use forebay_types::{Fingerprint, Op, Principal, RequestId};
+use forebay_types::{Code, Fingerprint, Op, Principal, RequestId};
 use prost::Message as _;
+use std::time::Duration;
 
 impl Scene {
     fn assert_unharmed(&self) {
@@ -55,7 +56,7 @@ fn fuzz_calls_of_a_node() {
         unreachable!()
     };
     let content = Fingerprint {
-        size: u64::MAX,
+        size: 1 << 51,
         mtime_ns: i64::MIN,
         etag: "e".into(),
     };
@@ -252,11 +253,11 @@ fn fuzz_packets_to_a_worker() {
                 .await
                 .unwrap();
             if !matches!(call, Some(Call::LoadAhead(_) | Call::Release(_))) {
-                let response = tokio::time::timeout(PATIENCE, socket.recv(&mut buffer))
-                    .await
-                    .unwrap();
+                // It waits for long if a packet names a mount that it does not know yet.
+                let response =
+                    tokio::time::timeout(Duration::from_millis(5), socket.recv(&mut buffer)).await;
                 // The worker closes a connection on which it cannot read a packet.
-                if call.is_none() || !matches!(response, Ok(Some(_))) {
+                if call.is_none() || !matches!(response, Ok(Ok(Some(_)))) {
                     connection = None;
                 }
             }
@@ -264,4 +265,23 @@ fn fuzz_packets_to_a_worker() {
     });
     seqpacket::call(&path, &open, &mut buffer, PATIENCE).unwrap();
     scene.assert_unharmed();
+}
+
+#[test]
+fn a_message_with_too_many_calls_is_refused_as_a_whole() {
+    let scene = Scene::new();
+    let thief = scene.connect(node("thief"));
+    let batch = futures::stream::iter([v1::CallBatch {
+        calls: vec![v1::Call::default(); 10_000],
+    }]);
+    let answer = scene.call(async || {
+        thief
+            .metadata()
+            .calls(batch)
+            .await?
+            .into_inner()
+            .message()
+            .await
+    });
+    assert_eq!(answer.map(drop), Err(Code::InvalidArgument));
 }
