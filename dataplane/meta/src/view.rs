@@ -339,10 +339,11 @@ impl Meta {
         self.policy.read().clone()
     }
 
-    /// The reason why a tenant gets no more files, if it has reached its limit.
-    pub fn file_limit(&self, tenant: &str) -> Option<String> {
+    /// The reason why a tenant gets no more files, if it has `slack` more than its limit.
+    pub fn file_limit(&self, tenant: &str, slack: u64) -> Option<String> {
         let mounts = self.mounts.read().clone();
-        self.policy()?.file_limit(tenant, &mounts, &self.usages)
+        self.policy()?
+            .file_limit(tenant, slack, &mounts, &self.usages)
     }
 
     /// The client that opened a session; `None` if the session is unknown.

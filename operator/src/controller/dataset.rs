@@ -125,7 +125,8 @@ impl DatasetController {
                 .as_deref(),
             secrets: &secrets,
             tokens: &tokens,
-            is_upgrading: self.monitor.is_upgrading,
+            is_upgrading: self.monitor.is_upgrading
+                && !view.as_ref().is_some_and(|view| view.has_access_policy),
             attempts: &attempts,
             volume: volume.as_deref(),
             claim: claim.as_deref(),

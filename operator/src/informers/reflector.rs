@@ -2,7 +2,7 @@
 
 use crate::{
     informers::{
-        namespaces::{Events, Scope, merge},
+        namespaces::{Events, Scope, empty_if_forbidden, merge},
         unreadable::Unreadables,
     },
     metrics::Metrics,
@@ -111,7 +111,15 @@ impl Reflector<'_> {
                 .default_backoff()
                 .boxed()
         };
-        merge(move || apis.iter().map(&watch).collect())
+        if let [api] = &apis[..] {
+            return watch(api);
+        }
+        let apis: Vec<_> = apis.into_iter().map(|api| (api, Arc::default())).collect();
+        merge(move || {
+            apis.iter()
+                .map(|(api, refusals)| empty_if_forbidden(watch(api), Arc::clone(refusals)))
+                .collect()
+        })
     }
 
     fn keep<K>(

@@ -24,13 +24,21 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_FACTOR: u32 = 20;
 const CALL: Duration = Duration::from_secs(5);
 
-/// Runs until it is dropped.
-pub(super) async fn publish(masters: Arc<MasterGroup>, informers: Arc<Informers>) {
+/// Runs until it is dropped. While `is_upgrading`, masters without a policy get none.
+pub(super) async fn publish(
+    masters: Arc<MasterGroup>,
+    informers: Arc<Informers>,
+    is_upgrading: bool,
+) {
     let mut changes = informers.access.subscribe();
     let mut granted = Granted::default();
     let (mut sent, mut resend_at, mut has_warned) = (None, clock::now(), false);
+    if is_upgrading {
+        masters.allow_mounts();
+    }
     loop {
-        if masters.view().quorum.is_none() {
+        let view = masters.view();
+        if view.quorum.is_none() || (is_upgrading && !view.has_access_policy) {
             sent = None;
             sleep(PAUSE).await;
             continue;

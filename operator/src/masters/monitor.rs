@@ -107,12 +107,12 @@ impl MasterMonitor {
             monitored.task.spawn(observing);
             let probing = probe::run(Arc::clone(masters), self.queues.datasets.clone());
             monitored.task.spawn(probing);
-            if self.is_upgrading {
-                masters.allow_mounts();
-            } else if let Some(informers) = self.informers.upgrade() {
-                monitored
-                    .task
-                    .spawn(access::publish(Arc::clone(masters), informers));
+            if let Some(informers) = self.informers.upgrade() {
+                monitored.task.spawn(access::publish(
+                    Arc::clone(masters),
+                    informers,
+                    self.is_upgrading,
+                ));
             }
         }
         Arc::clone(masters)

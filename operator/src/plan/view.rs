@@ -42,6 +42,8 @@ pub struct View {
     pub table: Arc<Table>,
     /// Empty while there is no leader.
     pub workers: Vec<Worker>,
+    /// Whether the leader enforces tickets.
+    pub has_access_policy: bool,
     pub warmups: Warmups,
     /// Figures of mounts by path; updated less often, see [`View::keep_usage`].
     pub usage: Arc<BTreeMap<String, v1::MountUsage>>,
@@ -142,6 +144,7 @@ impl View {
             .map(|usage| (path(usage.mount), usage.clone()));
         let usage = usage.filter_map(|(path, usage)| Some((path?, usage)));
         self.usage = Arc::new(usage.collect());
+        self.has_access_policy = report.has_access_policy;
         self.usage_seen = self.seen;
         let rows = report.mounts.into_iter().filter_map(row);
         self.table = Arc::new(rows.collect());

@@ -38,6 +38,14 @@ pub(crate) fn node_of<T>(request: &Request<T>) -> Option<String> {
     }
 }
 
+/// The node whose worker sent a request.
+pub(crate) fn worker_of<T>(request: &Request<T>) -> Option<String> {
+    match caller(request)? {
+        Principal::Worker { node, .. } => Some(node.clone()),
+        _ => None,
+    }
+}
+
 impl Authorizer {
     pub(crate) fn new(machine: Arc<Machine>, transport: Transport) -> Authorizer {
         Authorizer {

@@ -22,6 +22,10 @@ use tokio::time::sleep;
 /// Sessions and watches that a node may open per second. It needs one of each.
 const OPENINGS: u64 = 10;
 
+/// Files beyond the limit for operations that should not fail: the under store has a file before it is
+/// published, and a repeated operation may have taken effect.
+const FILE_SLACK: u64 = 10_000;
+
 /// What a request does with a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
@@ -135,12 +139,34 @@ impl NodeAccess<'_> {
             What::Operation(operation) => self.target(operation)?,
         };
         self.check(need, &path)?;
-        if adds_name(call)
-            && let Some(reason) = self.meta.file_limit(tenant_of(&path))
-        {
-            return Err(self.authorizer.refuse(Code::QuotaExceeded, reason));
-        }
+        self.check_file_limit(call, tenant_of(&path))?;
         self.turn(&path)
+    }
+
+    /// Refuses a call that adds a name, if the tenant has too many.
+    fn check_file_limit(&self, call: &What, tenant: &str) -> Result<()> {
+        use v1::operation::Op::{Create, Mkdir, Publish};
+        let slack = match call {
+            What::OpenFile(asked)
+                if !asked.new_name.is_empty() && asked.new_name != Name::PROBE =>
+            {
+                0
+            }
+            What::Operation(v1::Operation {
+                op: Some(Create(_) | Mkdir(_)),
+                repeated: false,
+                ..
+            }) => 0,
+            What::Operation(v1::Operation {
+                op: Some(Create(_) | Mkdir(_) | Publish(_)),
+                ..
+            }) => FILE_SLACK,
+            _ => return Ok(()),
+        };
+        match self.meta.file_limit(tenant, slack) {
+            Some(reason) => Err(self.authorizer.refuse(Code::QuotaExceeded, reason)),
+            None => Ok(()),
+        }
     }
 
     /// What an operation changes.
@@ -148,7 +174,7 @@ impl NodeAccess<'_> {
         let (request, op) = operation_from_wire(operation.clone())
             .map_err(|status| Error::new(Code::InvalidArgument, status.message()))?;
         self.check_session(request.session)?;
-        // What the CSI driver sets on the directories that it creates.
+        // What the CSI driver sets on the directories that it has just created.
         let for_everybody = SetAttr {
             mode: Some(0o777),
             ..SetAttr::default()
@@ -157,7 +183,9 @@ impl NodeAccess<'_> {
             Op::Mkdir { parent, name, .. } => {
                 (Need::Provision, join(self.path(parent)?, name.as_bytes()))
             }
-            Op::SetAttr { ino, set } if set == for_everybody => (Need::Provision, self.path(ino)?),
+            Op::SetAttr { ino, set } if set == for_everybody && self.meta.is_shorter(ino, 0)? => {
+                (Need::Provision, self.path(ino)?)
+            }
             Op::SetAttr { ino, .. } => (Need::Write, self.path(ino)?),
             Op::Rename {
                 parent, new_parent, ..
@@ -200,17 +228,6 @@ impl NodeAccess<'_> {
     fn too_many(&self, kind: &str, name: &str) -> Error {
         let text = format!("too many requests of {kind} {name} are waiting");
         self.authorizer.refuse(Code::Busy, text)
-    }
-}
-
-/// Whether a call starts a new file or directory. Publishing does not, because the under store has the
-/// file by then, and neither does a repeated operation, which may have taken effect.
-fn adds_name(call: &What) -> bool {
-    use v1::operation::Op::{Create, Mkdir};
-    match call {
-        What::OpenFile(asked) => !asked.new_name.is_empty() && asked.new_name != Name::PROBE,
-        What::Operation(asked) => !asked.repeated && matches!(asked.op, Some(Create(_) | Mkdir(_))),
-        _ => false,
     }
 }
 

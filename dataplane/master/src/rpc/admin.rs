@@ -179,7 +179,7 @@ impl Admin for AdminService {
         let mut reported = term.workers().usage(now);
         let meta = term.namespace.meta();
         let mut at_file_limit: BTreeSet<_> = rows.iter().map(|(_, m)| m.spec.tenant()).collect();
-        at_file_limit.retain(|tenant| meta.file_limit(tenant).is_some());
+        at_file_limit.retain(|tenant| meta.file_limit(tenant, 0).is_some());
         let usage = rows.iter().map(|(id, mount)| {
             let listed = meta.usage(*id).unwrap_or_default();
             let usage = reported
@@ -203,6 +203,7 @@ impl Admin for AdminService {
             journal_index: self.proposer.raft().status().applied,
             problems,
             usage,
+            has_access_policy: meta.policy().is_some(),
         }))
     }
 

@@ -7,6 +7,7 @@ use crate::{
         node::{Need, join, session_client},
         node_of,
         watch::WatchFilter,
+        worker_of,
     },
     error::Error,
     leader::leadership::Leadership,
@@ -182,9 +183,11 @@ impl Metadata for MetadataService {
         request: Request<v1::FileRef>,
     ) -> Result<Response<v1::ReportStaleResponse>, Status> {
         self.metrics.call("ReportStale");
+        let worker = worker_of(&request);
         let node = node_of(&request);
         let file = FileRef::try_from(request.into_inner())?;
         let term = self.leadership.confirmed_term().await?;
+        self.authorizer.admit_worker(worker.as_deref())?;
         self.admit(node, file.id.ino).await?;
         term.namespace.is_current(file.id.ino, true).await?;
         Ok(Response::new(v1::ReportStaleResponse {}))

@@ -2,14 +2,13 @@
 
 use super::millis;
 use crate::{
-    access::{Authorizer, node_of},
+    access::{Authorizer, node_of, worker_of},
     error::Error,
     leader::leadership::Leadership,
     metrics::Metrics,
 };
 use forebay_proto::v1::{self, registry_server::Registry};
-use forebay_rpc::caller;
-use forebay_types::{Code, MountId, Principal};
+use forebay_types::{Code, MountId};
 use std::{sync::Arc, time::Instant};
 use tonic::{Request, Response, Status};
 
@@ -19,14 +18,6 @@ pub(crate) struct RegistryService {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-/// The node of the worker that sent a request, as its certificate says.
-fn node<T>(request: &Request<T>) -> Option<String> {
-    match caller(request)? {
-        Principal::Worker { node, .. } => Some(node.clone()),
-        _ => None,
-    }
-}
-
 #[tonic::async_trait]
 impl Registry for RegistryService {
     async fn register(
@@ -34,7 +25,7 @@ impl Registry for RegistryService {
         request: Request<v1::RegisterRequest>,
     ) -> Result<Response<v1::RegisterResponse>, Status> {
         self.metrics.call("Register");
-        let node = node(&request);
+        let node = worker_of(&request);
         let request = request.into_inner();
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
@@ -68,7 +59,7 @@ impl Registry for RegistryService {
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
         self.metrics.call("Heartbeat");
-        let node = node(&request);
+        let node = worker_of(&request);
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
         let (workers, now) = (term.workers(), Instant::now());
@@ -85,7 +76,7 @@ impl Registry for RegistryService {
         request: Request<v1::TopologyRequest>,
     ) -> Result<Response<v1::TopologyResponse>, Status> {
         self.metrics.call("Topology");
-        let (host, node) = (node_of(&request), node(&request));
+        let (host, node) = (node_of(&request), worker_of(&request));
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
         term.publish();
@@ -107,7 +98,7 @@ impl Registry for RegistryService {
         request: Request<v1::CredentialsRequest>,
     ) -> Result<Response<v1::CredentialsResponse>, Status> {
         self.metrics.call("Credentials");
-        let node = node(&request);
+        let node = worker_of(&request);
         let id = MountId(request.into_inner().mount);
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;

@@ -52,7 +52,7 @@ pub(crate) fn admit_mount(txn: &Txn, tenant: &str) -> Result<(), Fault> {
 pub(crate) fn admit_files(txn: &Txn, mount: MountId) -> Result<(), Fault> {
     let mounts = &txn.state.mounts;
     if let (Some(policy), Some(row)) = (&txn.state.policy, mounts.get(mount))
-        && let Some(reason) = policy.file_limit(row.spec.tenant(), mounts, txn.usages)
+        && let Some(reason) = policy.file_limit(row.spec.tenant(), 0, mounts, txn.usages)
     {
         return refused(Code::QuotaExceeded, reason);
     }

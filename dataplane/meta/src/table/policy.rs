@@ -31,10 +31,11 @@ impl StoredPolicy {
         }))
     }
 
-    /// The reason why a tenant gets no more files, if it has reached its limit.
+    /// The reason why a tenant gets no more files, if it has `slack` more than its limit.
     pub(crate) fn file_limit(
         &self,
         tenant: &str,
+        slack: u64,
         mounts: &Mounts,
         usages: &Usages,
     ) -> Option<String> {
@@ -43,7 +44,7 @@ impl StoredPolicy {
             .of_tenant(tenant)
             .filter_map(|mount| usages.get(mount));
         let files: u64 = usages.map(|usage| usage.files + usage.unlisted).sum();
-        (files >= limit).then(|| limit_reached(tenant, limit, "files"))
+        (files >= limit.saturating_add(slack)).then(|| limit_reached(tenant, limit, "files"))
     }
 }
 

@@ -169,6 +169,7 @@ fn a_node_changes_its_own_writable_volumes_only() {
     let top = scene.resolve(&thief, "/ml/data").unwrap();
     let own = scene.resolve(&thief, "/ml/data/own").unwrap();
     let other = scene.resolve(&victim, "/ml/data/other").unwrap();
+    scene.resolve(&thief, "/ml/data/own/file").unwrap();
     let rename = |from, file, to| Op::Rename {
         parent: Ino(from),
         name: name(file),
@@ -188,7 +189,7 @@ fn a_node_changes_its_own_writable_volumes_only() {
         Op::SetAttr {
             ino: Ino(top),
             set: SetAttr {
-                mode: Some(0),
+                mode: Some(0o777),
                 ..SetAttr::default()
             },
         },

@@ -38,6 +38,8 @@ use std::{collections::BTreeSet, time::Duration};
 #[derive(Clone, Copy, Debug)]
 pub struct Setup<'a> {
     pub image: &'a str,
+    /// For containers that run as root.
+    pub operator_image: &'a str,
     /// Uid of the Secret with the key for credentials.
     pub seal: &'a str,
     /// Certificate of the authority, in PEM.
@@ -172,6 +174,7 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
     let network = network::policy(&Names::of(cluster), observed.system);
     let setup = Setup {
         image,
+        operator_image: observed.image,
         seal,
         authority: observed.authority,
         system: observed.system,

@@ -191,7 +191,8 @@ impl Daemon<'_> {
                     ..PodSecurityContext::default()
                 }),
                 affinity: Some(self.affinity),
-                init_containers: chown(&container, &volumes).map(|init| vec![init]),
+                init_containers: chown(&container, &volumes, self.setup.operator_image)
+                    .map(|init| vec![init]),
                 containers: vec![container],
                 volumes: Some(volumes),
                 image_pull_secrets: Some(pull_secrets).filter(|secrets| !secrets.is_empty()),
@@ -206,7 +207,7 @@ impl Daemon<'_> {
 }
 
 /// The container that gives the host paths of a daemon to its user, if it has any.
-fn chown(daemon: &Container, volumes: &[Volume]) -> Option<Container> {
+fn chown(daemon: &Container, volumes: &[Volume], image: &str) -> Option<Container> {
     let is_host_path = |mount: &VolumeMount| {
         volumes
             .iter()
@@ -221,7 +222,7 @@ fn chown(daemon: &Container, volumes: &[Volume]) -> Option<Container> {
         .collect();
     (!mounts.is_empty()).then(|| Container {
         name: "chown".to_owned(),
-        image: daemon.image.clone(),
+        image: Some(image.to_owned()),
         command: Some(command),
         termination_message_policy: daemon.termination_message_policy.clone(),
         // The same, so that quotas and the QoS class of the pod are not affected.

@@ -230,7 +230,10 @@ pub fn is_granted(
 fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
     let dataset = observed.dataset;
     let (key, uid, names) = (Key::of(dataset), uid(dataset), Names::of(cluster));
-    let claimant = Claimant::own(&key, &uid, volume::own_mode(dataset), cluster);
+    let claimant = Claimant {
+        is_isolated: dataset.spec.isolated,
+        ..Claimant::own(&key, &uid, volume::own_mode(dataset), cluster)
+    };
     let desired = volume::volume(&key, &uid, &names, &claimant);
     let seen = VolumeAndClaim {
         volume: observed.volume,

@@ -265,6 +265,7 @@ fn claimant(
         uid: Some(uid(claim)),
         sub_path,
         is_provisioned: class.is_some(),
+        is_isolated: dataset.spec.isolated,
         class: spec.storage_class_name.clone().unwrap_or_default(),
         size: size.map_or_else(|| own.size.clone(), |size| size.0.clone()),
         modes,

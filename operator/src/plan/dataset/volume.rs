@@ -44,6 +44,8 @@ pub struct Claimant {
     pub modes: Vec<String>,
     /// Labels of the nodes from which files can be changed: one of these sets. Empty: all nodes.
     pub writers: Vec<BTreeMap<String, String>>,
+    /// Whether readers need one of these nodes, too.
+    pub is_isolated: bool,
 }
 
 impl Claimant {
@@ -59,6 +61,7 @@ impl Claimant {
             size: SIZE.to_owned(),
             modes: vec![mode.to_owned()],
             writers: writers(cluster),
+            is_isolated: false,
         }
     }
 }
@@ -221,7 +224,7 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
             persistent_volume_reclaim_policy: Some("Retain".to_owned()),
             storage_class_name: Some(claimant.class.clone()),
             claim_ref: Some(claim),
-            node_affinity: (is_writable && !claimant.writers.is_empty())
+            node_affinity: ((is_writable || claimant.is_isolated) && !claimant.writers.is_empty())
                 .then(|| affinity(&claimant.writers)),
             csi: Some(CSIPersistentVolumeSource {
                 driver: DRIVER.to_owned(),
