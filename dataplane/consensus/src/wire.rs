@@ -2,7 +2,7 @@
 //! prost 0.11, which nothing outside this crate may see.
 
 use prost_011::Message as _;
-use raft::eraftpb::{ConfChangeV2, Entry, HardState, Message};
+use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, HardState, Message};
 
 /// A structure that is stored or sent.
 pub(crate) trait Wire: Sized {
@@ -14,17 +14,25 @@ pub(crate) trait Wire: Sized {
 }
 
 macro_rules! wire {
-    ($($name:ident)*) => {$(
+    ($($name:ident: $is_known:expr,)*) => {$(
         impl Wire for $name {
             fn to_bytes(&self) -> Vec<u8> {
                 self.encode_to_vec()
             }
 
             fn from_bytes(bytes: &[u8]) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
-                Ok($name::decode(bytes)?)
+                let is_known: fn(&$name) -> bool = $is_known;
+                let known = Some($name::decode(bytes)?).filter(is_known);
+                Ok(known.ok_or("it has an unknown type")?)
             }
         }
     )*};
 }
 
-wire!(ConfChangeV2 Entry HardState Message);
+// The accessors of the library panic on a number that is no variant of its enum.
+wire! {
+    ConfChangeV2: |change| change.changes.iter().all(|one| ConfChangeType::is_valid(one.change_type)),
+    Entry: |entry| EntryType::is_valid(entry.entry_type),
+    HardState: |_| true,
+    Message: |message| message.entries.iter().all(|entry| EntryType::is_valid(entry.entry_type)),
+}
