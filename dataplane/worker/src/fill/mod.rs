@@ -16,7 +16,7 @@ use forebay_cache::{CachedFile, PageWriter, Store};
 use forebay_client::{Ensured, Error, Result};
 use forebay_service::Shutdown;
 use forebay_types::{
-    Code, FileId, FileRef, PAGE_SIZE,
+    Code, FileId, FileRef, MountId, PAGE_SIZE,
     page::{bytes_of, pages_of},
 };
 use futures::future::BoxFuture;
@@ -93,7 +93,8 @@ pub struct Filler {
     on_stale: OnStale,
     room: Notify,
     /// Until then, no fill waits for space, because the last one did so in vain.
-    no_room_until: Mutex<Option<Instant>>,
+    /// Per mount, because the limit of one tenant says nothing about the room for others.
+    no_room_until: Mutex<HashMap<MountId, Instant>>,
     files: Box<[Shard]>,
 }
 
@@ -175,7 +176,7 @@ impl Filler {
             shutdown,
             on_stale,
             room: Notify::new(),
-            no_room_until: Mutex::new(None),
+            no_room_until: Mutex::default(),
             files,
         }
     }
@@ -258,7 +259,7 @@ impl Filler {
         file_fill: &FileFill,
         fill: &PageFill,
     ) -> std::result::Result<PageWriter, forebay_cache::Error> {
-        let deadline = Instant::now() + ROOM_WAIT;
+        let (deadline, mount) = (Instant::now() + ROOM_WAIT, file_fill.file.mount());
         loop {
             let room = self.room.notified();
             let (store, file) = (self.store.clone(), file_fill.file.clone());
@@ -272,11 +273,18 @@ impl Filler {
                 done => return done,
             };
             let now = Instant::now();
-            if self.no_room_until.lock().is_some_and(|until| now < until) {
+            if self
+                .no_room_until
+                .lock()
+                .get(&mount)
+                .is_some_and(|until| now < *until)
+            {
                 return Err(error);
             }
             if timeout(deadline - now, room).await.is_err() {
-                *self.no_room_until.lock() = Some(Instant::now() + ROOM_DESPAIR);
+                let mut mounts = self.no_room_until.lock();
+                mounts.retain(|_, until| now < *until);
+                mounts.insert(mount, Instant::now() + ROOM_DESPAIR);
                 return Err(error);
             }
         }
