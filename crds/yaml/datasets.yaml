@@ -84,6 +84,35 @@ spec:
                     - message: "* allows all namespaces and must be the only item"
                       rule: "!('*' in self) || self.size() == 1"
                 type: object
+              auth:
+                description: >-
+                  How mounts authenticate to their stores, unless they have an `auth` of their
+                  own.
+                properties:
+                  anonymous:
+                    description: "`true` sends unsigned requests, for public buckets."
+                    type: boolean
+                  secretRef:
+                    description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  serviceAccountName:
+                    description: "ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens."
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
+                  rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
               clusterRef:
                 default:
                   name: default
@@ -109,11 +138,49 @@ spec:
                 x-kubernetes-validations:
                 - message: "cannot be changed: create another Dataset"
                   rule: self == oldSelf
+              isolated:
+                default: false
+                description: >-
+                  Keeps data and credentials on the nodes whose pods use the Dataset, so that a
+                  compromised worker elsewhere can neither read nor falsify them. Each node then
+                  reads from the under store itself, and needs a worker. Cannot be changed. Defaults
+                  to false.
+                type: boolean
+                x-kubernetes-validations:
+                - message: "cannot be changed: create another Dataset"
+                  rule: self == oldSelf
               mounts:
                 description: "Under stores that form the directory tree: 1 to 64, each at a different path."
                 items:
                   description: An under store and its path in the Dataset.
                   properties:
+                    auth:
+                      description: How to authenticate to the store. Defaults to `auth` of the Dataset.
+                      properties:
+                        anonymous:
+                          description: "`true` sends unsigned requests, for public buckets."
+                          type: boolean
+                        secretRef:
+                          description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                          properties:
+                            name:
+                              description: Name of the Secret.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        serviceAccountName:
+                          description: "ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens."
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9][-.a-z0-9]*$
+                          type: string
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
+                        rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
                     options:
                       description: "Options of the store, such as `{region: eu-central-1, connections: 64}`. Credentials are not accepted here."
                       properties:
@@ -127,6 +194,13 @@ spec:
                         anonymous:
                           description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs and az."
                           type: boolean
+                        clientId:
+                          description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be letters, digits, '.', '_' and '-'
+                            rule: self.matches('^[A-Za-z0-9._-]+$')
                         connectTimeout:
                           description: >-
                             Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs and
@@ -167,6 +241,13 @@ spec:
                           maximum: 4294967295.0
                           minimum: 0.0
                           type: integer
+                        identityProvider:
+                          description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a cloud resource
+                            rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
                         idleTimeout:
                           description: >-
                             Maximum pause within a response before the rest is requested again. Defaults to
@@ -223,6 +304,13 @@ spec:
                           maximum: 1000000.0
                           minimum: 0.0
                           type: integer
+                        roleArn:
+                          description: "With a ServiceAccount: ARN of the IAM role that trusts it. Only for s3."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a cloud resource
+                            rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
                         syncTimeout:
                           description: >-
                             Maximum time to compare cached metadata with the store; after that, cached
@@ -232,6 +320,20 @@ spec:
                           x-kubernetes-validations:
                           - message: must be a duration such as 500ms, 10s or 2m
                             rule: self.matches('^[1-9][0-9]{0,7}(ms|s|m)$')
+                        tenantId:
+                          description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be letters, digits, '.', '_' and '-'
+                            rule: self.matches('^[A-Za-z0-9._-]+$')
+                        tokenEndpoint:
+                          description: "With a ServiceAccount: URL of the service that exchanges its token, such as `https://host:port`. Only for s3, gs and az."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be http://host:port or https://host:port, without user and query
+                            rule: self.matches('^https?://[^@?#]+$')
                         uid:
                           description: Number of the user who owns all files and directories.
                           format: int64
@@ -257,7 +359,7 @@ spec:
                       - message: must be an absolute path without . and .., such as / or /models/llama
                         rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/[.][.]?(/|$)'))
                     secretRef:
-                      description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart. Required for these stores unless the option `anonymous` is `true`."
+                      description: "Deprecated: use `auth.secretRef`."
                       properties:
                         name:
                           description: Name of the Secret.
@@ -290,25 +392,26 @@ spec:
                   x-kubernetes-validations:
                   - message: >-
                       supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
-                      requesterPays, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
+                      requesterPays, roleArn, tokenEndpoint, fileMode, dirMode, uid, gid,
+                      connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries,
+                      retryBudget
+                    rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.user))"
+                  - message: >-
+                      supported options of gs:// are endpoint, anonymous, listing, identityProvider,
+                      tokenEndpoint, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
                       syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
-                    rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.account) || has(self.options.user))"
+                    rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.pathStyle) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.user))"
                   - message: >-
-                      supported options of gs:// are endpoint, anonymous, listing, fileMode, dirMode,
-                      uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
-                      listParallel, retries, retryBudget
-                    rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.pathStyle) || has(self.options.requesterPays) || has(self.options.account) || has(self.options.user))"
-                  - message: >-
-                      supported options of az:// are endpoint, anonymous, listing, account, fileMode,
-                      dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout,
-                      connections, retries, retryBudget
-                    rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.pathStyle) || has(self.options.requesterPays) || has(self.options.listParallel) || has(self.options.user))"
+                      supported options of az:// are endpoint, anonymous, listing, account, tenantId,
+                      clientId, tokenEndpoint, fileMode, dirMode, uid, gid, connectTimeout,
+                      requestTimeout, syncTimeout, idleTimeout, connections, retries, retryBudget
+                    rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.pathStyle) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.user))"
                   - message: >-
                       supported options of hdfs:// are user, fileMode, dirMode, uid, gid,
                       requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
-                    rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.pathStyle) || has(self.options.anonymous) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.connectTimeout) || has(self.options.account))"
-                  - message: "requires either secretRef or, for a public bucket, the option anonymous: true"
-                    rule: "!self.uri.matches('^(s3|gs|az)://') || has(self.secretRef) != (has(self.options) && has(self.options.anonymous) && self.options.anonymous)"
+                    rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.pathStyle) || has(self.options.anonymous) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId))"
+                  - message: "can have only one of auth, secretRef and the option anonymous: true"
+                    rule: "[has(self.auth), has(self.secretRef), has(self.options) && has(self.options.anonymous) && self.options.anonymous].filter(x, x).size() <= 1"
                 maxItems: 64
                 minItems: 1
                 type: array
@@ -368,6 +471,12 @@ spec:
             required:
             - mounts
             type: object
+            x-kubernetes-validations:
+            - message: each bucket requires auth, in its mount or for the whole Dataset
+              rule: >-
+                has(self.auth) || self.mounts.all(m, m.uri.startsWith('hdfs://') || true in
+                [has(m.auth), has(m.secretRef), has(m.options) && has(m.options.anonymous) &&
+                m.options.anonymous])
           status:
             default:
               observedGeneration: -1

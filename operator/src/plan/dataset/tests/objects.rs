@@ -23,7 +23,11 @@ fn outer_mounts_come_first_and_leftovers_are_unmounted() {
         {"uri": "s3://c", "path": "/in", "options": {"anonymous": true}},
     ]);
     let anonymous = |uri: &str| Row {
-        options: [("anonymous".to_owned(), "true".to_owned())].into(),
+        options: row(uri, "")
+            .options
+            .into_iter()
+            .chain([("anonymous".to_owned(), "true".to_owned())])
+            .collect(),
         credentials: None,
         ..row(uri, "")
     };
