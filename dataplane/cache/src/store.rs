@@ -247,7 +247,10 @@ impl Store {
             tier,
             lease,
             disk,
-first, bytes, share,        ))
+            first,
+            bytes,
+            share,
+        ))
     }
 
     /// Drops a file, after its last lease if it is leased. Returns its cached bytes.

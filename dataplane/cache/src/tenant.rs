@@ -141,7 +141,10 @@ impl Store {
 
     /// Fails with `NoSpace`, and requests maintenance, if the tenant may not cache `bytes` more.
     pub(crate) fn admit_bytes(&self, mount: MountId, bytes: u64) -> Result<Reservation, Error> {
-        let reservation = Reservation { tenant: self.tenant(mount), bytes };
+        let reservation = Reservation {
+            tenant: self.tenant(mount),
+            bytes,
+        };
         if let Some(tenant) = &reservation.tenant {
             let reserved = tenant.reserved.fetch_add(bytes, Relaxed) + bytes;
             if self.accounts.cached(&tenant.config.mounts) + reserved > tenant.config.cache {
@@ -243,7 +246,8 @@ impl Tenant {
             config,
             order: Mutex::new(policy::new(PolicyKind::Lru)),
             pins: Mutex::default(),
-reserved: AtomicU64::new(0),            wanted: AtomicU64::new(0),
+            reserved: AtomicU64::new(0),
+            wanted: AtomicU64::new(0),
             is_full: AtomicBool::new(false),
         })
     }

@@ -71,7 +71,7 @@ pub struct Limits {
     pub cache: Option<u64>,
     /// Bytes of pinned files on each worker.
     pub pinned: Option<u64>,
-    /// Files, and directories that were not listed yet, in the metadata.
+    /// Files and directories in the metadata.
     pub files: Option<u64>,
     pub mounts: Option<u64>,
     /// Metadata requests per second, of all nodes together.

@@ -37,7 +37,8 @@ impl PageWriter {
         disk: File,
         first: PageIndex,
         reserved: u64,
-share: Reservation,    ) -> PageWriter {
+        share: Reservation,
+    ) -> PageWriter {
         PageWriter {
             store,
             tier,
@@ -48,7 +49,8 @@ share: Reservation,    ) -> PageWriter {
             dirty: false,
             failed: false,
             reserved,
-share,            lease,
+            share,
+            lease,
         }
     }
 
@@ -111,7 +113,7 @@ share,            lease,
         self.crc = 0;
         if !self.skip && self.reserved < len {
             let more = len - self.reserved;
-self.share = self.store.admit_bytes(self.file().mount(), len)?;
+            self.share = self.store.admit_bytes(self.file().mount(), len)?;
             if !self.tier.reserve(more) {
                 self.tier.want(more);
                 return Err(Error::NoSpace(more));
@@ -154,7 +156,7 @@ self.share = self.store.admit_bytes(self.file().mount(), len)?;
         let len = page::page_len(size, page).min(self.reserved);
         self.reserved -= len;
         self.tier.unreserve(len);
-self.share.release(len);
+        self.share.release(len);
         Ok(())
     }
 }

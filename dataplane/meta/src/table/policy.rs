@@ -43,7 +43,7 @@ impl StoredPolicy {
         let usages = mounts
             .of_tenant(tenant)
             .filter_map(|mount| usages.get(mount));
-        let files: u64 = usages.map(|usage| usage.files + usage.unlisted).sum();
+        let files: u64 = usages.map(|usage| usage.files + usage.directories).sum();
         (files >= limit.saturating_add(slack)).then(|| limit_reached(tenant, limit, "files"))
     }
 }

@@ -28,11 +28,13 @@ pub struct Usage {
     /// When the latest complete listing of a directory started; 0: never. The only figure that is not a sum
     /// over rows, since the directory may be gone.
     pub last_sync_ns: i64,
+    pub directories: u64,
 }
 
 impl AddAssign for Usage {
     fn add_assign(&mut self, part: Usage) {
         self.files += part.files;
+        self.directories += part.directories;
         self.bytes = self.bytes.saturating_add(part.bytes);
         self.unlisted += part.unlisted;
         self.last_sync_ns = self.last_sync_ns.max(part.last_sync_ns);
@@ -42,6 +44,7 @@ impl AddAssign for Usage {
 impl SubAssign for Usage {
     fn sub_assign(&mut self, part: Usage) {
         self.files = self.files.saturating_sub(part.files);
+        self.directories = self.directories.saturating_sub(part.directories);
         self.bytes = self.bytes.saturating_sub(part.bytes);
         self.unlisted = self.unlisted.saturating_sub(part.unlisted);
     }
@@ -64,6 +67,7 @@ pub(crate) fn part_of(row: &InodeRow) -> Option<(MountId, Usage)> {
         Body::Directory(directory) => {
             let owner = directory.owner.as_ref()?;
             let part = Usage {
+                directories: 1,
                 unlisted: u64::from(!owner.is_scratch() && directory.synced_ns.is_none()),
                 last_sync_ns: directory.synced_ns.unwrap_or(0),
                 ..Usage::default()
@@ -81,7 +85,9 @@ impl Usages {
         let range = schema::usages();
         let rows = reader.scan(range.start.as_slice()..range.end.as_slice());
         let rows = rows.map(|row| {
-            let (key, value) = row?;
+            let (key, mut value) = row?;
+            // Rows from before version 0.2.0 end before `directories`.
+            value.push(0);
             Ok((schema::mount_of(&key)?, schema::decode(&value, "usage")?))
         });
         Ok(Usages(RwLock::new(rows.collect::<Result<_>>()?)))

@@ -258,6 +258,7 @@ fn recount_below(meta: &Meta, dir: Ino, usages: &mut BTreeMap<MountId, Usage>) {
             usage.bytes += file.size;
         }
         let scratch = meta.mount(mount).unwrap().spec.is_scratch();
+        usage.directories += 1;
         usage.unlisted += u64::from(!scratch && state.synced_ns.is_none());
     }
     for (_, attr) in listing {

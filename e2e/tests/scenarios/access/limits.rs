@@ -166,3 +166,14 @@ fn an_internal_endpoint_gets_no_request_unless_it_is_allowed() {
         .mount("/a/b", &[("networks", "public,127.0.0.0/8")])
         .unwrap();
 }
+
+#[test]
+fn directories_count_as_files() {
+    let (scene, caller, _) = tenants(v1::Limits {
+        files: Some(3),
+        ..Default::default()
+    });
+    let top = scene.resolve(&caller, "/greedy/data").unwrap();
+    let created = ["a", "b", "c"].map(|name| scene.apply(&caller, mkdir(top, name)));
+    assert_eq!(created, [Ok(()), Ok(()), Err(Code::QuotaExceeded)]);
+}
