@@ -17,6 +17,7 @@ mod namespace;
 mod no_master;
 mod node_loss;
 mod outage;
+mod privileges;
 mod provisioning;
 mod reinstall;
 mod rollback;
@@ -85,6 +86,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "root on a node reaches the volumes of its pods, while they run, and nothing else",
         shares: true,
         run: stolen_node::run,
+    },
+    Scenario {
+        name: "privileges",
+        claim: "workers have no root and FUSE hosts two capabilities, and passthrough still works",
+        shares: true,
+        run: privileges::run,
     },
     Scenario {
         name: "limits",

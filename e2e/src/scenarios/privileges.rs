@@ -1,0 +1,82 @@
+//! What the kernel says about the running processes. Missing privileges would only make reads slower, unnoticed.
+
+use anyhow::ensure;
+use forebay_testkit::{
+    http::metric,
+    kubernetes::{PATIENCE, Reader, Trial},
+};
+
+/// `CAP_DAC_OVERRIDE` and `CAP_SYS_ADMIN`; the filter of the container runtime and its own.
+const FUSE_HOST: [&str; 2] = ["CapBnd:\t0000000000200002", "Seccomp_filters:\t2"];
+const WORKER: [&str; 2] = ["CapBnd:\t0000000000000000", "Uid:\t65532"];
+
+pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
+    let Some(cluster) = &trial.throw_away else {
+        return Ok("not tried: needs access to a node".to_owned());
+    };
+    let (kubectl, node) = (&trial.kubectl, &trial.nodes[0]);
+    let (big, _) = trial.data("privileges", 2 << 20, 3)?;
+    trial.cluster("privileges")?;
+    trial.dataset(
+        "default",
+        "privileges",
+        "privileges",
+        "privileges",
+        "minio-credentials",
+    )?;
+    trial.ready("default", "privileges")?;
+    let reader = Reader::start(
+        kubectl,
+        "default",
+        "privileges",
+        "privileges",
+        Some(node),
+        &big,
+    )?;
+    reader.reads_on(PATIENCE)?;
+
+    let selector = format!("--field-selector=spec.nodeName={node}");
+    let host = kubectl.run(&[
+        "get",
+        "pod",
+        "-n",
+        "forebay-system",
+        "-l",
+        "app.kubernetes.io/component=node",
+        &selector,
+        "-o",
+        "jsonpath={.items[0].metadata.name}",
+    ])?;
+    let metrics = format!("/api/v1/namespaces/forebay-system/pods/{host}:7201/proxy/metrics");
+    kubectl.until(
+        "files are passed through",
+        PATIENCE,
+        &["get", "--raw", &metrics],
+        |metrics| {
+            metrics.contains("feature=\"passthrough\"} 0")
+                || metric(metrics, "forebay_fuse_opens_total{mode=\"passthrough\"}") > 0.0
+        },
+    )?;
+    let read_ahead =
+        "cat /sys/class/bdi/$(grep ' /data ' /proc/self/mountinfo | cut -d' ' -f3)/read_ahead_kb";
+    let read_ahead = kubectl.run(&["exec", "privileges", "--", "sh", "-c", read_ahead])?;
+    ensure!(
+        read_ahead.trim() == "4096",
+        "the read-ahead is {read_ahead} KiB"
+    );
+    for (role, expected) in [("node", FUSE_HOST), ("worker", WORKER)] {
+        let status =
+            format!("cat /proc/$(pgrep --newest --full \"^/usr/bin/forebay {role}\")/status");
+        let status = cluster.on_node(node, &status)?;
+        ensure!(
+            expected.iter().all(|line| status.contains(line)),
+            "{role}: {status}"
+        );
+    }
+    reader.delete()?;
+    trial.delete(
+        "default",
+        &["dataset/privileges", "cachecluster/privileges"],
+    )?;
+    Ok("as the manifests say".to_owned())
+}
