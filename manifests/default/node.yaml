@@ -163,6 +163,7 @@ spec:
         volumeMounts:
         - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
         - {name: mounter, mountPath: /run/mounter}
+        - {name: bdi, mountPath: /sys/devices/virtual/bdi}
       containers:
       - name: fuse
         image: forebay:dev
@@ -201,6 +202,9 @@ spec:
         hostPath: {path: /run/forebay, type: DirectoryOrCreate}
       - name: mounter
         emptyDir: {medium: Memory}
+      # To raise the read-ahead of mounts. The /sys of a pod can be read-only even in a privileged container.
+      - name: bdi
+        hostPath: {path: /sys/devices/virtual/bdi, type: Directory}
       # The operator writes it when it first starts.
       - name: authority
         configMap: {name: forebay-authority}

@@ -862,6 +862,8 @@ spec:
           name: kubelet
         - mountPath: /run/mounter
           name: mounter
+        - mountPath: /sys/devices/virtual/bdi
+          name: bdi
       nodeSelector: {{ toJson .Values.node.nodeSelector }}
       priorityClassName: {{ toJson .Values.node.priorityClassName }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -883,6 +885,10 @@ spec:
       - emptyDir:
           medium: Memory
         name: mounter
+      - hostPath:
+          path: /sys/devices/virtual/bdi
+          type: Directory
+        name: bdi
       - configMap:
           name: forebay-authority
         name: authority
