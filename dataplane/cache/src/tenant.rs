@@ -28,7 +28,7 @@ pub struct TenantConfig {
 /// The limits that a tenant has reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReachedLimits {
-    /// Its files had to make room for each other, and still take half of the limit.
+    /// Its files had to make room for each other, and have taken half of the limit ever since.
     pub cache: bool,
     /// A pin was refused, and none was released since.
     pub pinned: bool,

@@ -79,6 +79,9 @@ fn a_tenant_that_fills_the_cache_evicts_only_its_own_files() {
         .call(async || operator.admin().pin(all).await)
         .unwrap();
     eventually("the limits are reported", PATIENCE, || {
+        for n in 6..16 {
+            read(&format!("/greedy/data/{n}"));
+        }
         let usage = scene.usage(greedy);
         usage.at_cache_limit && usage.at_pin_limit && usage.cached_bytes <= 8 * MIB
     });
