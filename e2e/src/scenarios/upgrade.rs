@@ -37,10 +37,10 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let begun = Instant::now();
     let change_to = |image: &str| -> anyhow::Result<()> {
         let operator = format!("operator={image}");
-        let node = [format!("fuse={image}"), format!("csi={image}")];
+        let node = format!("*={image}");
         let system = ["-n", "forebay-system"];
         let run = |args: &[&str]| kubectl.run(&[args, &system].concat());
-        run(&["set", "image", "daemonset/forebay-node", &node[0], &node[1]])?;
+        run(&["set", "image", "daemonset/forebay-node", &node])?;
         let variable = format!("FOREBAY_OPERATOR_IMAGE={image}");
         run(&["set", "env", "deployment/forebay-operator", &variable])?;
         run(&["set", "image", "deployment/forebay-operator", &operator])?;
