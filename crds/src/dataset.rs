@@ -1,7 +1,7 @@
 //! Dataset: remote data as a directory.
 
 use crate::{Access, Auth, Mount, Percent, Quantity, mount_option};
-use forebay_ufs_spec::{DIR_MODE, FILE_MODE, WRITE, WRITE_THROUGH};
+use forebay_ufs_spec::{COPIES, DIR_MODE, FILE_MODE, WRITE, WRITE_BACK, WRITE_THROUGH};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
     category = "forebay",
     doc = "Dataset makes one or more buckets available to pods as a directory, cached by a CacheCluster. Pods mount the PersistentVolumeClaim of the same name.",
     validation = Rule::new("self.metadata.name.size() <= 63").message("metadata.name: must be at most 63 characters"),
+    validation = Rule::new("!has(self.spec.isolated) || !self.spec.isolated || !has(self.spec.write) || self.spec.write.mode != 'back'").message("spec.write.mode: must be through in an isolated Dataset, whose files stay on their nodes"),
     printcolumn(
         name = "Ready",
         type_ = "string",
@@ -112,8 +113,14 @@ pub struct DatasetSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Write {
-    /// When a changed file is stored. `through`: the under store has it when `close` returns.
+    /// When a changed file is stored. `through`: the under store has it when `close` returns. `back`: workers have it then,
+    /// and the under store and other nodes some seconds later.
     pub mode: WriteMode,
+    /// In mode `back`, the number of workers that have a file when `close` returns: 1 to 3. While fewer are reachable,
+    /// `close` waits for the under store. Defaults to 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 3))]
+    pub copies: Option<u32>,
     /// Maximum total size of the files in each mount, such as `10Ti`. Writes beyond it fail with `EDQUOT`. Defaults to no
     /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -127,17 +134,24 @@ pub struct Write {
 pub enum WriteMode {
     /// With `close`.
     Through,
+    /// After `close`.
+    Back,
 }
 
 impl Write {
     /// Options of the mounts, unless they are set. Whoever may mount the Dataset may write: nothing is known of the users of
     /// pods.
-    pub fn options(&self) -> [(String, String); 3] {
+    pub fn options(&self) -> Vec<(String, String)> {
         let mode = match self.mode {
             WriteMode::Through => WRITE_THROUGH,
+            WriteMode::Back => WRITE_BACK,
         };
         let options = [(WRITE, mode), (DIR_MODE, "0777"), (FILE_MODE, "0666")];
-        options.map(|(option, value)| (option.key.to_owned(), value.to_owned()))
+        let options = options.map(|(option, value)| (option.key.to_owned(), value.to_owned()));
+        let copies = self
+            .copies
+            .map(|copies| (COPIES.key.to_owned(), copies.to_string()));
+        options.into_iter().chain(copies).collect()
     }
 }
 
@@ -184,6 +198,9 @@ pub struct DatasetStatus {
     /// Cached data of the Dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<CacheStatus>,
+    /// Files that were written in mode `back`, and that the under store does not have yet. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dirty: Option<DirtyStatus>,
     /// Summary for `kubectl get`. Its format may change: programs should read the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<DatasetSummary>,
@@ -203,6 +220,21 @@ pub struct UnderStoreStatus {
     /// Time of the last comparison with an under store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_time: Option<Time>,
+}
+
+/// Files that the under store does not have yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(inline)]
+pub struct DirtyStatus {
+    /// Number of files.
+    pub files: u64,
+    /// Their total size in bytes.
+    pub bytes: u64,
+    /// Since when the oldest has waited.
+    pub since: Time,
+    /// Number of files whose last upload failed. They are retried.
+    pub failed_files: u64,
 }
 
 /// Cached data of a Dataset.

@@ -84,6 +84,13 @@ impl Driver {
         flags: Flags,
         pod: Option<Pod>,
     ) -> Result<(), Error> {
+        if let Some(record) = self
+            .store
+            .get(id)
+            .filter(|record| !record.targets.contains_key(&target))
+        {
+            self.host.await_writers(&record.volume, &target).await?;
+        }
         let volume = id.clone();
         let who = pod.as_ref().map(Pod::to_string).unwrap_or_default();
         let entry = Entry::new(who, "mount volume", id);
@@ -116,6 +123,15 @@ impl Driver {
     pub async fn unpublish(&self, id: &VolumeId, target: PathBuf) -> Result<(), Error> {
         let volume = id.clone();
         let record = self.store.get(id);
+        if let Some(record) = record.as_ref().filter(|record| record.volume.writable) {
+            match self.host.await_uploads(&record.volume, &target).await {
+                // The workers store what is left.
+                Err(error @ Error::NoHost(_)) => {
+                    tracing::warn!(volume = %id, %error, "not waiting for uploads");
+                }
+                done => done?,
+            }
+        }
         let who = record.and_then(|record| Some(record.pods.get(&target)?.to_string()));
         let entry = Entry::new(who.unwrap_or_default(), "unmount volume", id);
         let done = self.alone(id, "unpublish", async move |driver: Driver| {

@@ -6,8 +6,8 @@ use crate::{
     volume::{Volume, VolumeId, record::Record},
 };
 use forebay_proto::v1::{
-    self, AttachRequest, DetachRequest, VolumesRequest, fuse_host_client::FuseHostClient,
-    volumes_response::State,
+    self, AttachRequest, AwaitRequest, DetachRequest, VolumesRequest,
+    fuse_host_client::FuseHostClient, volumes_response::State,
 };
 use forebay_rpc::Dialer;
 use forebay_types::Address;
@@ -20,6 +20,8 @@ use tonic::{Request, Status, transport::Channel};
 /// Includes calls to the masters, which may be electing a leader.
 const ATTACH: Duration = Duration::from_secs(40);
 const DETACH: Duration = Duration::from_secs(20);
+/// The FUSE host gives up earlier.
+const AWAIT: Duration = Duration::from_secs(40);
 /// Answered from memory.
 const VOLUMES: Duration = Duration::from_secs(5);
 
@@ -76,6 +78,26 @@ impl Host {
         answer.map(drop).map_err(|status| self.failed(status))
     }
 
+    /// Waits for the under store to have what other pods have written, before the pod of `target` starts.
+    pub async fn await_writers(&self, volume: &Volume, target: &Path) -> Result<(), Error> {
+        let answer = self
+            .client
+            .clone()
+            .await_writers(waiting(volume, target)?)
+            .await;
+        answer.map(drop).map_err(|status| self.failed(status))
+    }
+
+    /// Waits for the under store to have what the pod of `target` has written.
+    pub async fn await_uploads(&self, volume: &Volume, target: &Path) -> Result<(), Error> {
+        let answer = self
+            .client
+            .clone()
+            .await_uploads(waiting(volume, target)?)
+            .await;
+        answer.map(drop).map_err(|status| self.failed(status))
+    }
+
     pub async fn volumes(&self) -> Result<Volumes, Error> {
         let request = within(VOLUMES, VolumesRequest {});
         let answer = self.client.clone().volumes(request).await;
@@ -116,6 +138,19 @@ impl Host {
         }
         Error::Host(status)
     }
+}
+
+fn waiting(volume: &Volume, target: &Path) -> Result<Request<AwaitRequest>, Error> {
+    let sub_path = volume
+        .sub_path
+        .as_ref()
+        .map_or(Path::new(""), |path| path.as_path());
+    let request = AwaitRequest {
+        id: volume.id.as_str().to_owned(),
+        sub_path: text(sub_path)?,
+        target: text(target)?,
+    };
+    Ok(within(AWAIT, request))
 }
 
 fn within<T>(time: Duration, message: T) -> Request<T> {

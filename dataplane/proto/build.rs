@@ -1,8 +1,15 @@
 //! Generates the gRPC stubs, without protoc.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["common", "master", "worker", "host", "certificates"]
-        .map(|n| format!("proto/forebay/v1/{n}.proto"));
+    let files = [
+        "common",
+        "master",
+        "worker",
+        "host",
+        "write_back",
+        "certificates",
+    ]
+    .map(|n| format!("proto/forebay/v1/{n}.proto"));
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
     // For the test that every method has a rule.

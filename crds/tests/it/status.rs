@@ -82,6 +82,7 @@ fn a_dataset() {
         last_sync_time: Some(time()),
     };
     let mut status = DatasetStatus {
+        dirty: None,
         observed_generation: Some(1),
         conditions: conditions(),
         cache: Some(CacheStatus::new(147_000_000_000, 5, &store)),

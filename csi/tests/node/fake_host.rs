@@ -2,8 +2,8 @@
 
 use crate::fuse_fs::FuseFs;
 use forebay_proto::v1::{
-    AttachRequest, AttachResponse, DetachRequest, DetachResponse, Volume, VolumesRequest,
-    VolumesResponse,
+    AttachRequest, AttachResponse, AwaitRequest, AwaitResponse, DetachRequest, DetachResponse,
+    Volume, VolumesRequest, VolumesResponse,
     fuse_host_server::{FuseHost, FuseHostServer},
     volumes_response::State,
 };
@@ -206,6 +206,20 @@ impl FuseHost for Service {
             }
         }
         Ok(Response::new(AttachResponse {}))
+    }
+
+    async fn await_writers(
+        &self,
+        _: Request<AwaitRequest>,
+    ) -> Result<Response<AwaitResponse>, Status> {
+        Ok(Response::new(AwaitResponse {}))
+    }
+
+    async fn await_uploads(
+        &self,
+        _: Request<AwaitRequest>,
+    ) -> Result<Response<AwaitResponse>, Status> {
+        Ok(Response::new(AwaitResponse {}))
     }
 
     async fn detach(

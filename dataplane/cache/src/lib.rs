@@ -31,7 +31,7 @@ pub use account::{HomeRule, MountBytes};
 pub use config::{PolicyKind, StoreConfig, TierConfig};
 pub use error::Error;
 pub use file::{CachedFile, lease::Lease, writer::PageWriter};
-pub use pending::Pending;
+pub use pending::{ContentId, Pending};
 pub use status::{Counters, TierStatus};
 pub use store::Store;
 pub use tenant::{ReachedLimits, TenantConfig};

@@ -12,7 +12,39 @@ pub struct Pending {
     pub record: Vec<u8>,
 }
 
+/// Identifies written content while it is open or pending.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ContentId {
+    device: u64,
+    inode: u64,
+}
+
+impl ContentId {
+    pub fn of(content: &File) -> io::Result<ContentId> {
+        let metadata = content.metadata()?;
+        Ok(ContentId {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+        })
+    }
+}
+
 impl Store {
+    /// Opens pending content anew, so that it shares no locks with other descriptors. `None`: it is gone.
+    pub fn open_pending(&self, id: ContentId) -> io::Result<Option<File>> {
+        for tier in &self.tiers {
+            let path = tier.device().pending_path(id.inode);
+            match File::options().read(true).write(true).open(path) {
+                Ok(content) if ContentId::of(&content)? == id => return Ok(Some(content)),
+                Err(error) if error.kind() != io::ErrorKind::NotFound && !tier.is_faulty() => {
+                    return Err(error);
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
     /// Gives a file of [`Store::create_draft`] a name on its tier, and keeps `record` beside it, in place of an earlier
     /// one. With `is_durable`, both survive a power cut. Returns `false` if the tier cannot do that, or has too much of
     /// such content already.

@@ -450,6 +450,9 @@ pub(crate) struct FsMountArgs {
 pub(crate) struct FsUnmountArgs {
     /// Path in the cluster's tree
     pub(crate) path: String,
+    /// Give up files that the under store does not have yet; workers keep them in unsent/ for a week
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 #[derive(Args)]

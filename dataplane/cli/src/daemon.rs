@@ -62,6 +62,12 @@ pub(crate) async fn worker(file: &Path) -> Result<(), Failure> {
     worker.follow(file.to_owned(), &shutdown);
     print_ready(&worker.address().to_string());
     let stopped = stop.wait_or(&shutdown).await;
+    if stopped.is_ok() {
+        tokio::select! {
+            () = worker.drain() => {}
+            () = stop.wait() => tracing::warn!("second signal received, leaving dirty files to the next start"),
+        }
+    }
     shutdown.finish().await;
     stopped
 }

@@ -36,6 +36,13 @@ fn erase(dir: &Path, all: bool) -> Result<(), Failure> {
             )));
         }
     }
+    let pending = dir.join("cache/pending");
+    if fs::read_dir(&pending).is_ok_and(|mut files| files.next().is_some()) {
+        return Err(Failure::run(format!(
+            "{} contains files that their under store does not have; nothing was deleted. Let the worker store them, or delete them",
+            pending.display()
+        )));
+    }
     remove(dir).map_err(failed)?;
     println!("erased {}", dir.display());
     Ok(())

@@ -14,6 +14,7 @@ use forebay_master::Master;
 use forebay_rpc::{Dialer, unix::MAX_PATH};
 use forebay_service::{Shutdown, config, data_dir::DataDir, http};
 use forebay_types::{Address, ByteSize, MountSpec};
+use forebay_ufs_spec::COPIES;
 use forebay_worker::Worker;
 use prometheus_client::registry::Registry;
 use serde::Deserialize;
@@ -234,6 +235,12 @@ fn plan(args: LocalArgs) -> Result<Plan, Failure> {
     let mut mounts = mount_arg::mounts(&args.mounts)?;
     if mounts.is_empty() {
         mounts = file.mounts;
+    }
+    for mount in mounts.iter_mut().filter(|mount| mount.writes_back()) {
+        mount
+            .options
+            .entry(COPIES.key.to_owned())
+            .or_insert_with(|| "1".to_owned());
     }
     if mounts.is_empty() {
         return Err(Failure::usage(

@@ -44,6 +44,20 @@ impl From<DraftRecord> for DraftRow {
 }
 
 impl DraftRecord {
+    /// The file under the name that it gets after a conflict. `None`: it has no name, or that would be too long.
+    pub fn beside(&self) -> Option<DraftRecord> {
+        let (parent, name) = self.place.as_ref()?;
+        let suffix = format!(".conflict-{}", self.attr.mtime_ns);
+        let name = Name::new([name.as_bytes(), suffix.as_bytes()].concat()).ok()?;
+        Some(DraftRecord {
+            place: Some((*parent, name)),
+            key: [&self.key[..], suffix.as_bytes()].concat().into(),
+            stored: None,
+            conflict: true,
+            ..self.clone()
+        })
+    }
+
     /// `None`: the row is damaged.
     pub fn read(row: DraftRow) -> Option<DraftRecord> {
         let place = match row.name {

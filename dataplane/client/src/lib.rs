@@ -31,7 +31,7 @@ pub use calls::Calls;
 pub use draft::DraftRecord;
 pub use error::{Error, Result};
 pub use local::{
-    Ensured, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, StreamEvent, Upload,
+    Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, StreamEvent, Upload,
 };
 pub use master::Master;
 pub use read::{ReadAhead, RemoteReader};

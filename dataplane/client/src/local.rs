@@ -41,6 +41,16 @@ pub struct Upload {
     pub is_streamed: bool,
 }
 
+/// A request to keep a file until its under store has it.
+#[derive(Clone, Debug)]
+pub struct Keep {
+    pub record: DraftRecord,
+    /// It must survive a power cut.
+    pub is_durable: bool,
+    /// The content has changed since it was last kept, not only the record.
+    pub is_modified: bool,
+}
+
 /// The progress of a file that is uploaded while it is being written.
 #[derive(Clone, Debug)]
 pub enum StreamEvent {
@@ -120,15 +130,10 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
-    /// Keeps what was written until [`LocalWorker::forget_draft`], even if this process is killed. With `is_durable`, it
-    /// survives a power cut, too. Called again, it replaces the record. `false`: the under store has to have the file now,
-    /// because its mount wants that, or too much is kept already.
-    async fn keep_draft(
-        &self,
-        _content: Arc<File>,
-        _record: DraftRecord,
-        _is_durable: bool,
-    ) -> Result<bool> {
+    /// Keeps what was written until [`LocalWorker::forget_draft`], on as many workers as its mount demands. If the caller
+    /// closes `content` before that, the worker stores it. `false`: the under store has to have the file now, because its
+    /// mount wants that, too much is kept already, or too few workers are reachable.
+    async fn keep_draft(&self, _content: Arc<File>, _keep: Keep) -> Result<bool> {
         Ok(false)
     }
 

@@ -12,7 +12,8 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use forebay_proto::{
     convert::{code_of, leader_of},
     v1::{
-        admin_client::AdminClient, metadata_client::MetadataClient, registry_client::RegistryClient,
+        admin_client::AdminClient, metadata_client::MetadataClient,
+        registry_client::RegistryClient, write_back_client::WriteBackClient,
     },
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
@@ -234,6 +235,10 @@ impl Master {
 
     pub fn registry(&self) -> RegistryClient<Channel> {
         RegistryClient::new(self.group.current().channel).max_decoding_message_size(MAX_MESSAGE)
+    }
+
+    pub fn write_back(&self) -> WriteBackClient<Channel> {
+        WriteBackClient::new(self.group.current().channel)
     }
 
     pub fn admin(&self) -> AdminClient<Channel> {

@@ -17,10 +17,11 @@ impl Master {
     }
 
     /// Takes away what [`Master::mount`] mounted.
-    pub async fn unmount(&self, path: &str) -> Result<()> {
+    /// `NotEmpty`: it has dirty files, and `force` is not set.
+    pub async fn unmount(&self, path: &str, force: bool) -> Result<()> {
         let ask = || {
             let (mut admin, path) = (self.admin(), path.to_owned());
-            async move { admin.unmount(UnmountRequest { path }).await }
+            async move { admin.unmount(UnmountRequest { path, force }).await }
         };
         self.retrying("unmount", ask).await.map(drop)
     }

@@ -5,8 +5,8 @@
 //! is reopened.
 
 use crate::{
-    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader, Result, StreamEvent,
-    Upload,
+    Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader, Result,
+    StreamEvent, Upload,
     call::backoff,
     seqpacket::{MAX_PACKET, Packet, Socket},
 };
@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
-    LocalEnsure, LocalLoad, LocalOpen, LocalRequest, LocalResponse, LocalStream, LocalUpload,
-    local_request::Call,
+    LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalRequest, LocalResponse,
+    LocalStream, LocalUpload, local_request::Call,
 };
 use forebay_types::{Code, FileRef, Fingerprint, MountId, Name};
 use parking_lot::Mutex;
@@ -322,6 +322,15 @@ impl SocketWorker {
     }
 }
 
+fn upload_to_wire(to: Upload) -> LocalUpload {
+    LocalUpload {
+        mount: to.mount.0,
+        key: to.key,
+        replaces: to.replaces.map(Into::into),
+        is_streamed: to.is_streamed,
+    }
+}
+
 fn pack(epoch: u16, lease: u64) -> LeaseId {
     LeaseId(u64::from(epoch) << LEASE_BITS | lease & ((1 << LEASE_BITS) - 1))
 }
@@ -397,15 +406,30 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
-        let call = Call::Upload(LocalUpload {
-            mount: to.mount.0,
-            key: to.key,
-            replaces: to.replaces.map(Into::into),
-            is_streamed: to.is_streamed,
-        });
+        let call = Call::Upload(upload_to_wire(to));
         let (response, _) = self.call_again(call, Some(&content)).await?;
         let stored = response.stored.map(Into::into);
         stored.ok_or_else(|| self.failed("the response to an upload has no fingerprint"))
+    }
+
+    async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {
+        let call = Call::Retract(upload_to_wire(from));
+        self.call_again(call, Some(&content)).await.map(drop)
+    }
+
+    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
+        let call = Call::Keep(LocalKeep {
+            file: Some(keep.record.into()),
+            is_durable: keep.is_durable,
+            is_modified: keep.is_modified,
+        });
+        Ok(self.call_again(call, Some(&content)).await?.0.is_kept)
+    }
+
+    async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
+        self.call_again(Call::Forget(LocalForget {}), Some(&content))
+            .await
+            .map(drop)
     }
 
     async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {

@@ -1,4 +1,6 @@
-use forebay_proto::v1::worker_data_client::WorkerDataClient;
+use forebay_proto::v1::{
+    replication_client::ReplicationClient, worker_data_client::WorkerDataClient,
+};
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_types::Address;
 use quick_cache::sync::Cache;
@@ -11,25 +13,32 @@ const MAX_CONNECTIONS: usize = 1024;
 #[derive(Debug)]
 pub struct WorkerPool {
     dialer: Dialer,
-    clients: Cache<Address, WorkerDataClient<Channel>>,
+    channels: Cache<Address, Channel>,
 }
 
 impl WorkerPool {
     pub fn new(dialer: &Dialer) -> WorkerPool {
         WorkerPool {
             dialer: dialer.clone(),
-            clients: Cache::new(MAX_CONNECTIONS),
+            channels: Cache::new(MAX_CONNECTIONS),
         }
     }
 
     /// The client for the worker at `address`. Must be called within a tokio runtime.
     pub fn get(&self, address: &Address) -> WorkerDataClient<Channel> {
-        if let Some(client) = self.clients.get(address) {
-            return client;
-        }
-        let channel = self.dialer.channel_to_named(address);
-        let client = WorkerDataClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
-        self.clients.insert(address.clone(), client.clone());
-        client
+        WorkerDataClient::new(self.channel(address)).max_decoding_message_size(MAX_MESSAGE)
+    }
+
+    /// The same for replicas of dirty files.
+    pub fn replication(&self, address: &Address) -> ReplicationClient<Channel> {
+        ReplicationClient::new(self.channel(address))
+    }
+
+    fn channel(&self, address: &Address) -> Channel {
+        self.channels.get(address).unwrap_or_else(|| {
+            let channel = self.dialer.channel_to_named(address);
+            self.channels.insert(address.clone(), channel.clone());
+            channel
+        })
     }
 }

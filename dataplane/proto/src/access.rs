@@ -23,10 +23,12 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
         Principal::Master { .. } => match service {
             "Raft" | "Admin" | "Metadata" | "WorkerData" => true,
             "Registry" => method == "Topology",
+            "WriteBack" => method == "Dirty",
             _ => false,
         },
         Principal::Worker { .. } => match service {
-            "Registry" => true,
+            "Registry" | "Replication" => true,
+            "WriteBack" => method == "Publish",
             "Metadata" => method == "ReportStale",
             "WorkerData" => method == "Read",
             "Raft" => method == "Hello",
@@ -35,6 +37,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
         Principal::Node(_) => match service {
             "Metadata" => true,
             "Registry" => method == "Topology",
+            "WriteBack" => method == "Dirty",
             "WorkerData" => method == "Read",
             // Whether a master lives.
             "Raft" => method == "Hello",
@@ -53,7 +56,7 @@ mod tests {
 
     /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
     /// hosts, O: the operator, -: everybody.
-    const TABLE: [(&str, &str); 15] = [
+    const TABLE: [(&str, &str); 18] = [
         ("/Admin/", "M O"),
         ("/Certificates/", "-"),
         ("/FuseHost/", ""),
@@ -65,6 +68,9 @@ mod tests {
         ("/Registry/Heartbeat", "W"),
         ("/Registry/Register", "W"),
         ("/Registry/Topology", "M W N"),
+        ("/Replication/", "W"),
+        ("/WriteBack/Dirty", "M N"),
+        ("/WriteBack/Publish", "W"),
         ("/WorkerData/Read", "M W N"),
         ("/WorkerData/Load", "M"),
         ("/WorkerData/Free", "M"),

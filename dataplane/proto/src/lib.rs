@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod convert;
+mod dirty;
 pub mod policy;
 
 /// Version 1 of the interface.

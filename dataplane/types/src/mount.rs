@@ -2,8 +2,8 @@
 
 use crate::{Attr, FileKind, Quotas, Sealed, SealedId, policy::tenant_of};
 use forebay_ufs_spec::{
-    DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, StoreOption, UID, WRITE, WRITE_BACK, WRITE_OFF,
-    parse_mode, store_of,
+    COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, StoreOption, UID, WRITE, WRITE_BACK,
+    WRITE_OFF, parse_mode, store_of,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
@@ -68,6 +68,12 @@ impl<C: PartialEq> MountSpec<C> {
     pub fn writes_back(&self) -> bool {
         let mode = self.options.get(WRITE.key);
         mode.is_some_and(|mode| mode == WRITE_BACK)
+    }
+
+    /// With `write=back`, the number of workers that keep a file until the under store has it.
+    pub fn copies(&self) -> usize {
+        let text = self.options.get(COPIES.key);
+        text.and_then(|text| text.parse().ok()).unwrap_or(2)
     }
 
     /// The options that decide to which service credentials are sent.

@@ -2,9 +2,10 @@
 
 use crate::{
     option::{
-        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID,
-        IDLE_TIMEOUT, ISOLATED, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint, identity,
+        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
+        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES,
+        RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint,
+        identity,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -38,6 +39,7 @@ pub static STORE: StoreSpec = StoreSpec {
         ),
         TOKEN_ENDPOINT,
         WRITE,
+        COPIES,
         QUOTA,
         FILE_MODE,
         DIR_MODE,

@@ -2,9 +2,9 @@
 
 use crate::{
     option::{
-        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, FILE_MODE, GID, IDLE_TIMEOUT,
-        ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint, identity,
+        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, FILE_MODE, GID,
+        IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES,
+        RETRY_BUDGET, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint, identity,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -26,6 +26,7 @@ pub static STORE: StoreSpec = StoreSpec {
         ),
         TOKEN_ENDPOINT,
         WRITE,
+        COPIES,
         QUOTA,
         FILE_MODE,
         DIR_MODE,

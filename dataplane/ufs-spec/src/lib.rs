@@ -15,8 +15,9 @@ pub mod local;
 pub mod s3;
 
 pub use option::{
-    ANONYMOUS, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, NETWORKS, QUOTA, SYNC_TIMEOUT,
-    StoreOption, UID, ValueType, WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
+    ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, NETWORKS, QUOTA,
+    SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH,
+    parse_mode,
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
 

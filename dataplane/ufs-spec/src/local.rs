@@ -1,7 +1,7 @@
 //! A directory of the machine, such as a mounted NFS share.
 
 use crate::{
-    option::{DIR_MODE, FILE_MODE, GID, QUOTA, UID, WRITE},
+    option::{COPIES, DIR_MODE, FILE_MODE, GID, QUOTA, UID, WRITE},
     store::{Capabilities, StoreSpec},
 };
 
@@ -11,7 +11,7 @@ pub static STORE: StoreSpec = StoreSpec {
     name: "Local directory",
     uri: "file:///directory",
     authority: None,
-    options: &[WRITE, QUOTA, FILE_MODE, DIR_MODE, UID, GID],
+    options: &[WRITE, COPIES, QUOTA, FILE_MODE, DIR_MODE, UID, GID],
     credentials: &[],
     federation: None,
     capabilities: Capabilities {

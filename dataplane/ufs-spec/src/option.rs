@@ -230,6 +230,15 @@ pub const WRITE: StoreOption = StoreOption::new(
 )
 .not_in_datasets();
 
+/// Redundancy of dirty files. Workers read it.
+pub const COPIES: StoreOption = StoreOption::new(
+    "copies",
+    ValueType::Number(1, 3),
+    DefaultValue::Described("2; in `forebay local` 1"),
+    "With `write=back`, the number of workers that have a file when `close` returns",
+)
+.not_in_datasets();
+
 /// Limits on what programs write. Masters read it.
 pub const QUOTA: StoreOption = StoreOption::new(
     "quota",

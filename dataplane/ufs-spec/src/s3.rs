@@ -2,7 +2,7 @@
 
 use crate::{
     option::{
-        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE,
+        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE,
         DefaultValue::{Described, Value},
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA,
         REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID,
@@ -58,6 +58,7 @@ pub static STORE: StoreSpec = StoreSpec {
         ),
         TOKEN_ENDPOINT,
         WRITE,
+        COPIES,
         QUOTA,
         FILE_MODE,
         DIR_MODE,

@@ -6,6 +6,7 @@ use crate::{
     fill::{Access, FillHandle, Filler, OnStale, Pattern, prefetch::MAX_PIECE},
     leases::{LeasedFile, Leases},
     metrics::Metrics,
+    pending::table::Table,
     source::{Reach, Sources, schedule::Urgency},
     upload::streaming::Streams,
 };
@@ -15,13 +16,7 @@ use forebay_client::{Ensured, Error, LeaseId, LocalFile, Result};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileId, FileRef, PAGE_SIZE, error::chain, page::page_count};
 use parking_lot::Mutex;
-use std::{
-    collections::HashSet,
-    fmt,
-    fs::File,
-    ops::Range,
-    sync::{Arc, atomic::AtomicU64},
-};
+use std::{collections::HashSet, fmt, fs::File, ops::Range, sync::Arc};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Files with at most this many unverified bytes are verified during open; larger ones in the
@@ -37,6 +32,8 @@ const MAX_AHEAD: usize = 1024;
 const MAX_ATTEMPTS: u32 = 3;
 /// Largest read that bypasses the cache, in bytes.
 const MAX_UNCACHED: u64 = 64 << 20;
+/// Lets eight large files be replicated at the same time.
+const REPLICATION_ROOM: usize = 8 * PAGE_SIZE as usize;
 
 /// Shared by all interfaces of the worker.
 pub struct Engine {
@@ -52,8 +49,12 @@ pub struct Engine {
     verify_turn: tokio::sync::Semaphore,
     /// Files that may be loaded ahead of readers at the same time.
     ahead: Arc<tokio::sync::Semaphore>,
-    /// Number of the next file that is kept for an under store.
-    pub(crate) pending: AtomicU64,
+    /// The dirty files.
+    pub(crate) pending: Arc<Mutex<Table>>,
+    /// Shared while a replica changes, exclusive while replicas become orphans.
+    pub(crate) takeover: tokio::sync::RwLock<()>,
+    /// Bytes of the current pieces of files that are being replicated.
+    pub(crate) replication_room: tokio::sync::Semaphore,
 }
 
 impl fmt::Debug for Engine {
@@ -102,7 +103,9 @@ impl Engine {
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
             ahead: Arc::new(tokio::sync::Semaphore::new(MAX_AHEAD)),
-            pending: AtomicU64::new(0),
+            pending: Arc::default(),
+            takeover: tokio::sync::RwLock::default(),
+            replication_room: tokio::sync::Semaphore::new(REPLICATION_ROOM),
         })
     }
 

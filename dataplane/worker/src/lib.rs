@@ -18,13 +18,17 @@ use forebay_client::{LocalWorker, Master};
 use forebay_config::{Eviction, TierSpec, WorkerConfig};
 use forebay_kv::Error as KvError;
 use forebay_kv_rocksdb::RocksKv;
-use forebay_proto::{access::may_call, v1::worker_data_server::WorkerDataServer};
+use forebay_proto::{
+    access::may_call,
+    v1::{replication_server::ReplicationServer, worker_data_server::WorkerDataServer},
+};
 use forebay_rpc::{Dialer, MAX_MESSAGE, Server};
 use forebay_service::{Shutdown, data_dir::DataDir, http};
 use forebay_types::Address;
 use forebay_ufs::UnderStores;
 use futures::{FutureExt as _, future::BoxFuture};
-use metrics::Metrics;
+use metrics::{Metrics, dirty::DirtyGauges};
+use pending::{holder::ReplicationService, recovery::Recovery};
 use prometheus_client::registry::Registry;
 use registration::{
     Registration,
@@ -70,7 +74,7 @@ const LAST_STREAMS: Duration = Duration::from_secs(2);
 pub struct Worker {
     local: Arc<LocalSession>,
     address: Address,
-    store: Arc<Store>,
+    engine: Arc<Engine>,
     revision: Option<String>,
     tiers: Vec<TierSpec>,
 }
@@ -99,12 +103,15 @@ impl Worker {
             let stale = master.clone();
             let on_stale: fill::OnStale = Arc::new(move |file| report_stale(stale.clone(), file));
             let engine = Engine::new(store.clone(), sources, metrics.clone(), on_stale, shutdown);
+            engine.load_pending().await?;
+            registry.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
             maintenance::start(engine.clone(), shutdown);
 
             let ready = Arc::new(AtomicBool::new(false));
             if let Some(listen) = config.http {
                 let (mut own, ready) = (Registry::default(), ready.clone());
                 metrics.register(&mut own, &store);
+                own.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
                 dialer.transport().register(&mut own);
                 let readiness: http::Readiness = Arc::new(move || {
                     let waits = !ready.load(Ordering::Acquire);
@@ -119,7 +126,8 @@ impl Worker {
                 engine.clone(),
                 dialer.transport().clone(),
             ));
-            let routes = Routes::new(service.max_decoding_message_size(MAX_MESSAGE));
+            let routes = Routes::new(service.max_decoding_message_size(MAX_MESSAGE))
+                .add_service(ReplicationServer::new(ReplicationService(engine.clone())));
             server
                 .guarded(may_call)
                 .serve(routes, LAST_STREAMS, shutdown);
@@ -136,12 +144,20 @@ impl Worker {
             if let Some(path) = &config.socket {
                 socket::serve(path, engine.clone(), shutdown)?;
             }
-            Registration::new(master, reporter).start(shutdown).await?;
+            Registration::new(master.clone(), reporter)
+                .start(shutdown)
+                .await?;
+            let recovery = Recovery {
+                engine: engine.clone(),
+                master,
+                is_embedded: config.socket.is_none(),
+            };
+            recovery.start(shutdown);
             ready.store(true, Ordering::Release);
             Ok(Worker {
-                local: Arc::new(LocalSession::new(engine)),
+                local: Arc::new(LocalSession::new(engine.clone())),
                 address,
-                store,
+                engine,
                 revision: config.revision,
                 tiers: config.tiers,
             })
@@ -160,9 +176,15 @@ impl Worker {
             file,
             revision: self.revision.clone(),
             tiers: self.tiers.clone(),
-            store: self.store.clone(),
+            store: self.engine.store.clone(),
         };
         reload.start(shutdown);
+    }
+
+    /// Waits until the under stores have all dirty files, however long that takes. From now on, programs on this node
+    /// write through.
+    pub async fn drain(&self) {
+        self.engine.drain().await;
     }
 
     /// The address it serves on, with the real port.

@@ -203,7 +203,7 @@ impl ClusterController {
             tracing::info!(?step, ?stepped, cluster = %Key::of(cluster), "changing the quorum");
         }
         for path in &plan.unmount {
-            let unmounted = timeout(CALL, calls::unmount(masters, path)).await;
+            let unmounted = timeout(CALL, calls::unmount(masters, path, true)).await;
             tracing::info!(path, ?unmounted, "unmounting a deleted Dataset");
         }
         if let SecretState::Present(secret) = seal

@@ -129,7 +129,7 @@ impl MountCalls {
 async fn make(masters: &MasterGroup, call: Call) -> Result<(), CallError> {
     match call {
         Call::Mount(wanted) => mount(masters, wanted).await,
-        Call::Unmount(path) => unmount(masters, &path).await,
+        Call::Unmount(path) => unmount(masters, &path, false).await,
     }
 }
 
@@ -140,11 +140,15 @@ async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
     masters.call("mount", mount).await.map(|_| ())
 }
 
-/// Unmounts a path, if something is mounted there.
-pub(crate) async fn unmount(masters: &MasterGroup, path: &str) -> Result<(), CallError> {
+/// Unmounts a path, if something is mounted there. `force`: even with dirty files.
+pub(crate) async fn unmount(
+    masters: &MasterGroup,
+    path: &str,
+    force: bool,
+) -> Result<(), CallError> {
     let path = path.to_owned();
     let unmount =
-        |mut admin: Admin| async move { admin.unmount(v1::UnmountRequest { path }).await };
+        |mut admin: Admin| async move { admin.unmount(v1::UnmountRequest { path, force }).await };
     match masters.call("unmount", unmount).await {
         Err(error) if error.code != Code::NotFound => Err(error),
         _ => Ok(()),

@@ -27,7 +27,7 @@ macro_rules! reasons {
 
 reasons! {
     Accepted AccessDenied ApiServerFailed Binding ChangingMasters CleanupDeferred ClusterNotFound
-    DatasetNotFound DatasetNotReady DatasetNotServed Deleting FilesFailed Forbidden GroupsOverlap
+    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles FilesFailed Forbidden GroupsOverlap
     Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MastersDown MastersStarting MastersUnavailable ModeNotSupported
@@ -35,7 +35,7 @@ reasons! {
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable Readable Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded TierFailed
-    TokenNotIssued Unreadable VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
+    TokenNotIssued Unreadable UploadsFailing VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
     WebhookFailed WorkersDown WorkersStarting
 }
 

@@ -347,7 +347,7 @@ impl Device {
         Ok(all)
     }
 
-    fn pending_path(&self, number: u64) -> PathBuf {
+    pub(crate) fn pending_path(&self, number: u64) -> PathBuf {
         self.dir.join(PENDING).join(number.to_string())
     }
 

@@ -62,7 +62,7 @@ pub(crate) async fn run(
     });
     let measured = measure(&bench, args, limit, &top, &mut stop).await;
     if let Some(path) = mounted.filter(|_| !args.keep && args.acked.is_none()) {
-        bench.master.unmount(&path).await?;
+        bench.master.unmount(&path, false).await?;
     }
     let phases = measured?;
     if cluster.json {

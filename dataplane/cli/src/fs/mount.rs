@@ -33,6 +33,6 @@ pub(crate) async fn unmount(
 ) -> Result<(), Failure> {
     let master = Master::new(dialer, cluster.masters()?);
     let path = mount_arg::tree_path(&args.path)?;
-    master.unmount(&path).await?;
+    master.unmount(&path, args.force).await?;
     Ok(())
 }

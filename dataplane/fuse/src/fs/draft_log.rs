@@ -13,7 +13,7 @@ use forebay_vfs::Draft;
 use parking_lot::Mutex;
 use prost::Message;
 use rustix::fs::{MemfdFlags, memfd_create};
-use std::{collections::HashMap, fs::File, io, sync::Arc};
+use std::{collections::HashMap, fs::File, io, os::unix::fs::MetadataExt as _, sync::Arc};
 
 /// Bytes of a row: keys have up to 4 KiB.
 const ROW: usize = 8 << 10;
@@ -32,7 +32,29 @@ struct Rows {
     /// Each with its place.
     written: HashMap<Ino, (u64, Vec<u8>)>,
     /// The contents that the keeper has.
-    kept: HashMap<Ino, Arc<File>>,
+    kept: HashMap<(Ino, Role), Arc<File>>,
+}
+
+/// The contents of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Role {
+    /// What programs write.
+    Current,
+    /// What the worker keeps for the under store, if that is another one. While it is open, the worker leaves it alone.
+    Earlier,
+}
+
+/// Earlier content comes first, because it was the current one and must stay open.
+const ROLES: [Role; 2] = [Role::Earlier, Role::Current];
+
+impl Role {
+    fn of(self, draft: &Draft) -> Option<Arc<File>> {
+        let current = draft.record().1;
+        match self {
+            Role::Current => Some(current),
+            Role::Earlier => Some(draft.kept()?.0).filter(|kept| !Arc::ptr_eq(kept, &current)),
+        }
+    }
 }
 
 impl DraftLog {
@@ -72,7 +94,7 @@ impl DraftLog {
         }
         // Files that were closed when the predecessor ended.
         for name in keeper.names(&contents(volume)) {
-            let is_open = |ino: &Ino| log.name(*ino) == name;
+            let is_open = |(ino, role): &(Ino, Role)| log.name(*ino, *role) == name;
             let is_open = log.rows.lock().kept.keys().any(is_open);
             if !is_open {
                 keeper.remove(&name).await;
@@ -84,14 +106,31 @@ impl DraftLog {
     fn resume(&self, at: u64, bytes: &[u8], drafts: &Drafts) -> io::Result<()> {
         let row = DraftRow::decode_length_delimited(bytes)?;
         let ino = Ino(row.ino);
-        let content = self.keeper.get(&self.name(ino))?;
-        let content = File::from(content.ok_or(io::ErrorKind::NotFound)?);
-        let (counts, record) = decode(row).ok_or(io::ErrorKind::InvalidData)?;
-        // Whatever it was, the under store may lack it.
-        let draft = Draft::resume(record, content, counts.writers.min(1));
+        let open = |role| {
+            self.keeper
+                .get(&self.name(ino, role))
+                .map(|fd| fd.map(File::from))
+        };
+        let content = open(Role::Current)?.ok_or(io::ErrorKind::NotFound)?;
+        let (is_kept, is_durable) = (row.kept, row.durable);
+        let (counts, mut record) = decode(row).ok_or(io::ErrorKind::InvalidData)?;
+        let draft = if is_kept {
+            record.maybe_stored = true;
+            let id = |file: &File| file.metadata().ok().map(|file| (file.dev(), file.ino()));
+            let earlier = open(Role::Earlier)?.filter(|earlier| id(earlier) != id(&content));
+            Draft::resume_kept(record, content, earlier, is_durable)
+        } else {
+            // Whatever it was, the under store may lack it.
+            Draft::resume(record, content, counts.writers.min(1))
+        };
+        draft.set_closed(counts.pending && counts.writers <= 1);
         let mut rows = self.rows.lock();
         rows.written.insert(ino, (at, Vec::new()));
-        rows.kept.insert(ino, draft.record().1);
+        rows.kept.extend(
+            ROLES
+                .into_iter()
+                .filter_map(|role| Some(((ino, role), role.of(&draft)?))),
+        );
         drafts.resume(ino, counts, draft);
         Ok(())
     }
@@ -99,45 +138,63 @@ impl DraftLog {
     /// Writes down what has changed of a file. `closes`: its last writer closes it now, after which the cache may have its
     /// content.
     pub(super) async fn record(&self, ino: Ino, drafts: &Drafts, closes: bool) {
-        while let Some(content) = self.write(ino, drafts, closes) {
+        while self.write(ino, drafts, closes).is_some() {
             // One after the other: the keeper must have the last one.
             let _alone = self.keeping.lock().await;
-            let is_present = |draft: Arc<Draft>| Arc::ptr_eq(&draft.record().1, &content);
-            if !drafts.open_draft(ino).is_some_and(is_present) {
+            let Some((role, content)) = self.write(ino, drafts, closes) else {
+                return;
+            };
+            let name = self.name(ino, role);
+            let Some(content) = content else {
+                self.rows.lock().kept.remove(&(ino, role));
+                self.keeper.remove(&name).await;
                 continue;
-            }
+            };
             match content.try_clone() {
-                Ok(content) => self.keeper.put(&self.name(ino), content.into()).await,
+                Ok(content) => self.keeper.put(&name, content.into()).await,
                 Err(error) => {
                     tracing::warn!(%error, "what is written is lost if this process is killed");
                 }
             }
-            self.rows.lock().kept.insert(ino, content);
-        }
-        if self.rows.lock().clear(ino, drafts) {
-            self.keeper.remove(&self.name(ino)).await;
+            self.rows.lock().kept.insert((ino, role), content);
         }
     }
 
-    /// Writes the row of a file that is open; not if the keeper lacks its content, which is returned.
-    fn write(&self, ino: Ino, drafts: &Drafts, closes: bool) -> Option<Arc<File>> {
+    /// Writes or clears the row of a file. Returns what the keeper must get or drop; a row is written only after that.
+    fn write(&self, ino: Ino, drafts: &Drafts, closes: bool) -> Option<(Role, Option<Arc<File>>)> {
         let mut rows = self.rows.lock();
-        let (record, content) = drafts.open_draft(ino)?.record();
-        let kept = rows.kept.get(&ino);
-        if !kept.is_some_and(|kept| Arc::ptr_eq(kept, &content)) {
-            return Some(content);
+        let draft = drafts.open_draft(ino);
+        if draft.is_none()
+            && let Some((at, _)) = rows.written.remove(&ino)
+        {
+            rows.slots.clear(at);
         }
-        let mut counts = drafts.counts(ino);
+        // Before the contents: a record must not say that an old one may be changed.
+        let record = draft.as_ref().map(|draft| draft.record().0);
+        for role in ROLES {
+            let content = draft.as_ref().and_then(|draft| role.of(draft));
+            if rows.kept.get(&(ino, role)).map(Arc::as_ptr) != content.as_ref().map(Arc::as_ptr) {
+                return Some((role, content));
+            }
+        }
+        let (mut counts, kept) = (drafts.counts(ino), draft?.kept());
         counts.writers = counts.writers.saturating_sub(closes.into());
-        rows.put(
-            ino,
-            encode(ino, counts, record).encode_length_delimited_to_vec(),
-        );
+        let row = DraftRow {
+            kept: kept.is_some(),
+            durable: kept.is_some_and(|(_, is_durable)| is_durable),
+            ..encode(ino, counts, record?)
+        };
+        rows.put(ino, row.encode_length_delimited_to_vec());
         None
     }
 
-    fn name(&self, ino: Ino) -> String {
-        format!("{}{ino}", contents(&self.volume))
+    fn name(&self, ino: Ino, role: Role) -> String {
+        let suffix = if role == Role::Earlier {
+            "-earlier"
+        } else {
+            ""
+        };
+        format!("{}{ino}{suffix}", contents(&self.volume))
     }
 }
 
@@ -158,17 +215,6 @@ impl Rows {
         let at = self.slots.put(at, &row);
         self.written.insert(ino, (at, row));
     }
-
-    /// Clears the row of a file that is not open any more; returns whether the keeper has its content.
-    fn clear(&mut self, ino: Ino, drafts: &Drafts) -> bool {
-        if drafts.open_draft(ino).is_some() {
-            return false;
-        }
-        if let Some((at, _)) = self.written.remove(&ino) {
-            self.slots.clear(at);
-        }
-        self.kept.remove(&ino).is_some()
-    }
 }
 
 fn encode(ino: Ino, counts: Counts, record: DraftRecord) -> DraftRow {
@@ -178,7 +224,8 @@ fn encode(ino: Ino, counts: Counts, record: DraftRecord) -> DraftRow {
         writers: counts.writers,
         last: counts.last,
         // The cache may have it as soon as nobody writes to it.
-        adopted: record.adopted || counts.writers == 0,
+        adopted: record.adopted || counts.writers == 0 || counts.pending,
+        pending: counts.pending,
         ..record.into()
     }
 }
@@ -188,6 +235,7 @@ fn decode(row: DraftRow) -> Option<(Counts, DraftRecord)> {
         opens: row.opens,
         writers: row.writers,
         last: row.last,
+        pending: row.pending,
     };
     Some((counts, DraftRecord::read(row)?))
 }

@@ -68,6 +68,8 @@ pub(super) struct Counts {
     pub(super) writers: u64,
     /// The request that has changed these numbers last.
     pub(super) last: u64,
+    /// One of the writers is this process.
+    pub(super) pending: bool,
 }
 
 struct Entry {
@@ -243,6 +245,7 @@ impl Drafts {
             opens: counts.opens,
             writers: counts.writers,
             last: counts.last,
+            pending: counts.pending,
             ..Entry::new(Ino(0), content)
         };
         self.0.lock().files.insert(ino, entry);
@@ -282,6 +285,7 @@ impl Drafts {
             opens: entry.opens,
             writers: entry.writers,
             last: entry.last,
+            pending: entry.pending,
         })
     }
 
@@ -307,17 +311,13 @@ impl Drafts {
         true
     }
 
-    /// Makes a file pending that programs have open, and that the cache keeps. Returns `false` if it is no other now.
+    /// Makes a file pending that programs have open, and that the cache keeps. Returns whether that is new.
     pub(super) fn set_pending(&self, ino: Ino) -> bool {
         let mut table = self.0.lock();
         let Some(entry) = table.files.get_mut(&ino) else {
             return false;
         };
-        let Some(draft) = entry.content.get().filter(|draft| draft.is_kept()) else {
-            return false;
-        };
-        draft.set_closed(true);
-        if entry.pending {
+        if entry.pending || !entry.content.get().is_some_and(|draft| draft.is_kept()) {
             return false;
         }
         entry.pending = true;
@@ -333,7 +333,7 @@ impl Drafts {
             return true;
         };
         let draft = entry.content.get();
-        if draft.is_some_and(|draft| draft.is_kept() || draft.is_changed()) {
+        if draft.is_some_and(|draft| draft.is_kept() || (draft.is_changed() && draft.is_closed())) {
             return false;
         }
         entry.pending = false;

@@ -116,11 +116,13 @@ impl<B: Backing> Fs<B> {
     /// The same, continuing with the `drafts` of a predecessor, for a successor that finds them in `log`.
     #[must_use]
     pub(crate) fn with_drafts(self, (log, drafts): (DraftLog, Drafts)) -> Fs<B> {
-        Fs {
+        let fs = Fs {
             draft_log: Some(log),
             drafts: Arc::new(drafts),
             ..self
-        }
+        };
+        fs.resume_pending();
+        fs
     }
 
     /// Whether programs can write.

@@ -4,19 +4,24 @@
 //! stored in the order in which they were closed first, several at a time. An empty one waits for everything in its
 //! directory and below that was closed before it: markers such as `_SUCCESS` never reach the under store before their data.
 
-use super::{Fs, Result, request::RequestId};
+use super::{Fs, Result, request::RequestId, writing::time_ns};
 use crate::inodes::Backing;
+use forebay_proto::v1::DirtyFiles;
 use forebay_types::{Code, Ino};
+use forebay_vfs::Draft;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
-    time::{Duration, Instant},
+    sync::Arc,
+    time::{Duration, Instant, SystemTime},
 };
 use tokio::{sync::Notify, time::sleep_until};
 
 /// How long a file waits after it was closed: many are renamed or removed at once.
 const REST: Duration = Duration::from_secs(1);
+/// How long a file waits that a program has synced, or opened again, and keeps open.
+const OPEN_REST: Duration = Duration::from_secs(15);
 /// Files that are stored at the same time.
 const PARALLEL: usize = 16;
 /// How long a file waits after a failure, twice as long after each further one …
@@ -116,12 +121,71 @@ impl Queue {
     }
 }
 
+/// Whether an empty file is in the directory of a dirty one or above, so that it has to be stored after that.
+fn follows(marker: &Draft, other: &Draft) -> bool {
+    if marker.attr().size > 0 || other.is_uploaded() || !other.is_kept() {
+        return false;
+    }
+    let (marker, other) = (marker.record().0, other.record().0);
+    let end = marker.key.iter().rposition(|byte| *byte == b'/');
+    let directory = &marker.key[..end.map_or(0, |end| end + 1)];
+    marker.mount == other.mount && other.key.starts_with(directory)
+}
+
 impl<B: Backing> Fs<B> {
     /// Counts a close. If the under store lacks the file and the cache keeps it, it is stored later.
     pub(super) fn close_draft(&self, ino: Ino, writes: bool, request: RequestId) {
         if !self.drafts.close(ino, writes, request) {
             self.store_later(ino, REST);
         }
+    }
+
+    /// Queues an open file, if the cache keeps it.
+    pub(super) fn set_pending(&self, ino: Ino) {
+        if self.drafts.set_pending(ino) {
+            self.store_later(ino, REST);
+        }
+    }
+
+    /// Queues the pending files of a predecessor.
+    pub(super) fn resume_pending(&self) {
+        let mut all = self.drafts.all();
+        // The order in which they were closed is unknown, so markers come last.
+        all.sort_by_cached_key(|(_, draft)| (draft.attr().size == 0, draft.attr().mtime_ns));
+        for (ino, _) in all {
+            if self.drafts.counts(ino).pending || self.drafts.set_pending(ino) {
+                self.store_later(ino, Duration::ZERO);
+            }
+        }
+    }
+
+    /// The files of this volume that have been dirty since `before` or longer.
+    pub(crate) fn dirty(&self, before: SystemTime) -> Option<DirtyFiles> {
+        DirtyFiles::total(self.drafts.all().into_iter().filter_map(|(_, draft)| {
+            let oldest_ns = time_ns(
+                draft
+                    .kept_since()
+                    .filter(|since| *since <= before && !draft.is_uploaded())?,
+            );
+            Some(DirtyFiles {
+                files: 1,
+                bytes: draft.attr().size,
+                oldest_ns,
+                ..DirtyFiles::default()
+            })
+        }))
+    }
+
+    /// Stores what a file has to follow that is about to be written through.
+    pub(super) async fn store_predecessors(&self, draft: &Arc<Draft>) -> Result<()> {
+        if draft.is_changed() && draft.attr().size == 0 {
+            for (_, other) in self.drafts.all() {
+                if other.attr().size > 0 && follows(draft, &other) {
+                    self.vfs.store_closed(&other).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn store_later(&self, ino: Ino, rest: Duration) {
@@ -150,9 +214,10 @@ impl<B: Backing> Fs<B> {
     /// Stores everything that the cache keeps for the under store, also what programs have open, and tries each file once.
     /// [`Fs::write_back`] must have ended.
     pub async fn finish_write_back(&self) {
-        for (ino, _) in self.drafts.all() {
-            if self.drafts.set_pending(ino) {
-                self.store_later(ino, Duration::ZERO);
+        for (ino, draft) in self.drafts.all() {
+            if draft.is_kept() {
+                draft.set_closed(true);
+                self.set_pending(ino);
             }
         }
         self.pending.queue.lock().finish(Instant::now());
@@ -165,13 +230,19 @@ impl<B: Backing> Fs<B> {
         loop {
             let next = if under_way.len() < PARALLEL {
                 let mut queue = self.pending.queue.lock();
-                queue.take(Instant::now(), |file, other| self.follows(file, other))
+                queue.take(Instant::now(), |file, other| {
+                    let both = self.drafts.get(file).zip(self.drafts.get(other));
+                    both.is_some_and(|(file, other)| follows(&file, &other))
+                })
             } else {
                 Err(None)
             };
             let again = match next {
                 Ok((number, ino)) => {
-                    under_way.push(async move { (number, ino, self.store_closed(ino).await) });
+                    under_way.push(async move {
+                        self.stored(number, ino, self.store(ino).await);
+                        self.record(ino).await;
+                    });
                     continue;
                 }
                 Err(again) => again,
@@ -186,43 +257,43 @@ impl<B: Backing> Fs<B> {
                 }
             };
             tokio::select! {
-                Some((number, ino, stored)) = under_way.next() => self.stored(number, ino, stored),
+                Some(()) = under_way.next() => {}
                 () = self.pending.changed.notified() => {}
                 () = wait => {}
             }
         }
     }
 
-    /// Whether an empty file is in the directory of another or above, so that it has to be stored after that.
-    fn follows(&self, file: Ino, other: Ino) -> bool {
-        let Some(marker) = self.drafts.get(file).filter(|file| file.attr().size == 0) else {
-            return false;
-        };
-        let Some(other) = self.drafts.get(other).filter(|other| other.is_changed()) else {
-            return false;
-        };
-        let (marker, other) = (marker.record().0, other.record().0);
-        let end = marker.key.iter().rposition(|byte| *byte == b'/');
-        let directory = &marker.key[..end.map_or(0, |end| end + 1)];
-        marker.mount == other.mount && other.key.starts_with(directory)
-    }
-
-    /// Stores a file that no program has open for writing.
-    async fn store_closed(&self, ino: Ino) -> Result<()> {
-        let Some(draft) = self.drafts.get(ino).filter(|draft| draft.is_closed()) else {
+    /// Stores a pending file, unless a program has it open and may close it soon.
+    async fn store(&self, ino: Ino) -> Result<()> {
+        let Some(draft) = self.drafts.get(ino) else {
             return Ok(());
         };
+        let is_recent = |since: SystemTime| since.elapsed().is_ok_and(|age| age < OPEN_REST);
+        let is_closed = draft.is_closed();
+        if !is_closed && draft.kept_since().is_none_or(is_recent) {
+            return Ok(());
+        }
         if draft.is_changed() {
             self.keep_for_readers(draft.ino()).await;
+        }
+        if !is_closed {
+            return Ok(self.vfs.store_kept(&draft).await?);
         }
         if let Err(error) = self.vfs.store_closed(&draft).await
             // If another program has stored something else, both are kept by now.
             && draft.is_changed()
-            && !(error.code == Code::NotFound
-                && self.vfs.is_homeless(&draft).await
-                && self.vfs.give_up(&draft, &error).await)
         {
-            return Err(error.into());
+            let is_settled = (draft.is_uploaded() || error.code == Code::NotFound)
+                && match self.vfs.refusal(&draft).await {
+                    Some(Code::NotFound) => self.vfs.give_up(&draft, &error).await,
+                    // The ticket has ended with the last pod.
+                    Some(Code::PermissionDenied) => draft.disown(),
+                    _ => false,
+                };
+            if !is_settled {
+                return Err(error.into());
+            }
         }
         self.vfs.hand_over(&draft).await;
         Ok(())

@@ -221,6 +221,7 @@ impl<B: Backing> Fs<B> {
         };
         let draft = self.drafts.get(ino).ok_or_else(lost)?;
         let saved = self.save_draft(&draft, is_durable).await;
+        self.set_pending(ino);
         self.record(ino).await;
         saved
     }
@@ -229,7 +230,11 @@ impl<B: Backing> Fs<B> {
         if draft.is_changed() {
             self.keep_for_readers(draft.ino()).await;
         }
-        Ok(self.vfs.save(draft, is_durable).await?)
+        if self.vfs.keep_changes(draft, is_durable).await? {
+            return Ok(());
+        }
+        self.store_predecessors(draft).await?;
+        Ok(self.vfs.write_through(draft).await?)
     }
 
     /// Closes a file that is written.
@@ -352,6 +357,7 @@ impl<B: Backing> Fs<B> {
         };
         let resized = resized.await;
         self.close_draft(ino, true, request);
+        self.record(ino).await;
         resized
     }
 

@@ -3,6 +3,7 @@
 //! Volumes of one cluster share its metadata cache, its session and its read-ahead. Clients attach and detach volumes
 //! over gRPC on a Unix socket (`FuseHost` of `forebay-proto`); they remember what is attached, this process does not.
 
+mod barrier;
 mod cluster;
 mod context;
 mod handover;

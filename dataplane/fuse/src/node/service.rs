@@ -2,8 +2,8 @@
 
 use super::{slot::VolumeState, volumes::Volumes};
 use forebay_proto::v1::{
-    AttachRequest, AttachResponse, DetachRequest, DetachResponse, Volume, VolumesRequest,
-    VolumesResponse, fuse_host_server::FuseHost, volumes_response,
+    AttachRequest, AttachResponse, AwaitRequest, AwaitResponse, DetachRequest, DetachResponse,
+    Volume, VolumesRequest, VolumesResponse, fuse_host_server::FuseHost, volumes_response,
 };
 use tonic::{Request, Response, Status, async_trait};
 
@@ -32,6 +32,26 @@ impl FuseHost for Service {
     ) -> Result<Response<DetachResponse>, Status> {
         self.0.detach(&request.into_inner().id).await?;
         Ok(Response::new(DetachResponse {}))
+    }
+
+    async fn await_writers(
+        &self,
+        request: Request<AwaitRequest>,
+    ) -> Result<Response<AwaitResponse>, Status> {
+        if let Some(barrier) = self.0.barrier(&request.get_ref().id).await {
+            barrier.await_writers(request.into_inner()).await?;
+        }
+        Ok(Response::new(AwaitResponse {}))
+    }
+
+    async fn await_uploads(
+        &self,
+        request: Request<AwaitRequest>,
+    ) -> Result<Response<AwaitResponse>, Status> {
+        if let Some(barrier) = self.0.barrier(&request.get_ref().id).await {
+            barrier.await_uploads(request.into_inner()).await?;
+        }
+        Ok(Response::new(AwaitResponse {}))
     }
 
     async fn volumes(

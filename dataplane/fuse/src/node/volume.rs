@@ -1,6 +1,7 @@
 //! One volume: a mount that shows a directory of a cluster.
 
 use super::{
+    barrier::Barrier,
     cluster::Cluster,
     context::NodeContext,
     handover::{self, Handover},
@@ -48,6 +49,7 @@ pub(super) struct Served {
     /// As it was asked for.
     pub(super) volume: Volume,
     host: Option<FuseHost>,
+    pub(super) barrier: Arc<Barrier>,
     /// Why its root could not be read when it was last checked; empty if it could.
     fault: Arc<Mutex<String>>,
     part: Shutdown,
@@ -226,6 +228,7 @@ impl Prepared {
         part.spawn(check(host.fs().clone(), Arc::clone(&fault)));
         Ok(Served {
             volume,
+            barrier: Barrier::new(host.fs().clone()),
             host: Some(host),
             fault,
             part,

@@ -1,6 +1,7 @@
 //! The volumes of the node: attached, taken over from a predecessor, and detached.
 
 use super::{
+    barrier::Barrier,
     context::NodeContext,
     handover::{DEVICE_PREFIX, Handover},
     slot::{Slot, VolumeState},
@@ -182,6 +183,15 @@ impl Volumes {
             slots.remove(id);
         }
         ended
+    }
+
+    /// The barrier of a volume that is served.
+    pub(super) async fn barrier(&self, id: &str) -> Option<Arc<Barrier>> {
+        let slot = self.inner.slots.lock().get(id)?.clone();
+        match &*slot.lock().await {
+            VolumeState::Served(served) => Some(served.barrier.clone()),
+            VolumeState::None | VolumeState::Waiting(_) => None,
+        }
     }
 
     /// Whether any volume is mounted.

@@ -252,7 +252,7 @@ impl Mounts {
         self.meta.mounts()
     }
 
-    fn at(&self, path: &str) -> Option<(MountId, Mount)> {
+    pub(crate) fn at(&self, path: &str) -> Option<(MountId, Mount)> {
         let mut rows = self.meta.mounts().into_iter();
         rows.find(|(_, mount)| mount.spec.path == path)
     }

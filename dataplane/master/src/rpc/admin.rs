@@ -1,6 +1,6 @@
 //! The gRPC service for administration: the command line and the operator use it.
 
-use super::{Answer, backup::Backups};
+use super::{Answer, backup::Backups, write_back::require_clean};
 use crate::{
     access::{Authorizer, changes},
     error::{Error, Result, blocking},
@@ -301,6 +301,12 @@ impl Admin for AdminService {
         let who = who(&request);
         let spec = requested_mount(request.into_inner())?;
         let term = self.leadership.term().await?;
+        if let Some((_, old)) = term.mounts.at(&spec.path)
+            && old.spec.is_writable()
+            && (old.spec.uri != spec.uri || !spec.is_writable())
+        {
+            require_clean(&term, &spec.path).await?;
+        }
         let entry = Entry::new(who, "mount", &spec.path);
         let mounted = term.mounts.mount(&self.proposer, spec).await;
         // Not the message: it may name the URI, and that a secret.
@@ -314,8 +320,11 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::UnmountResponse>, Status> {
         self.metrics.call("Unmount");
         let who = who(&request);
-        let path = request.into_inner().path;
+        let v1::UnmountRequest { path, force } = request.into_inner();
         let term = self.leadership.term().await?;
+        if !force {
+            require_clean(&term, &path).await?;
+        }
         let entry = Entry::new(who, "unmount", &path);
         let unmounted = term.mounts.unmount(&self.proposer, &path).await;
         entry.close(&unmounted);

@@ -11,6 +11,7 @@ pub(crate) mod metadata;
 pub(crate) mod raft;
 pub(crate) mod registry;
 pub(crate) mod server;
+pub(crate) mod write_back;
 
 use futures::stream::BoxStream;
 use std::time::Duration;

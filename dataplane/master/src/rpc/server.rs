@@ -1,13 +1,13 @@
-//! Serves the four services until shutdown.
+//! Serves the services until shutdown.
 
 use super::{
     admin::AdminService, hello::HelloService, leader_hint, metadata::MetadataService,
-    raft::RaftService, registry::RegistryService,
+    raft::RaftService, registry::RegistryService, write_back::WriteBackService,
 };
 use crate::{leader::leadership::Leadership, raft::transport::MAX_MESSAGE};
 use forebay_proto::v1::{
     admin_server::AdminServer, metadata_server::MetadataServer, raft_server::RaftServer,
-    registry_server::RegistryServer,
+    registry_server::RegistryServer, write_back_server::WriteBackServer,
 };
 use forebay_rpc::Server;
 use forebay_service::Shutdown;
@@ -28,12 +28,19 @@ pub(crate) fn serve(
     leadership: Arc<Leadership>,
     shutdown: &Shutdown,
 ) {
+    let write_back = WriteBackService {
+        authorizer: admin.authorizer.clone(),
+        leadership: leadership.clone(),
+        proposer: admin.proposer.clone(),
+        metrics: admin.metrics.clone(),
+    };
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
         .add_service(
             MetadataServer::new(metadata)
                 .max_decoding_message_size(forebay_proto::MAX_BATCH_BYTES as usize),
         )
         .add_service(RegistryServer::new(registry))
+        .add_service(WriteBackServer::new(write_back))
         .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }

@@ -21,6 +21,9 @@ use tokio::time::sleep_until;
 /// A worker is forgotten after this time without a heartbeat.
 const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
 
+/// How long a heartbeat is assumed to travel.
+const IN_FLIGHT: Duration = Duration::from_millis(200);
+
 /// No node has this many bytes. Larger reports are refused, because they would distort all sums.
 const BYTES_MAX: u64 = 1 << 60;
 
@@ -302,6 +305,33 @@ impl Workers {
             }
         }
         usage
+    }
+
+    /// The dirty files of a mount on the live workers, by directory.
+    pub(crate) fn dirty(&self, mount: MountId, now: Instant) -> Vec<v1::DirtyFiles> {
+        let known = self.known.lock();
+        let mounts = known
+            .values()
+            .filter(|w| w.is_live(now))
+            .flat_map(|w| &w.mounts);
+        mounts
+            .filter(|m| m.mount == mount.0)
+            .flat_map(|m| m.dirty.clone())
+            .collect()
+    }
+
+    /// Resolves when each worker has sent a heartbeat since the call, or counts as dead.
+    pub(crate) async fn reported(&self) {
+        let start = Instant::now();
+        self.settled().await;
+        while self
+            .known
+            .lock()
+            .values()
+            .any(|w| w.seen < start + IN_FLIGHT && w.is_live(Instant::now()))
+        {
+            sleep_until((Instant::now() + IN_FLIGHT).into()).await;
+        }
     }
 
     /// All known workers, also dead ones, in the order of ids.

@@ -19,6 +19,7 @@ pub(crate) struct ReportedUsage {
     opens_whole: u64,
     at_cache_limit: bool,
     at_pin_limit: bool,
+    dirty: Vec<v1::DirtyFiles>,
     /// The workers with the most cached bytes, the fullest first.
     holders: BTreeSet<(Reverse<u64>, WorkerId)>,
 }
@@ -34,6 +35,7 @@ impl ReportedUsage {
         add(&mut self.opens_whole, counters.opens_whole);
         self.at_cache_limit |= counters.at_cache_limit;
         self.at_pin_limit |= counters.at_pin_limit;
+        self.dirty.extend_from_slice(&counters.dirty);
         self.most = self.most.max(counters.cached_bytes);
         if counters.cached_bytes > 0 {
             self.holders
@@ -72,6 +74,7 @@ impl ReportedUsage {
             holders: holders.collect(),
             at_cache_limit: self.at_cache_limit,
             at_pin_limit: self.at_pin_limit,
+            dirty: v1::DirtyFiles::total(self.dirty),
             ..v1::MountUsage::default()
         }
     }

@@ -57,7 +57,10 @@ async fn mount(cluster: &Cluster, path: &str, uri: &str) -> Result<u32, Code> {
 
 async fn unmount(cluster: &Cluster, path: &str) -> Result<(), Code> {
     let path = path.to_owned();
-    let answer = cluster.admin().unmount(v1::UnmountRequest { path }).await;
+    let answer = cluster
+        .admin()
+        .unmount(v1::UnmountRequest { path, force: false })
+        .await;
     answer.map(drop).map_err(|status| code_of(&status))
 }
 

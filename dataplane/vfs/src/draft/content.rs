@@ -156,10 +156,15 @@ impl Vfs {
     async fn take_back(&self, draft: &Draft) -> Result<()> {
         let _alone = draft.turn.lock().await;
         let _rest = draft.rest().await;
-        let (record, from) = draft.record();
-        if !record.adopted {
-            return Ok(());
+        if draft.record().0.adopted {
+            self.continue_in_copy(draft).await?;
         }
+        Ok(())
+    }
+
+    /// Lets programs write to a copy, so that the present content stays as it is. To be called while nobody writes.
+    pub(super) async fn continue_in_copy(&self, draft: &Draft) -> Result<()> {
+        let (record, from) = draft.record();
         let content = self.writer()?.create_draft(record.mount).await?;
         let former = from.clone();
         let copy = move || {

@@ -3,9 +3,9 @@
 use super::{Draft, Kept, Place, State};
 use crate::vfs::Vfs;
 use bytes::Bytes;
-use forebay_client::{DraftRecord, KeptDraft, Result};
+use forebay_client::{DraftRecord, Keep, KeptDraft, Result};
 use forebay_types::{Code, Ino, Name};
-use std::{fmt, fs::File, sync::Arc};
+use std::{fmt, fs::File, sync::Arc, time::SystemTime};
 
 impl Vfs {
     /// The files that the cache has kept since an earlier process ended. Each has to be stored.
@@ -23,7 +23,8 @@ impl Vfs {
             let place = self.find_place(&record, &path).await?;
             let is_lost = place.is_none() && record.place.is_some();
             record.place = place.or(record.place);
-            let draft = Draft::keep(record, content);
+            let draft = Draft::resume_kept(record, content, None, false);
+            draft.set_closed(true);
             if is_lost {
                 self.give_up(&draft, &"its directory is gone").await;
             } else {
@@ -62,12 +63,17 @@ impl Vfs {
         }
     }
 
-    /// Waits until what was written is safe: in the under store or, if the mount has `write=back`, in the cache, where it
-    /// outlives this process. With `is_durable`, it survives a power cut.
-    pub async fn save(self: &Arc<Vfs>, draft: &Arc<Draft>, is_durable: bool) -> Result<()> {
+    /// Has the cache keep what was written, if the mount has `write=back`. With `is_durable`, it survives a power cut.
+    /// `false`: [`Vfs::write_through`] has to follow.
+    pub async fn keep_changes(&self, draft: &Draft, is_durable: bool) -> Result<bool> {
         if draft.is_changed() && self.keep_draft(draft, is_durable).await {
-            return draft.check();
+            return draft.check().map(|()| true);
         }
+        Ok(false)
+    }
+
+    /// Waits until the under store has what was written.
+    pub async fn write_through(self: &Arc<Vfs>, draft: &Arc<Draft>) -> Result<()> {
         self.store(draft).await?;
         self.forget_stored(draft).await;
         Ok(())
@@ -85,16 +91,23 @@ impl Vfs {
         } = draft.state.lock().clone();
         // What replaces a record that survives a power cut has to survive it, too.
         let was_durable = kept.as_ref().is_some_and(|kept| kept.is_durable);
-        let is_same = |kept: &Kept| kept.record == record && Arc::ptr_eq(&kept.content, &content);
-        if !draft.is_changed() || (!is_durable && kept.as_ref().is_some_and(is_same)) {
+        let unmodified = kept
+            .as_ref()
+            .filter(|kept| kept.changes == changes && Arc::ptr_eq(&kept.content, &content));
+        let is_same = unmodified.is_some_and(|kept| kept.record == record);
+        if !draft.is_changed() || (is_same && (was_durable || !is_durable)) {
             return true;
         }
         let Ok(worker) = self.writer() else {
             return false;
         };
         let is_durable = is_durable || was_durable;
-        let keep = worker.keep_draft(content.clone(), record.clone(), is_durable);
-        match keep.await {
+        let keep = Keep {
+            record: record.clone(),
+            is_durable,
+            is_modified: unmodified.is_none(),
+        };
+        match worker.keep_draft(content.clone(), keep).await {
             Ok(true) => {}
             Ok(false) => return false,
             Err(error) => {
@@ -107,6 +120,9 @@ impl Vfs {
             record,
             is_durable,
             changes,
+            since: kept
+                .as_ref()
+                .map_or_else(SystemTime::now, |kept| kept.since),
         };
         draft.state.lock().kept = Some(new);
         if let Some(old) = kept.filter(|old| !Arc::ptr_eq(&old.content, &content)) {
@@ -116,7 +132,7 @@ impl Vfs {
     }
 
     /// The cache need not keep a file any more that the under store has.
-    pub(super) async fn forget_stored(&self, draft: &Draft) {
+    async fn forget_stored(&self, draft: &Draft) {
         if draft.is_kept() {
             let _alone = draft.turn.lock().await;
             let _rest = draft.rest().await;
@@ -124,7 +140,7 @@ impl Vfs {
         }
     }
 
-    /// Ends what [`Vfs::save`] has begun if the under store has what the cache keeps, or nobody wants it.
+    /// Ends what [`Vfs::keep_changes`] has begun if the under store has what the cache keeps, or nobody wants it.
     pub(super) async fn forget_kept(&self, draft: &Draft) {
         let _alone = draft.keeping.lock().await;
         let kept = {
@@ -154,13 +170,9 @@ impl Vfs {
         is_safe
     }
 
-    /// Whether the directory of a file is gone, so that nobody can ever store it.
-    pub async fn is_homeless(&self, draft: &Draft) -> bool {
-        let Some((dir, _)) = draft.place() else {
-            return false;
-        };
-        let keys = self.keys_in(dir).await;
-        keys.is_err_and(|error| error.code == Code::NotFound)
+    /// Why the masters no longer accept files in the directory of this one, if so.
+    pub async fn refusal(&self, draft: &Draft) -> Option<Code> {
+        Some(self.keys_in(draft.place()?.0).await.err()?.code)
     }
 
     /// Keeps what could not be stored on this node, because nobody can store it later. Logs where it is, and returns whether

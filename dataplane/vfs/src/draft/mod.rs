@@ -1,6 +1,6 @@
 //! Files that are being written. Their content is in a file of this node until the under store has it.
 //!
-//! [`Vfs::store`] waits for the under store. In mounts with `write=back`, [`Vfs::save`] is content when the cache keeps the
+//! [`Vfs::store`] waits for the under store. In mounts with `write=back`, [`Vfs::keep_changes`] is content when the cache keeps the
 //! file in a way that outlives this process. Whoever closes such a file last has to see to it that it is stored then.
 
 mod content;
@@ -50,6 +50,8 @@ struct State {
     changes: u64,
     /// … up to the last time that it was stored.
     stored_changes: u64,
+    /// The same for the last upload, even if it could not be published.
+    uploaded_changes: u64,
     /// What the cache keeps until the under store has it.
     kept: Option<Kept>,
     /// No program has it open for writing.
@@ -68,6 +70,8 @@ struct Kept {
     is_durable: bool,
     /// How often the file was changed before.
     changes: u64,
+    /// When the under store started to lack something that was acknowledged.
+    since: SystemTime,
 }
 
 impl Draft {
@@ -99,6 +103,7 @@ impl Draft {
                 record,
                 changes,
                 stored_changes: 0,
+                uploaded_changes: 0,
                 kept: None,
                 closed: false,
                 unanswered: None,
@@ -108,24 +113,53 @@ impl Draft {
         }
     }
 
-    /// A file that the cache has kept since an earlier process ended.
-    fn keep(record: DraftRecord, content: File) -> Draft {
-        let draft = Draft::resume(record.clone(), content, 1);
-        {
-            let mut state = draft.state.lock();
-            let content = state.content.clone();
-            state.kept = Some(Kept {
-                content,
-                record,
-                is_durable: false,
-                changes: 1,
-            });
-            state.closed = true;
-            if state.record.maybe_stored {
-                state.unanswered = Some(state.content.clone());
-            }
-        }
+    /// The same for a file that the cache keeps for the under store: its present content, or an `earlier` one.
+    pub fn resume_kept(
+        record: DraftRecord,
+        content: File,
+        earlier: Option<File>,
+        is_durable: bool,
+    ) -> Draft {
+        // It may have changed since it was kept.
+        let mut draft = Draft::resume(record.clone(), content, 2);
+        let state = draft.state.get_mut();
+        let content = earlier.map_or_else(|| state.content.clone(), Arc::new);
+        state.unanswered = record.maybe_stored.then(|| content.clone());
+        state.kept = Some(Kept {
+            content,
+            record,
+            is_durable,
+            changes: 1,
+            since: SystemTime::now(),
+        });
         draft
+    }
+
+    /// The content that the cache keeps, and whether it survives a power cut.
+    pub fn kept(&self) -> Option<(Arc<File>, bool)> {
+        let state = self.state.lock();
+        state
+            .kept
+            .as_ref()
+            .map(|kept| (kept.content.clone(), kept.is_durable))
+    }
+
+    /// Since when the cache has kept the file without the under store receiving any version of it.
+    pub fn kept_since(&self) -> Option<SystemTime> {
+        Some(self.state.lock().kept.as_ref()?.since)
+    }
+
+    /// Leaves a closed file to the worker, which stores and publishes it once this process has dropped the content.
+    pub fn disown(&self) -> bool {
+        let mut state = self.state.lock();
+        let is_safe = state
+            .kept
+            .as_ref()
+            .is_some_and(|kept| Arc::ptr_eq(&kept.content, &state.content));
+        if state.closed && is_safe {
+            (state.kept, state.record.place) = (None, None);
+        }
+        state.closed && is_safe
     }
 
     /// What a successor needs.
@@ -184,6 +218,12 @@ impl Draft {
     pub fn is_changed(&self) -> bool {
         let state = self.state.lock();
         state.record.place.is_some() && state.changes != state.stored_changes
+    }
+
+    /// Whether the under store has what was written, although the masters may not know that.
+    pub fn is_uploaded(&self) -> bool {
+        let state = self.state.lock();
+        state.changes == state.uploaded_changes
     }
 
     /// Whether the cache keeps what was written last.

@@ -98,8 +98,7 @@ impl Vfs {
         }
         if let Some(draft) = draft {
             // The under store can rename only what it has.
-            self.store(draft).await?;
-            self.forget_stored(draft).await;
+            self.write_through(draft).await?;
         }
         let _alone = turns(draft.into_iter().chain(replaced)).await;
         let rename = Op::Rename {
@@ -202,9 +201,7 @@ impl Vfs {
         }
         let stored = stream::iter(below.clone()).map(|draft| async move {
             // The under store can rename only what it has.
-            self.store(&draft).await?;
-            self.forget_stored(&draft).await;
-            Ok::<_, Error>(())
+            self.write_through(&draft).await
         });
         let stored = stored.buffer_unordered(UPLOADS);
         stored.try_collect::<()>().await?;

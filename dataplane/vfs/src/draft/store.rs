@@ -4,8 +4,8 @@ use super::{Draft, State, Streaming};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
-use forebay_types::{Access, Attr, Code, Ino, Name, Op, SetAttr};
-use std::{fs::File, sync::Arc};
+use forebay_types::{Access, Attr, Code, Ino, Op, SetAttr};
+use std::{fs::File, sync::Arc, time::SystemTime};
 
 impl Vfs {
     /// Lets the worker upload what is written of a large file. To be called after writes.
@@ -57,29 +57,45 @@ impl Vfs {
             if !condition(&draft.state.lock()) {
                 return Ok(());
             }
-            vfs.store_now(&draft).await
+            let State {
+                content, changes, ..
+            } = draft.state.lock().clone();
+            vfs.store_now(&draft, content, changes).await
         });
         let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
         stored.await.map_err(stopped)?
     }
 
-    /// To be called in the draft's turn, while nobody writes.
-    async fn store_now(&self, draft: &Draft) -> Result<()> {
-        let State {
-            content: written,
-            record,
-            changes,
-            ..
-        } = draft.state.lock().clone();
+    /// Stores the content that the cache keeps of an open file. Writers wait for a local copy, not for the under store.
+    pub async fn store_kept(&self, draft: &Draft) -> Result<()> {
+        let _alone = draft.turn.lock().await;
+        let kept = {
+            let _rest = draft.rest().await;
+            let _keeping = draft.keeping.lock().await;
+            if draft.is_safe() {
+                self.continue_in_copy(draft).await?;
+            }
+            draft.state.lock().kept.clone()
+        };
+        if let Some(kept) = kept.filter(|kept| kept.changes > draft.state.lock().stored_changes) {
+            self.store_now(draft, kept.content, kept.changes).await?;
+        }
+        self.forget_kept(draft).await;
+        Ok(())
+    }
+
+    /// Stores content that has the first `changes`. To be called in the draft's turn, while nobody writes to that content.
+    async fn store_now(&self, draft: &Draft, written: Arc<File>, changes: u64) -> Result<()> {
+        let (record, _) = draft.record();
         let DraftRecord {
             mount,
             attr,
             place,
-            mut key,
+            key,
             stored,
             conflict,
             ..
-        } = record;
+        } = record.clone();
         let Some((parent, mut name)) = place.filter(|_| draft.is_changed()) else {
             return draft.check();
         };
@@ -113,25 +129,28 @@ impl Vfs {
         {
             let mut state = draft.state.lock();
             (state.unanswered, state.record.maybe_stored) = (None, false);
+            // At once, because a record that is kept meanwhile must have either.
+            if let Ok(content) = &first {
+                state.record.stored = Some(content.clone());
+            }
         }
         let content = match first {
             Err(error) if error.code == Code::Stale && !conflict => {
-                let time = format!(".conflict-{}", attr.mtime_ns);
-                let beside = Name::new([name.as_bytes(), time.as_bytes()].concat());
-                name = beside.map_err(|_| error)?;
-                let beside = [&key[..], time.as_bytes()].concat().into();
-                let content = upload(&written, &beside, None).await?;
-                let (file, kept) = (key.escape_ascii(), beside.escape_ascii());
+                let beside = record.beside().ok_or(error)?;
+                let content = upload(&written, &beside.key, None).await?;
+                let (file, kept) = (key.escape_ascii(), beside.key.escape_ascii());
                 tracing::warn!(%file, %kept, "another program has changed a file in the under store while it was written here: both are kept");
-                key = beside;
+                name = beside.place.clone().map_or(name, |(_, name)| name);
                 let record = &mut draft.state.lock().record;
-                record.place = Some((parent, name.clone()));
-                (record.key, record.conflict) = (key, true);
+                (record.place, record.key, record.conflict) = (beside.place, beside.key, true);
                 content
             }
             content => content?,
         };
-        draft.state.lock().record.stored = Some(content.clone());
+        {
+            let mut state = draft.state.lock();
+            (state.record.stored, state.uploaded_changes) = (Some(content.clone()), changes);
+        }
         let publish = Op::Publish {
             parent,
             name,
@@ -149,6 +168,9 @@ impl Vfs {
             let mut state = draft.state.lock();
             state.record.attr.ino = ino;
             state.stored_changes = changes;
+            if let Some(kept) = &mut state.kept {
+                kept.since = SystemTime::now();
+            }
             state.record.attr
         };
         let set = changed_since(&attr, &now);
@@ -168,7 +190,7 @@ impl Vfs {
                 None => state.unanswered.replace(content.clone()),
             }
         };
-        if draft.is_kept() {
+        if draft.is_kept() && Arc::ptr_eq(content, &draft.content()) {
             // The next process has to know, too.
             self.keep_draft(draft, false).await;
         }

@@ -4,8 +4,8 @@ use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
-    DraftRecord, Ensured, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result,
-    StreamEvent, Upload,
+    Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result, StreamEvent,
+    Upload,
 };
 use forebay_types::{FileRef, Fingerprint, MountId, Name};
 use parking_lot::Mutex;
@@ -73,13 +73,8 @@ impl LocalWorker for LocalSession {
         self.engine.retract(content, &from).await
     }
 
-    async fn keep_draft(
-        &self,
-        content: Arc<File>,
-        record: DraftRecord,
-        is_durable: bool,
-    ) -> Result<bool> {
-        self.engine.keep_draft(content, record, is_durable).await
+    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
+        self.engine.keep_draft(content, keep).await
     }
 
     async fn forget_draft(&self, content: Arc<File>) -> Result<()> {

@@ -6,11 +6,12 @@ use crate::engine::Engine;
 use anyhow::Context as _;
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result, StreamEvent, Upload,
+    DraftRecord, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result,
+    StreamEvent, Upload,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1::{
-    self, LocalRequest, LocalResponse, LocalStream, LocalUpload, local_request::Call,
+    self, LocalKeep, LocalRequest, LocalResponse, LocalStream, LocalUpload, local_request::Call,
 };
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
@@ -143,6 +144,9 @@ impl Connection {
             }
             Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
+            Some(Call::Retract(from)) => self.retract(from, passed).await,
+            Some(Call::Keep(keep)) => self.keep(keep, passed).await,
+            Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::Adopt(file)) => self.adopt(file, passed).await,
             Some(Call::Rescue(name)) => self.rescue(name, passed).await,
             None => Err(Error::new(
@@ -190,18 +194,54 @@ impl Connection {
     }
 
     async fn upload(&self, upload: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
-        let to = Upload {
-            mount: MountId(upload.mount),
-            key: upload.key,
-            replaces: upload.replaces.map(Into::into),
-            is_streamed: upload.is_streamed,
-        };
+        let to = upload_of(upload);
         let stored = self.session.upload(content(passed)?, to).await?;
         let response = LocalResponse {
             stored: Some(stored.into()),
             ..LocalResponse::default()
         };
         Ok((response, None))
+    }
+
+    async fn retract(&self, from: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
+        self.session
+            .retract(content(passed)?, upload_of(from))
+            .await?;
+        Ok((LocalResponse::default(), None))
+    }
+
+    async fn keep(&self, keep: LocalKeep, passed: Option<OwnedFd>) -> Result<Answer> {
+        let LocalKeep {
+            file,
+            is_durable,
+            is_modified,
+        } = keep;
+        let record = file
+            .and_then(DraftRecord::read)
+            .ok_or_else(|| invalid("the record of a file is invalid"))?;
+        let is_kept = self
+            .session
+            .keep_draft(
+                content(passed)?,
+                Keep {
+                    record,
+                    is_durable,
+                    is_modified,
+                },
+            )
+            .await?;
+        Ok((
+            LocalResponse {
+                is_kept,
+                ..LocalResponse::default()
+            },
+            None,
+        ))
+    }
+
+    async fn forget(&self, passed: Option<OwnedFd>) -> Result<Answer> {
+        self.session.forget_draft(content(passed)?).await?;
+        Ok((LocalResponse::default(), None))
     }
 
     async fn adopt(&self, file: v1::FileRef, passed: Option<OwnedFd>) -> Result<Answer> {
@@ -218,6 +258,15 @@ impl Connection {
             ..LocalResponse::default()
         };
         Ok((response, None))
+    }
+}
+
+fn upload_of(upload: LocalUpload) -> Upload {
+    Upload {
+        mount: MountId(upload.mount),
+        key: upload.key,
+        replaces: upload.replaces.map(Into::into),
+        is_streamed: upload.is_streamed,
     }
 }
 

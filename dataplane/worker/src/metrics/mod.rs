@@ -14,6 +14,7 @@ use prometheus_client::{
 };
 use std::sync::Arc;
 
+pub(crate) mod dirty;
 pub mod opens;
 
 /// Counted since the worker started. Clones share the counters.

@@ -110,6 +110,15 @@ impl Registrant for Reporter {
             counters.opens = all;
             counters.opens_whole = whole;
         }
+        for (id, mounted) in &self.engine.sources.view().mounts {
+            // An empty list would mean that nothing has changed.
+            if mounted.spec().is_writable() {
+                mounts.entry(*id).or_default();
+            }
+        }
+        for (mount, dirty) in self.engine.pending.lock().report() {
+            mounts.entry(mount).or_default().dirty = dirty;
+        }
         let row = |(mount, counters): (MountId, MountCounters)| MountCounters {
             mount: mount.0,
             ..counters

@@ -66,9 +66,9 @@ pub enum Reach {
 }
 
 pub struct Sources {
-    own: WorkerId,
+    pub(crate) own: WorkerId,
     view: watch::Sender<Arc<View>>,
-    workers: WorkerPool,
+    pub(crate) workers: WorkerPool,
     /// Workers to avoid, per mount: one that waits for the under store of a mount still serves the
     /// others.
     avoid: Mutex<HashMap<(WorkerId, MountId), Instant>>,
@@ -180,7 +180,26 @@ impl Sources {
         steps
     }
 
-    fn avoid(&self, worker: WorkerId, mount: MountId, error: &Error) {
+    /// The workers for the replicas of a dirty file: the successors of this one on the ring of ids, so that one holder
+    /// has all its files and can store them in order. `None`: there are fewer than `count`.
+    pub(crate) fn holders(&self, mount: MountId, count: usize) -> Option<Vec<u64>> {
+        let (view, avoid, now) = (self.view(), self.avoid.lock(), Instant::now());
+        let is_usable = |id: &WorkerId| {
+            *id != self.own && avoid.get(&(*id, mount)).is_none_or(|until| *until <= now)
+        };
+        let mut ids: Vec<_> = view
+            .topology
+            .workers
+            .iter()
+            .map(|worker| worker.id)
+            .filter(is_usable)
+            .map(|id| id.0)
+            .collect();
+        ids.sort_by_key(|id| id.wrapping_sub(self.own.0));
+        ids.get(..count).map(<[u64]>::to_vec)
+    }
+
+    pub(crate) fn avoid(&self, worker: WorkerId, mount: MountId, error: &Error) {
         tracing::debug!(%worker, %error, "worker failed; trying the next source");
         self.metrics.peer_failures.inc();
         self.avoid

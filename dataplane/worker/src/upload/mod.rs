@@ -51,8 +51,14 @@ impl Engine {
             }
         };
         let unknown = |_| {
-            let text = format!("mount {mount} is unknown: it was unmounted, or no master answers");
-            Error::new(Code::Unavailable, text)
+            if self.sources.view().topology.cluster.is_empty() {
+                Error::new(
+                    Code::Unavailable,
+                    format!("mount {mount} is unknown, because no master answers"),
+                )
+            } else {
+                Error::new(Code::NotFound, format!("mount {mount} was unmounted"))
+            }
         };
         timeout(MASTERS, known).await.map_err(unknown)?
     }
@@ -91,14 +97,27 @@ impl Engine {
     /// Stores the content of a file in an under store. What the store has already is no conflict: this or another process
     /// may have ended before it heard of its upload.
     pub(crate) async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
+        let stored = self.try_upload(&content, to).await;
+        self.note_upload(&content, &stored);
+        stored
+    }
+
+    async fn try_upload(&self, content: &Arc<File>, to: Upload) -> Result<Fingerprint> {
         let store = &*self.written(to.mount).await?.store().await?;
-        match self.replace(store, &content, &to).await {
-            Err(error) if error.code == Code::Stale => {
-                let found = self.find(store, &content, &to.key).await?;
-                found.ok_or(error)
-            }
-            stored => stored,
+        let conflict = match self.replace(store, content, &to).await {
+            Err(error) if error.code == Code::Stale => error,
+            stored => return stored,
+        };
+        if let Some(found) = self.find(store, content, &to.key).await? {
+            return Ok(found);
         }
+        let replaces = Some(
+            self.find_earlier(store, content, &to)
+                .await?
+                .ok_or(conflict)?,
+        );
+        self.replace(store, content, &Upload { replaces, ..to })
+            .await
     }
 
     /// Deletes an object if it has this content.
@@ -233,7 +252,7 @@ impl Engine {
         self.sources.upload_room.acquire_many(permits).await.ok()
     }
 
-    async fn part(&self, content: &Arc<File>, range: Range<u64>) -> Result<Bytes> {
+    pub(crate) async fn part(&self, content: &Arc<File>, range: Range<u64>) -> Result<Bytes> {
         let content = content.clone();
         let read = self.disk.blocking(move || {
             let mut bytes = vec![0; (range.end - range.start) as usize];
@@ -255,12 +274,12 @@ async fn abort(writer: &dyn StoreWriter, upload: &forebay_ufs::Upload) {
     }
 }
 
-fn size(content: &File) -> Result<u64> {
+pub(crate) fn size(content: &File) -> Result<u64> {
     let metadata = content.metadata().map_err(|error| unreadable(&error))?;
     Ok(metadata.len())
 }
 
-fn unreadable(error: &io::Error) -> Error {
+pub(crate) fn unreadable(error: &io::Error) -> Error {
     let text = format!("cannot read what was written on this node: {error}");
     Error::new(Code::Internal, text)
 }

@@ -6,14 +6,13 @@
 use super::{Multipart, PARTS, abort, writer_of};
 use crate::{engine::Engine, source::from_ufs};
 use bytes::Bytes;
+use forebay_cache::ContentId;
 use forebay_client::{Error, Result, StreamEvent, Upload};
 use forebay_types::{Code, MountId};
 use forebay_ufs::PART_SIZE;
 use futures::{Stream, TryStreamExt as _, stream};
 use parking_lot::Mutex;
-use std::{
-    collections::HashMap, fs::File, os::unix::fs::MetadataExt as _, sync::Arc, time::Duration,
-};
+use std::{collections::HashMap, fs::File, sync::Arc, time::Duration};
 use tokio::{
     sync::{oneshot, watch},
     time::timeout,
@@ -27,9 +26,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_mins(5);
 /// How long the under store may take to abort one: it can delay the shutdown.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The streaming uploads, by the device and inode of their content.
+/// The streaming uploads, by their content.
 #[derive(Default)]
-pub(crate) struct Streams(Mutex<HashMap<(u64, u64), StreamHandle>>);
+pub(crate) struct Streams(Mutex<HashMap<ContentId, StreamHandle>>);
 
 /// Dropping it aborts the upload.
 struct StreamHandle {
@@ -39,15 +38,10 @@ struct StreamHandle {
     result: oneshot::Receiver<Multipart>,
 }
 
-fn id_of(content: &File) -> Option<(u64, u64)> {
-    let metadata = content.metadata().ok()?;
-    Some((metadata.dev(), metadata.ino()))
-}
-
 impl Streams {
     /// Ends the stream of a file. Returns its parts if the upload `to` can use them, and aborts it otherwise.
     pub(super) async fn finish(&self, content: &File, to: &Upload) -> Option<Multipart> {
-        let stream = self.0.lock().remove(&id_of(content)?)?;
+        let stream = self.0.lock().remove(&ContentId::of(content).ok()?)?;
         if !to.is_streamed || stream.to != (to.mount, to.key.clone()) {
             return None;
         }
@@ -59,7 +53,9 @@ impl Streams {
 impl Engine {
     /// Starts, continues or aborts the streaming upload of a file. Never blocks.
     pub(crate) fn stream(self: &Arc<Self>, content: Arc<File>, event: StreamEvent) {
-        let Some(id) = id_of(&content) else { return };
+        let Ok(id) = ContentId::of(&content) else {
+            return;
+        };
         let mut streams = self.streams.0.lock();
         let StreamEvent::Written { mount, key, range } = event else {
             streams.remove(&id);

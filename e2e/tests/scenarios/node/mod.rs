@@ -1,6 +1,7 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
 mod replacement;
+mod write_back;
 mod writing;
 
 use crate::world::{BUCKET, World, assert_same, eventually};
@@ -59,6 +60,11 @@ fn daemon(role: &str, config: &Path) -> Running {
 
 impl Node {
     pub(crate) fn start() -> Node {
+        Node::with_workers(1)
+    }
+
+    /// The first worker is that of this node.
+    fn with_workers(workers: u8) -> Node {
         let world = World::new();
         let dir = world.dir.path();
         let key = dir.join("key");
@@ -68,7 +74,14 @@ impl Node {
             .unwrap()
             .env("FOREBAY_SEAL_KEY", key.to_str().unwrap())
             .arg(dir.join("pg"))
-            .args(["--masters", "1", "--workers", "1", "--mounts", "0"]);
+            .args([
+                "--masters",
+                "1",
+                "--workers",
+                &workers.to_string(),
+                "--mounts",
+                "0",
+            ]);
         let playground = Playground::start(command).unwrap();
         let address = playground.role("master").next().unwrap().address.clone();
         let runtime = Runtime::new().unwrap();
@@ -161,7 +174,9 @@ impl Node {
     }
 
     fn unmount(&self, path: &str) {
-        self.runtime.block_on(self.master.unmount(path)).unwrap();
+        self.runtime
+            .block_on(self.master.unmount(path, false))
+            .unwrap();
     }
 
     pub(crate) fn volume(&self, id: &str, path: &str) -> Volume {

@@ -62,9 +62,9 @@ fn stored(node: &Node, key: &str) -> Vec<u8> {
     found.content.bytes(0..found.meta.size).unwrap()
 }
 
-fn writable_volume(node: &Node) -> PathBuf {
+pub(super) fn writable_volume(node: &Node, mode: &str) -> PathBuf {
     let secret = &node.world.credentials.secret_key;
-    node.mount("/ns/x", "x", secret, "through").unwrap();
+    node.mount("/ns/x", "x", secret, mode).unwrap();
     let volume = Volume {
         writable: true,
         ..node.volume("1", "/ns/x")
@@ -74,10 +74,14 @@ fn writable_volume(node: &Node) -> PathBuf {
 
 #[test]
 fn programs_write_on_while_the_fuse_host_is_replaced() {
-    let mut node = Node::start();
-    let at = writable_volume(&node);
+    let node = Node::start();
+    let at = writable_volume(&node, "through");
+    write_while_replaced(node, &at);
+}
+
+pub(super) fn write_while_replaced(mut node: Node, at: &Path) {
     let stop = node.world.dir.path().join("stop");
-    let [appending, changing] = [APPEND, CHANGE].map(|script| python(script, &at, &stop));
+    let [appending, changing] = [APPEND, CHANGE].map(|script| python(script, at, &stop));
     for round in 0..12 {
         thread::sleep(Duration::from_millis(100 + 37 * round));
         node.replace_host(round % 3 != 0);
@@ -89,13 +93,13 @@ fn programs_write_on_while_the_fuse_host_is_replaced() {
     let (lines, changes) = (printed(appending), printed(changing));
     println!("{lines} lines, {changes} changes");
     assert!(lines > 1000 && changes > 10);
-    let log = String::from_utf8(stored(&node, "x/log")).unwrap();
-    assert!(log.lines().eq((0..lines).map(|line| line.to_string())));
     // Nothing is taken for open any more, and no conflict was seen.
     eventually("the file is closed", PATIENCE, || {
         fs::metadata(at.join("log")).unwrap().ino() < 1 << 63
     });
-    assert_eq!(names(&at), ["log"]);
+    let log = String::from_utf8(stored(&node, "x/log")).unwrap();
+    assert!(log.lines().eq((0..lines).map(|line| line.to_string())));
+    assert_eq!(names(at), ["log"]);
     node.detach("1");
 }
 
@@ -112,7 +116,7 @@ with open(sys.argv[1], 'wb', buffering=0) as file:
 #[test]
 fn a_new_fuse_host_does_not_trust_the_streamed_parts_of_its_predecessor() {
     let mut node = Node::start();
-    let at = writable_volume(&node);
+    let at = writable_volume(&node, "through");
     let mut python = Command::new("python3");
     let python = python.args(["-c", HEADER_LAST]).arg(at.join("model"));
     let mut writer = python.stdin(Stdio::piped()).spawn().unwrap();

@@ -69,6 +69,7 @@ pub fn objects(
         affinity: apart(&selector),
         config_map: names.master(),
         config_hash: file.hash,
+        grace_seconds: None,
         kerberos: cluster.spec.kerberos.as_ref(),
     };
     let config_map = ConfigMap {

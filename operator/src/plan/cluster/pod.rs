@@ -54,6 +54,8 @@ pub struct Daemon<'a> {
     pub config_map: String,
     /// Hash of its contents.
     pub config_hash: String,
+    /// How long it may take to stop while it is alive. `None`: the default of Kubernetes.
+    pub grace_seconds: Option<i64>,
     pub kerberos: Option<&'a Kerberos>,
 }
 
@@ -149,7 +151,10 @@ impl Daemon<'_> {
             // A master waits for the others before it founds a group, and replaying a long journal
             // takes time.
             startup_probe: probe("/healthz", 1, 600),
-            liveness_probe: probe("/healthz", 10, 6),
+            liveness_probe: probe("/healthz", 10, 6).map(|probe| Probe {
+                termination_grace_period_seconds: self.grace_seconds.and(Some(30)),
+                ..probe
+            }),
             readiness_probe: probe("/readyz", 2, 2),
             volume_mounts: Some(mounts),
             ..Container::default()
@@ -174,6 +179,7 @@ impl Daemon<'_> {
             }),
             spec: Some(PodSpec {
                 automount_service_account_token: Some(false),
+                termination_grace_period_seconds: self.grace_seconds,
                 enable_service_links: Some(false),
                 security_context: Some(PodSecurityContext {
                     seccomp_profile: Some(seccomp()),

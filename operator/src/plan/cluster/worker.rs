@@ -30,6 +30,8 @@ pub const WORKER: &str = "worker";
 /// Bytes that a tier in memory takes in addition to its quota: names, and files that are being
 /// written.
 const MEMORY_OVERHEAD: u64 = 64 << 20;
+/// A worker stops once the under stores have its dirty files, and may wait a month for that.
+const GRACE_SECONDS: i64 = 30 * 24 * 3600;
 
 /// Kinds and names of the objects of a group.
 pub fn names((names, group): (Names, &WorkerGroup)) -> [(Kind, String); 2] {
@@ -73,6 +75,7 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         affinity: one_per_node(&names, group),
         config_map: name.clone(),
         config_hash: file.hash,
+        grace_seconds: Some(GRACE_SECONDS),
         kerberos: cluster.spec.kerberos.as_ref(),
     };
     let config_map = ConfigMap {

@@ -3,14 +3,14 @@
 use super::{
     Masters, Observed, Plan,
     claim::{self, VolumeAndClaim},
-    has_finalizer, mount, unmount_next,
+    has_finalizer, mount, status, unmount_next,
 };
 use crate::plan::{
-    condition::{DEGRADED, Finding, PROGRESSING, READY},
+    condition::{DEGRADED, DELETION_BLOCKED, Finding, PROGRESSING, READY},
     name::{Key, cluster_of},
     reason::Reason,
 };
-use forebay_crds::Dataset;
+use forebay_crds::{Dataset, WriteMode};
 use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -26,8 +26,44 @@ fn was_mounted(dataset: &Dataset) -> bool {
     status.is_some_and(|status| status.under_store.is_some())
 }
 
-/// Deletes the claim and the volume, then the mounts, then the finalizer.
+/// Whether workers may have files that the under store lacks. No timeout deletes such a Dataset.
+fn may_be_dirty(dataset: &Dataset) -> bool {
+    dataset
+        .spec
+        .write
+        .as_ref()
+        .is_some_and(|write| write.mode == WriteMode::Back)
+        || dataset
+            .status
+            .as_ref()
+            .is_some_and(|status| status.dirty.is_some())
+}
+
 pub(super) fn plan(observed: &Observed<'_>) -> Plan {
+    let mut plan = next_step(observed);
+    if let Masters::Leading {
+        table,
+        usage,
+        faults,
+        ..
+    } = observed.masters
+        && let Some(dirty) = status::dirty(observed.dataset, usage).filter(|_| plan.finalizer)
+    {
+        // Uploads may need renewed credentials.
+        let mut serving = Plan::default();
+        super::mounts(observed, &mut serving, table, faults, claim::Fit::Bound);
+        (plan.calls, plan.requeue_after) = (serving.calls, serving.requeue_after);
+        plan.findings.push(Finding::yes(
+            DELETION_BLOCKED,
+            Reason::DirtyFiles,
+            dirty.to_string(),
+        ));
+    }
+    plan
+}
+
+/// Deletes the claim and the volume, then the mounts, then the finalizer.
+fn next_step(observed: &Observed<'_>) -> Plan {
     let dataset = observed.dataset;
     if !has_finalizer(dataset) {
         return Plan::default();
@@ -92,7 +128,7 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
             let deleted = dataset.metadata.deletion_timestamp.as_ref();
             let since = deleted.map_or(since, |time| time.0.max(since));
             let end = since + RELEASE_AFTER;
-            if observed.now >= end {
+            if observed.now >= end && !may_be_dirty(dataset) {
                 let text = format!(
                     "no master of CacheCluster {wants} was reachable for {} s: the Dataset is deleted now and unmounted once they are reachable",
                     RELEASE_AFTER.as_secs()
@@ -110,7 +146,7 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
         Masters::Leading { table, .. } => {
             let mut plan = stays("unmounting".to_owned());
             match unmount_next(observed, &mut plan, table, &[]) {
-                Some(failures) if failures >= REFUSALS => {
+                Some(failures) if failures >= REFUSALS && !may_be_dirty(dataset) => {
                     let text = format!(
                         "the masters of CacheCluster {wants} cannot unmount the Dataset: it is deleted now and unmounted later"
                     );

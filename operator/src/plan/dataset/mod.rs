@@ -273,10 +273,17 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                 .findings
                 .iter_mut()
                 .find(|f| f.reason == Reason::Healthy);
-            if let (Some(healthy), Some(message)) =
-                (healthy, status::reached_limits(dataset, usage))
-            {
-                *healthy = Finding::yes(DEGRADED, Reason::LimitReached, message);
+            let failing = status::dirty(dataset, usage).filter(|dirty| dirty.failed > 0);
+            let trouble = failing
+                .map(|dirty| (Reason::UploadsFailing, dirty.to_string()))
+                .or_else(|| {
+                    Some((
+                        Reason::LimitReached,
+                        status::reached_limits(dataset, usage)?,
+                    ))
+                });
+            if let (Some(healthy), Some((reason, message))) = (healthy, trouble) {
+                *healthy = Finding::yes(DEGRADED, reason, message);
             }
             // Without workers the placement is unknown, and stays as it was.
             if let Some(held) = placement::held(dataset, usage).filter(|_| workers > 0) {

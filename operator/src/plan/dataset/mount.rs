@@ -271,6 +271,7 @@ pub fn reason(code: Code) -> Reason {
         Code::NotLeader => Reason::MastersUnavailable,
         Code::Timeout | Code::Unavailable => Reason::StoreUnreachable,
         Code::AlreadyExists => Reason::PathInUse,
+        Code::NotEmpty => Reason::DirtyFiles,
         Code::QuotaExceeded => Reason::LimitReached,
         _ => Reason::MountFailed,
     }

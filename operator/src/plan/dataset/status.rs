@@ -5,8 +5,10 @@ use crate::plan::{
     name::{Key, cluster_of, root},
     view,
 };
-use forebay_crds::{CacheStatus, Dataset, DatasetStatus, DatasetSummary, UnderStoreStatus};
-use forebay_proto::v1::MountUsage;
+use forebay_crds::{
+    CacheStatus, Dataset, DatasetStatus, DatasetSummary, DirtyStatus, UnderStoreStatus,
+};
+use forebay_proto::v1::{DirtyFiles, MountUsage};
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::{SignedDuration, Timestamp},
@@ -52,11 +54,33 @@ pub fn figures(dataset: &Dataset, usage: Option<&BTreeMap<String, MountUsage>>) 
     );
     let mut status = DatasetStatus {
         cache: Some(cache),
+        dirty: usage
+            .and_then(|usage| dirty(dataset, usage))
+            .map(|dirty| DirtyStatus {
+                files: view::sum([dirty.files]),
+                bytes: view::sum([dirty.bytes]),
+                since: Time(dirty.since()),
+                failed_files: view::sum([dirty.failed]),
+            }),
         under_store: Some(store),
         ..DatasetStatus::default()
     };
     status.summary = Some(DatasetSummary::of(&status));
     status
+}
+
+/// The dirty files of a Dataset, also in mounts that were removed from it.
+pub fn dirty(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<DirtyFiles> {
+    let root = root(&Key::of(dataset));
+    // '0' follows '/'.
+    let below = usage
+        .range(format!("{root}/")..format!("{root}0"))
+        .map(|(_, usage)| usage);
+    DirtyFiles::total(
+        below
+            .chain(usage.get(&root))
+            .filter_map(|usage| usage.dirty.clone()),
+    )
 }
 
 /// A message about the limits that the namespace of a Dataset has reached, if any.

@@ -372,6 +372,7 @@ mod tests {
         let mut dataset = dataset("team", &[]);
         dataset.spec.write = Some(Write {
             mode: WriteMode::Through,
+            copies: None,
             quota: None,
         });
         for (mode, writable) in [
@@ -463,6 +464,7 @@ mod tests {
         assert_eq!(reason(&refused), Some(Reason::ModeNotSupported));
         dataset.spec.write = Some(Write {
             mode: WriteMode::Through,
+            copies: None,
             quota: None,
         });
         let refused = decide(READ_ONLY, &dataset);

@@ -1,0 +1,138 @@
+//! The gRPC service for mounts with `write=back`. The masters know dirty files only from heartbeats.
+
+use crate::{
+    access::{
+        Authorizer,
+        node::{Need, join},
+        node_of, worker_of,
+    },
+    error::{Error, Result},
+    leader::{leadership::Leadership, term::LeaderTerm},
+    metrics::Metrics,
+    raft::proposer::Proposer,
+};
+use forebay_client::DraftRecord;
+use forebay_meta::Command;
+use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
+use forebay_types::{Code, Op, SetAttr, policy::is_within};
+use std::{sync::Arc, time::Instant};
+use tonic::{Request, Response, Status};
+
+pub(crate) struct WriteBackService {
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+/// The dirty files that may be below a path. `fresh`: including all that were closed before the call.
+async fn dirty(term: &LeaderTerm, path: &[u8], fresh: bool) -> Option<DirtyFiles> {
+    let overlaps = |other: &[u8]| is_within(other, path) || is_within(path, other);
+    let mut mounts = term.mounts.rows();
+    mounts.retain(|(_, mount)| mount.spec.is_writable() && overlaps(mount.spec.path.as_bytes()));
+    if mounts.iter().any(|(_, mount)| mount.spec.writes_back()) {
+        if fresh {
+            term.workers().reported().await;
+        } else {
+            term.workers().settled().await;
+        }
+    }
+    DirtyFiles::total(mounts.iter().flat_map(|(id, mount)| {
+        term.workers()
+            .dirty(*id, Instant::now())
+            .into_iter()
+            .filter(|dirty| {
+                let directory = dirty.prefix.strip_suffix(b"/");
+                directory.is_none_or(|directory| {
+                    overlaps(&join(mount.spec.path.clone().into(), directory))
+                })
+            })
+    }))
+}
+
+/// Fails with `NotEmpty` while there are dirty files below a path.
+pub(super) async fn require_clean(term: &LeaderTerm, path: &str) -> Result<()> {
+    match dirty(term, path.as_bytes(), true).await {
+        Some(dirty) => Err(Error::new(
+            Code::NotEmpty,
+            format!("{path} is busy: {dirty}"),
+        )),
+        None => Ok(()),
+    }
+}
+
+impl WriteBackService {
+    /// The worker is not trusted with the content: that is looked up in the under store.
+    async fn publish_record(&self, term: &LeaderTerm, record: Option<DraftRecord>) -> Result<()> {
+        let invalid = || {
+            Error::new(
+                Code::InvalidArgument,
+                "the record names no directory of a writable mount",
+            )
+        };
+        let record = record.ok_or_else(invalid)?;
+        let ((parent, name), meta) = (record.place.ok_or_else(invalid)?, term.namespace.meta());
+        let mount = meta
+            .dir_state(parent)?
+            .and_then(|state| meta.mount(state.mount?));
+        if !mount.is_some_and(|mount| mount.spec.is_writable() && !mount.spec.is_isolated()) {
+            return Err(invalid());
+        }
+        term.namespace.sync().compare_name(parent, &name).await?;
+        if let Some(found) = meta.lookup(parent, &name)?
+            && meta
+                .file_ref(found.ino)?
+                .is_some_and(|file| Some(file.fingerprint) == record.stored)
+        {
+            let attr = record.attr;
+            let set = SetAttr {
+                mode: Some(attr.mode),
+                uid: Some(attr.uid),
+                gid: Some(attr.gid),
+                mtime_ns: Some(attr.mtime_ns),
+            };
+            self.proposer
+                .propose(Command::Op(Op::SetAttr {
+                    ino: found.ino,
+                    set,
+                }))
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+#[tonic::async_trait]
+impl WriteBack for WriteBackService {
+    async fn dirty(
+        &self,
+        request: Request<v1::DirtyRequest>,
+    ) -> std::result::Result<Response<v1::DirtyResponse>, Status> {
+        self.metrics.call("Dirty");
+        let node = node_of(&request);
+        let v1::DirtyRequest { path, fresh } = request.into_inner();
+        let term = self.leadership.confirmed_term().await?;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            node.admit(Need::Read, &path).await?;
+        }
+        // The error may name a file of another volume.
+        let dirty = dirty(&term, &path, fresh).await.map(|dirty| DirtyFiles {
+            error: "see the status of the Dataset".to_owned(),
+            ..dirty
+        });
+        Ok(Response::new(v1::DirtyResponse { dirty }))
+    }
+
+    async fn publish(
+        &self,
+        request: Request<v1::DraftRow>,
+    ) -> std::result::Result<Response<v1::PublishDirtyResponse>, Status> {
+        self.metrics.call("Publish");
+        let term = self.leadership.confirmed_term().await?;
+        self.authorizer
+            .admit_worker(worker_of(&request).as_deref())?;
+        self.publish_record(&term, DraftRecord::read(request.into_inner()))
+            .await?;
+        Ok(Response::new(v1::PublishDirtyResponse {}))
+    }
+}

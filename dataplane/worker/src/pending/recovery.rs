@@ -1,0 +1,352 @@
+//! Finds dirty files whose owner is gone, and stores them.
+
+use super::table::{Entry, random_id};
+use crate::engine::Engine;
+use forebay_client::{DraftRecord, Master, Result, Upload};
+use forebay_proto::v1::{CheckDirtyResponse, DraftRow};
+use forebay_service::Shutdown;
+use forebay_types::Code;
+use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use std::{
+    collections::{BTreeMap, HashSet},
+    fs::File,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+/// How often owners are checked.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long an origin may be unreachable before its replicas are stored. A restart takes less.
+const TAKEOVER: Duration = Duration::from_secs(20);
+/// Orphans of a mount that are stored at the same time.
+const PARALLEL: usize = 8;
+/// How long an orphan waits after a failure.
+const RETRY: Duration = Duration::from_secs(5);
+/// How often a stopping worker logs what it waits for.
+const LOG_EVERY: u32 = 30;
+
+/// What a holder does with a replica.
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Keep,
+    Remove,
+    TakeOver,
+}
+
+/// `origin`: its response, or `None` after this much `silence`.
+fn judge(replica: &Entry, origin: Option<&CheckDirtyResponse>, silence: Duration) -> Verdict {
+    match origin {
+        Some(origin) if origin.kept.contains(&replica.row.id) => Verdict::Keep,
+        Some(origin) if origin.incarnation == replica.row.incarnation => Verdict::Remove,
+        None if silence < TAKEOVER => Verdict::Keep,
+        // It may have lost the file.
+        _ => Verdict::TakeOver,
+    }
+}
+
+/// Whether an orphan must wait for an earlier one: markers such as `_SUCCESS` follow their data.
+fn follows(file: &Entry, earlier: &Entry) -> bool {
+    file.size == 0
+        && file.mount() == earlier.mount()
+        && earlier.key().starts_with(file.directory(usize::MAX))
+}
+
+pub(crate) struct Recovery {
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) master: Master,
+    /// A FUSE host in this process resumes the files of this node itself.
+    pub(crate) is_embedded: bool,
+}
+
+impl Recovery {
+    /// To be called once the topology is known.
+    pub(crate) fn start(self, shutdown: &Shutdown) {
+        shutdown.spawn(async move {
+            tokio::join!(self.find_orphans(), self.store_orphans());
+        });
+    }
+
+    async fn find_orphans(&self) {
+        loop {
+            let entries = self
+                .engine
+                .pending
+                .lock()
+                .select(|entry| entry.row.is_replica || !self.is_embedded);
+            let (mut origins, mut unowned) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+            for entry in entries {
+                if entry.row.is_replica {
+                    origins.entry(entry.row.origin).or_default().push(entry);
+                } else if !entry.is_orphan
+                    && (self.is_unmounted(&entry) || self.is_unlocked(&entry).await)
+                {
+                    unowned.push(entry);
+                }
+            }
+            self.take_over(&unowned).await;
+            join_all(
+                origins
+                    .into_iter()
+                    .map(|(origin, replicas)| self.check_origin(origin, replicas)),
+            )
+            .await;
+            sleep(INTERVAL).await;
+        }
+    }
+
+    async fn is_unlocked(&self, entry: &Entry) -> bool {
+        let content = self.engine.open_pending(entry).await;
+        matches!(content, Ok(Some(content)) if content.try_lock().is_ok())
+    }
+
+    fn is_unmounted(&self, entry: &Entry) -> bool {
+        let view = self.engine.sources.view();
+        view.mounts
+            .get(&entry.mount())
+            .is_none_or(|mounted| mounted.spec().uri != entry.row.uri)
+    }
+
+    async fn check_origin(&self, origin: u64, replicas: Vec<Entry>) {
+        let (asked, ids) = (
+            Instant::now(),
+            replicas.iter().map(|entry| entry.row.id).collect(),
+        );
+        let response = self.engine.check(origin, ids).await;
+        let mut orphans = Vec::new();
+        for replica in replicas {
+            let since = replica.silent_since.unwrap_or(asked);
+            if let Some(entry) = self.engine.pending.lock().current(&replica) {
+                entry.silent_since = response.is_none().then_some(since);
+            }
+            match judge(&replica, response.as_ref(), since.elapsed()) {
+                Verdict::Keep => {}
+                Verdict::TakeOver => orphans.push(replica),
+                Verdict::Remove => {
+                    if let Err(error) = self.engine.forget_entry(&replica).await {
+                        tracing::warn!(%error, "cannot remove a replica");
+                    }
+                }
+            }
+        }
+        self.take_over(&orphans).await;
+    }
+
+    async fn take_over(&self, entries: &[Entry]) {
+        if entries.iter().all(|entry| entry.is_orphan) {
+            return;
+        }
+        let _alone = self.engine.takeover.write().await;
+        let mut table = self.engine.pending.lock();
+        for entry in entries {
+            if let Some(entry) = table.current(entry) {
+                entry.is_orphan = true;
+            }
+        }
+        tracing::info!(
+            files = entries.len(),
+            "storing dirty files whose owner is gone"
+        );
+    }
+
+    async fn store_orphans(&self) {
+        let (mut running, mut busy) = (FuturesUnordered::new(), HashSet::new());
+        loop {
+            let mut orphans = self.engine.pending.lock().select(|entry| entry.is_orphan);
+            let all = orphans.clone();
+            // Files that the store refuses must not hold up the others.
+            orphans.sort_by_key(|entry| entry.error.is_some());
+            for orphan in orphans {
+                let key = (orphan.mount(), orphan.content);
+                let mut earlier = all
+                    .iter()
+                    .take_while(|other| other.content != orphan.content);
+                if busy.iter().filter(|(mount, _)| *mount == key.0).count() < PARALLEL
+                    && !earlier.any(|other| follows(&orphan, other) && other.uploaded.is_none())
+                    && busy.insert(key)
+                {
+                    running.push(async move {
+                        if let Err(error) = self.recover(&orphan).await {
+                            tracing::warn!(%error, key = %orphan.key().escape_ascii(), "cannot store a dirty file; retrying");
+                            sleep(RETRY).await;
+                        }
+                        key
+                    });
+                }
+            }
+            tokio::select! {
+                Some(key) = running.next() => drop(busy.remove(&key)),
+                () = sleep(INTERVAL / 4) => {}
+            }
+        }
+    }
+
+    async fn recover(&self, orphan: &Entry) -> Result<()> {
+        let engine = &self.engine;
+        let record = orphan.row.file.clone().and_then(DraftRecord::read);
+        let (Some(content), Some(record)) = (engine.open_pending(orphan).await?, record) else {
+            return Ok(());
+        };
+        if self.is_obsolete(orphan).await {
+            return engine.forget_draft(content).await;
+        }
+        if self.is_unmounted(orphan) {
+            return self
+                .set_aside(content, record, "its under store was unmounted")
+                .await;
+        }
+        // After a power cut, the size of a file can be right although its bytes are not.
+        let row = &orphan.row;
+        let has_copies = row.is_replica || !row.holders.is_empty();
+        if has_copies
+            && !row.is_durable
+            && orphan.uploaded.is_none()
+            && Some(engine.digest(&content).await?) != row.digest
+        {
+            return self
+                .set_aside(
+                    content,
+                    record,
+                    "it differs from its other copies, which will be stored",
+                )
+                .await;
+        }
+        let stored = self.upload(&content, orphan, record).await?;
+        let publish = || {
+            let (mut client, file) = (self.master.write_back(), DraftRow::from(stored.clone()));
+            async move { client.publish(file).await }
+        };
+        match self.master.retrying("publish", publish).await {
+            Err(error) if error.code.is_transient() => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, key = %stored.key.escape_ascii(), "a stored file appears with the next sync");
+            }
+            Ok(_) => {}
+        }
+        engine.pending.lock().note_recovered(row.id);
+        engine.forget_draft(content).await
+    }
+
+    /// Whether there is a later content, or a holder has stored this one. Programs may have removed it since.
+    async fn is_obsolete(&self, orphan: &Entry) -> bool {
+        // One that was not replicated completely was never acknowledged.
+        let is_complete =
+            |other: &Entry| other.row.holders.is_empty() || other.row.digest.is_some();
+        let is_later = |other: &Entry| {
+            other.mount() == orphan.mount() && other.supersedes(orphan) && is_complete(other)
+        };
+        if self.engine.pending.lock().entries.values().any(is_later) {
+            return true;
+        }
+        let checks = orphan
+            .row
+            .holders
+            .iter()
+            .map(|holder| self.engine.check(*holder, vec![orphan.row.id]));
+        join_all(checks)
+            .await
+            .iter()
+            .flatten()
+            .any(|holder| !holder.recovered.is_empty())
+    }
+
+    /// Returns the record with what the under store has now.
+    async fn upload(
+        &self,
+        content: &Arc<File>,
+        orphan: &Entry,
+        mut record: DraftRecord,
+    ) -> Result<DraftRecord> {
+        let upload = |record: &DraftRecord| {
+            let to = Upload {
+                mount: record.mount,
+                key: record.key.clone(),
+                replaces: record.stored.clone(),
+                is_streamed: false,
+            };
+            self.engine.upload(content.clone(), to)
+        };
+        let stored = match orphan.uploaded.clone() {
+            Some(stored) => Ok(stored),
+            None => upload(&record).await,
+        };
+        record.stored = Some(match stored {
+            Err(error) if error.code == Code::Stale => {
+                record = record.beside().ok_or(error)?;
+                tracing::warn!(kept = %record.key.escape_ascii(), "another program has changed a dirty file in the under store: both are kept");
+                upload(&record).await?
+            }
+            stored => stored?,
+        });
+        Ok(record)
+    }
+
+    /// Moves a file to `unsent/`, and leaves its replicas to their holders.
+    async fn set_aside(&self, content: Arc<File>, record: DraftRecord, why: &str) -> Result<()> {
+        if let Some((_, name)) = record.place {
+            let kept = self.engine.rescue(content.clone(), name).await?;
+            tracing::error!(key = %record.key.escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
+        }
+        self.engine.pending.lock().incarnation = random_id();
+        self.engine.remove_pending(content).await
+    }
+}
+
+impl Engine {
+    /// Accepts no more dirty files, and waits until the under stores have all of them. Needs no master.
+    pub(crate) async fn drain(&self) {
+        self.pending.lock().is_draining = true;
+        for round in 0.. {
+            let Some(dirty) = self.pending.lock().total() else {
+                return;
+            };
+            if round % LOG_EVERY == 0 {
+                tracing::info!("not stopping yet: {dirty}");
+            }
+            // Their owners get a moment to publish them.
+            let uploaded = self.pending.lock().select(|entry| entry.uploaded.is_some());
+            sleep(INTERVAL).await;
+            for entry in uploaded {
+                let is_same = self
+                    .pending
+                    .lock()
+                    .current(&entry)
+                    .is_some_and(|now| now.uploaded.is_some());
+                if is_same && let Err(error) = self.forget_entry(&entry).await {
+                    tracing::warn!(%error, "cannot remove a file that the under store has");
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pending::table::tests::entry;
+
+    #[test]
+    fn a_replica_is_removed_only_if_its_origin_cannot_have_lost_the_file() {
+        let answer = |incarnation, kept: &[u64]| {
+            Some(CheckDirtyResponse {
+                incarnation,
+                kept: kept.to_vec(),
+                ..CheckDirtyResponse::default()
+            })
+        };
+        for (origin, silence, verdict) in [
+            (answer(0, &[0]), Duration::ZERO, Verdict::Keep),
+            (answer(1, &[0]), TAKEOVER, Verdict::Keep),
+            (answer(0, &[]), Duration::ZERO, Verdict::Remove),
+            (answer(1, &[]), Duration::ZERO, Verdict::TakeOver),
+            (None, TAKEOVER / 2, Verdict::Keep),
+            (None, TAKEOVER, Verdict::TakeOver),
+        ] {
+            assert_eq!(
+                judge(&entry("a", 1), origin.as_ref(), silence),
+                verdict,
+                "{origin:?}"
+            );
+        }
+    }
+}

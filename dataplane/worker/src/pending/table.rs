@@ -1,0 +1,209 @@
+//! The dirty files of a worker in memory. Their records on disk are the truth; the rest ends with the process.
+
+use bytes::Bytes;
+use forebay_cache::ContentId;
+use forebay_proto::v1::{DirtyFiles, PendingFile};
+use forebay_types::{Fingerprint, MountId};
+use std::{
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    hash::{BuildHasher as _, RandomState},
+    time::Instant,
+};
+
+/// Most directories of a mount in a heartbeat, and their greatest depth.
+const MAX_DIRECTORIES: usize = 32;
+const MAX_DEPTH: usize = 8;
+/// Recovered replicas that are remembered for the return of their origin.
+const MAX_RECOVERED: usize = 16_384;
+
+/// A dirty file of this node, or a replica.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(super) content: ContentId,
+    pub(super) row: PendingFile,
+    pub(super) size: u64,
+    /// What the under store has since an upload of this content.
+    pub(super) uploaded: Option<Fingerprint>,
+    /// Why its last upload failed.
+    pub(super) error: Option<String>,
+    /// Since when the origin of a replica has not answered.
+    pub(super) silent_since: Option<Instant>,
+    /// Its owner is gone, so this worker stores it. It no longer changes.
+    pub(super) is_orphan: bool,
+}
+
+impl Entry {
+    pub(super) fn new(content: ContentId, row: PendingFile, size: u64) -> Entry {
+        Entry {
+            content,
+            row,
+            size,
+            uploaded: None,
+            error: None,
+            silent_since: None,
+            is_orphan: false,
+        }
+    }
+
+    pub(super) fn mount(&self) -> MountId {
+        MountId(self.row.file.as_ref().map_or(0, |file| file.mount))
+    }
+
+    pub(super) fn key(&self) -> &[u8] {
+        self.row.file.as_ref().map_or(&[], |file| &file.key)
+    }
+
+    /// The key of its directory with the slash, cut to `depth` names.
+    pub(super) fn directory(&self, depth: usize) -> &[u8] {
+        let slashes = (1..).zip(self.key()).filter(|(_, byte)| **byte == b'/');
+        &self.key()[..slashes.take(depth).last().map_or(0, |(end, _)| end)]
+    }
+
+    /// Whether it was written later under the same key on the same node.
+    pub(super) fn supersedes(&self, other: &Entry) -> bool {
+        self.row.number > other.row.number
+            && (self.key(), &self.row.uri, self.row.origin)
+                == (other.key(), &other.row.uri, other.row.origin)
+    }
+
+    pub(super) fn dirty(&self) -> DirtyFiles {
+        let counts = !self.row.is_replica || self.is_orphan || self.silent_since.is_some();
+        DirtyFiles {
+            prefix: Bytes::new(),
+            files: counts.into(),
+            bytes: if counts { self.size } else { 0 },
+            oldest_ns: self.row.since_ns,
+            newest_ns: self.row.since_ns,
+            failed: self.error.is_some().into(),
+            error: self.error.clone().unwrap_or_default(),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Table {
+    pub(super) entries: HashMap<ContentId, Entry>,
+    /// The number of the next record.
+    pub(super) next: u64,
+    /// Changes whenever files may have been lost. Until then, a missing file was stored or removed.
+    pub(super) incarnation: u64,
+    pub(super) recovered: VecDeque<u64>,
+    /// The worker is stopping, and accepts no more.
+    pub(super) is_draining: bool,
+}
+
+pub(super) fn random_id() -> u64 {
+    RandomState::new().hash_one(0)
+}
+
+impl Default for Table {
+    fn default() -> Table {
+        Table {
+            entries: HashMap::new(),
+            next: 0,
+            incarnation: random_id(),
+            recovered: VecDeque::new(),
+            is_draining: false,
+        }
+    }
+}
+
+impl Table {
+    /// The matching entries, in the order in which they were first kept.
+    pub(super) fn select(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+        let mut found: Vec<_> = self
+            .entries
+            .values()
+            .filter(|entry| is_wanted(entry))
+            .cloned()
+            .collect();
+        found.sort_by_key(|entry| (entry.row.since_ns, entry.row.number));
+        found
+    }
+
+    /// The current state of an entry. Inode numbers are reused, ids are not.
+    pub(super) fn current(&mut self, of: &Entry) -> Option<&mut Entry> {
+        self.entries
+            .get_mut(&of.content)
+            .filter(|entry| entry.row.id == of.row.id)
+    }
+
+    pub(super) fn note_recovered(&mut self, id: u64) {
+        self.recovered.push_front(id);
+        self.recovered.truncate(MAX_RECOVERED);
+    }
+
+    pub(crate) fn total(&self) -> Option<DirtyFiles> {
+        DirtyFiles::total(self.entries.values().map(Entry::dirty))
+    }
+
+    /// The dirty files of each mount, by directories that are as deep as their number allows.
+    pub(crate) fn report(&self) -> BTreeMap<MountId, Vec<DirtyFiles>> {
+        let mut mounts = BTreeMap::<_, Vec<_>>::new();
+        for entry in self.entries.values() {
+            mounts.entry(entry.mount()).or_default().push(entry);
+        }
+        mounts
+            .into_iter()
+            .map(|(mount, entries)| (mount, by_directory(entries)))
+            .collect()
+    }
+}
+
+fn by_directory(mut entries: Vec<&Entry>) -> Vec<DirtyFiles> {
+    let count = |depth| {
+        entries
+            .iter()
+            .map(|entry| entry.directory(depth))
+            .collect::<HashSet<_>>()
+            .len()
+    };
+    let depth = (1..=MAX_DEPTH)
+        .rfind(|depth| count(*depth) <= MAX_DIRECTORIES)
+        .unwrap_or(0);
+    entries.sort_by_key(|entry| entry.directory(depth));
+    let groups = entries.chunk_by(|a, b| a.directory(depth) == b.directory(depth));
+    let sum = |group: &[&Entry]| {
+        Some(DirtyFiles {
+            prefix: Bytes::copy_from_slice(group[0].directory(depth)),
+            ..DirtyFiles::total(group.iter().map(|entry| entry.dirty()))?
+        })
+    };
+    groups.filter_map(sum).collect()
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use forebay_proto::v1::DraftRow;
+
+    pub(crate) fn entry(key: &str, size: u64) -> Entry {
+        let file = Some(DraftRow {
+            key: key.to_owned().into(),
+            ..DraftRow::default()
+        });
+        let content = ContentId::of(&tempfile::tempfile().unwrap()).unwrap();
+        Entry::new(
+            content,
+            PendingFile {
+                file,
+                ..PendingFile::default()
+            },
+            size,
+        )
+    }
+
+    #[test]
+    fn many_directories_are_reported_by_their_parents() {
+        let keys = (0..40)
+            .map(|n| format!("ns/a/{n}/file"))
+            .chain(["ns/b/file".into(), "top".into()]);
+        let entries: Vec<_> = keys.map(|key| entry(&key, 10)).collect();
+        let report = by_directory(entries.iter().collect());
+        let report: Vec<_> = report
+            .iter()
+            .map(|dirty| (&dirty.prefix[..], dirty.bytes))
+            .collect();
+        assert_eq!(report, [(&b""[..], 10), (b"ns/a/", 400), (b"ns/b/", 10)]);
+    }
+}

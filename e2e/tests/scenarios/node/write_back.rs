@@ -1,0 +1,337 @@
+//! `write=back` in a cluster: what was closed or synced reaches the under store, whichever part is lost.
+
+use super::{
+    writing::{writable_volume, write_while_replaced},
+    *,
+};
+use forebay_proto::v1::{AwaitRequest, DirtyFiles, DirtyRequest};
+use forebay_testkit::{
+    http::{get, metric},
+    process::{Member, wait_for_end},
+    s3::{Backend as _, Effect, Fault, FaultHandle, Op},
+};
+use std::{
+    io::{BufRead as _, BufReader, Write as _},
+    os::unix::fs::MetadataExt as _,
+    process::{Child, Command, Stdio},
+};
+
+/// Includes the time after which a holder takes over.
+const RECOVERY: Duration = Duration::from_mins(1);
+
+/// Python in the volume, which runs one line at a time. The test itself must not have files open while it starts processes.
+struct Program(Child);
+
+impl Program {
+    fn start(at: &Path) -> Program {
+        let script = "
+import os, sys
+os.chdir(sys.argv[1])
+def write(name, data):
+    with open(name, 'wb') as file:
+        file.write(data)
+for line in sys.stdin:
+    exec(line)
+    print(flush=True)
+";
+        let mut python = Command::new("python3");
+        Program(
+            python
+                .args(["-c", script])
+                .arg(at)
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap(),
+        )
+    }
+
+    fn run(&mut self, line: &str) {
+        writeln!(self.0.stdin.as_mut().unwrap(), "{line}").unwrap();
+        let done = BufReader::new(self.0.stdout.as_mut().unwrap())
+            .lines()
+            .next();
+        assert!(done.is_some(), "{line} failed");
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+    }
+}
+
+/// A node with a volume, in a cluster of two workers.
+fn start() -> (Node, PathBuf) {
+    let node = Node::with_workers(2);
+    let at = writable_volume(&node, "back");
+    node.await_workers();
+    (node, at)
+}
+
+impl Node {
+    fn worker(&self, n: usize) -> &Member {
+        self.playground.role("worker").nth(n).unwrap()
+    }
+
+    fn gauge(&self, worker: usize, name: &str) -> u64 {
+        let (_, metrics) = get(&self.worker(worker).http, "/metrics").unwrap();
+        metric(&metrics, &format!("forebay_worker_{name}")) as u64
+    }
+
+    fn await_workers(&self) {
+        eventually("the workers know each other", PATIENCE, || {
+            (0..2).all(|n| self.gauge(n, "cluster_workers") == 2)
+        });
+    }
+
+    fn signal_worker(&self, n: usize, signal: Signal) {
+        let pid = self.worker(n).pid;
+        kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
+        if signal == Signal::KILL {
+            wait_for_end(pid, PATIENCE).unwrap();
+        }
+    }
+
+    fn restart_worker(&self, n: usize) -> Running {
+        let key = self.world.dir.path().join("key");
+        let command = Forebay::new("worker")
+            .unwrap()
+            .env("FOREBAY_SEAL_KEY", key.to_str().unwrap());
+        let mut worker = command
+            .arg("--config")
+            .arg(&self.worker(n).config)
+            .spawn()
+            .unwrap();
+        worker.line(PATIENCE).unwrap();
+        worker
+    }
+
+    /// Kills all processes of the node. The new FUSE host stands for that of another node.
+    fn lose(&mut self) {
+        self.signal_worker(0, Signal::KILL);
+        self.process.kill();
+        self.keeper.kill();
+        self.keeper = start_keeper(self.world.dir.path());
+        self.process = start_host(self.world.dir.path());
+    }
+
+    fn cache(&self, worker: usize, directory: &str) -> PathBuf {
+        self.world
+            .dir
+            .path()
+            .join(format!("pg/worker-{worker}/cache/{directory}"))
+    }
+
+    fn refuse_uploads(&self, prefix: &str) -> FaultHandle {
+        self.world.server.inject(
+            Fault::new(Effect::AccessDenied)
+                .on(Op::Put)
+                .below(&format!("x/{prefix}")),
+        )
+    }
+
+    fn object(&self, name: &str) -> Option<Vec<u8>> {
+        let found = self.world.store.open(BUCKET, &format!("x/{name}")).ok()?;
+        Some(found.content.bytes(0..found.meta.size).unwrap())
+    }
+
+    fn await_object(&self, name: &str, content: &[u8]) {
+        eventually(&format!("{name} is stored"), RECOVERY, || {
+            self.object(name).as_deref() == Some(content)
+        });
+    }
+
+    fn await_clean(&self) {
+        eventually("no worker has dirty files", RECOVERY, || {
+            (0..2).all(|n| names(&self.cache(n, "pending")).is_empty())
+        });
+    }
+
+    fn dirty(&self, path: &'static str) -> Option<DirtyFiles> {
+        let request = DirtyRequest {
+            path: path.into(),
+            fresh: true,
+        };
+        self.runtime
+            .block_on(self.master.write_back().dirty(request))
+            .unwrap()
+            .into_inner()
+            .dirty
+    }
+}
+
+fn pod_of(volume: &str) -> AwaitRequest {
+    AwaitRequest {
+        id: volume.to_owned(),
+        ..AwaitRequest::default()
+    }
+}
+
+#[test]
+fn programs_write_on_while_the_fuse_host_is_replaced() {
+    let (node, at) = start();
+    write_while_replaced(node, &at);
+}
+
+#[test]
+fn another_worker_stores_the_files_of_a_lost_node() {
+    let (mut node, at) = start();
+    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    program.run(
+        "write('tmp', b'weights' * 3_000_000); os.chmod('tmp', 0o600); os.rename('tmp', 'model')",
+    );
+    program.run(
+        "write('latest', b'1'); write('latest', b'2'); write('junk', b'x'); os.remove('junk')",
+    );
+    program.run("log = open('log', 'wb', 0); log.write(b'synced'); os.fsync(log.fileno()); log.write(b', not synced')");
+    program.run("write('_SUCCESS', b''); never = open('never', 'wb', 0); never.write(b'closed')");
+    node.lose();
+    let slow = node.refuse_uploads("model");
+    refusal.lift();
+    node.await_object("latest", b"2");
+    assert!(slow.wait_for_hits(2, RECOVERY));
+    assert_eq!(node.object("_SUCCESS"), None);
+    slow.lift();
+
+    // The next pod starts when it can see everything, although the mount is never synced.
+    let socket = node.world.dir.path().join("pg/w1.sock");
+    let volume = Volume {
+        writable: true,
+        worker_socket: socket.display().to_string(),
+        ..node.volume("2", "/ns/x")
+    };
+    let at = node.attach(&volume).unwrap();
+    node.runtime
+        .block_on(node.host.clone().await_writers(pod_of("2")))
+        .unwrap();
+    assert_eq!(names(&at), ["_SUCCESS", "latest", "log", "model"]);
+    assert_eq!(fs::metadata(at.join("model")).unwrap().mode(), 0o100_600);
+    assert!(node.object("model").unwrap() == b"weights".repeat(3_000_000));
+    assert_eq!(node.object("log").unwrap(), b"synced");
+
+    // The node returns, and undoes nothing.
+    Program::start(&at).run("os.remove('model'); write('latest', b'3')");
+    assert_eq!(
+        node.object("latest").unwrap(),
+        b"3",
+        "a single worker writes through"
+    );
+    let _worker = node.restart_worker(0);
+    node.await_clean();
+    assert_eq!(names(&at), ["_SUCCESS", "latest", "log"]);
+    assert_eq!(
+        (node.object("model"), node.object("latest").unwrap()),
+        (None, b"3".into())
+    );
+}
+
+#[test]
+fn a_restarted_node_stores_its_files_and_leaves_damaged_ones_to_the_holder() {
+    let (mut node, at) = start();
+    let refusal = node.refuse_uploads("");
+    Program::start(&at).run("for name in 'whole', 'torn', 'lost': write(name, name.encode())");
+    node.lose();
+    for name in names(&node.cache(0, "pending")) {
+        let path = node.cache(0, "pending").join(name);
+        match &fs::read(&path).unwrap()[..] {
+            b"torn" => fs::write(path, [0; 4]).unwrap(),
+            b"lost" => fs::remove_file(path).unwrap(),
+            _ => {}
+        }
+    }
+    let _worker = node.restart_worker(0);
+    refusal.lift();
+    for name in ["whole", "torn", "lost"] {
+        node.await_object(name, name.as_bytes());
+    }
+}
+
+#[test]
+fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
+    let (node, at) = start();
+    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    program.run("write('latest', b'1'); log = open('log', 'wb', 0); log.write(b'one'); os.fsync(log.fileno())");
+    program.run("latest = open('latest', 'wb', 0); latest.write(b'2'); log.write(b', two')");
+    node.signal_worker(0, Signal::STOP);
+    refusal.lift();
+    node.await_object("log", b"one");
+    node.await_object("latest", b"1");
+    node.signal_worker(0, Signal::CONT);
+    program.run("latest.close(); log.close()");
+    node.await_object("log", b"one, two");
+    node.await_object("latest", b"2");
+    node.await_clean();
+    assert_eq!(names(&at), ["latest", "log"]);
+}
+
+#[test]
+fn files_that_stay_open_are_stored_as_they_were_acknowledged() {
+    let (mut node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("log = open('log', 'wb', 0); log.write(b'one'); os.fsync(log.fileno())");
+    program.run("write('model', b'whole'); model = open('model', 'wb', 0); model.write(b'half')");
+    node.replace_host(true);
+    node.await_object("log", b"one");
+    node.await_object("model", b"whole");
+    node.await_clean();
+    program.run("log.write(b', two'); log.close(); model.write(b' and half'); model.close()");
+    node.runtime
+        .block_on(node.host.clone().await_uploads(pod_of("1")))
+        .unwrap();
+    assert_eq!(node.object("log").unwrap(), b"one, two");
+    assert_eq!(node.object("model").unwrap(), b"half and half");
+    assert_eq!(names(&at), ["log", "model"]);
+}
+
+#[test]
+fn unmounting_and_stopping_wait_for_dirty_files_and_say_so() {
+    let (node, at) = start();
+    let refusal = node.refuse_uploads("a/file");
+    Program::start(&at).run("os.mkdir('a'); write('a/file', b'precious')");
+    eventually("the failure is counted", PATIENCE, || {
+        node.gauge(0, "dirty_failed_files") == 1
+    });
+    assert_eq!([0, 1].map(|n| node.gauge(n, "dirty_bytes")), [8, 0]);
+    assert_eq!(node.dirty("/ns/x/a").map(|dirty| dirty.bytes), Some(8));
+    assert_eq!(node.dirty("/ns/x/b"), None);
+    let unmounted = node.runtime.block_on(node.master.unmount("/ns/x", false));
+    let replaced = node.mount("/ns/x", "y", &node.world.credentials.secret_key, "back");
+    for error in [unmounted.unwrap_err(), replaced.unwrap_err()] {
+        assert!(
+            error.message.contains("1 file (8 B) has been waiting"),
+            "{error}"
+        );
+    }
+    node.detach("1");
+    for n in 0..2 {
+        node.signal_worker(n, Signal::TERM);
+        eventually("the worker waits", PATIENCE, || {
+            fs::read_to_string(&node.worker(n).log)
+                .unwrap()
+                .contains("not stopping yet")
+        });
+    }
+    refusal.lift();
+    for n in 0..2 {
+        wait_for_end(node.worker(n).pid, PATIENCE).unwrap();
+    }
+    assert_eq!(node.object("a/file").unwrap(), b"precious");
+    node.await_clean();
+}
+
+#[test]
+fn a_forced_unmount_sets_dirty_files_aside() {
+    let (node, at) = start();
+    let _refusal = node.refuse_uploads("");
+    Program::start(&at).run("write('file', b'precious')");
+    node.runtime
+        .block_on(node.master.unmount("/ns/x", true))
+        .unwrap();
+    node.await_clean();
+    let unsent = node.cache(0, "unsent");
+    assert_eq!(
+        fs::read(unsent.join(&names(&unsent)[0]).join("file")).unwrap(),
+        b"precious"
+    );
+}
