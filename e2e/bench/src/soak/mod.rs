@@ -1,5 +1,6 @@
 //! Two clusters under pressure of eviction, readers on two nodes, and faults of everything around them: no
-//! reader may see wrong bytes, miss a name, or feel a fault that concerns somebody else.
+//! reader may see wrong bytes, miss a name, or feel a fault that concerns somebody else. Programs write in both
+//! modes meanwhile, and the stores must end up with everything that was acknowledged.
 //!
 //! The clusters share the keeper and the FUSE host of each node, as on Kubernetes. Every dataset has a store of
 //! its own, in this process, whose [`history`] is known: bytes follow from the number of a version, so readers
@@ -9,6 +10,7 @@
 
 mod fault;
 mod history;
+mod ledger;
 mod mapping;
 mod place;
 mod reader;

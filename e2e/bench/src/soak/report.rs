@@ -2,6 +2,7 @@
 
 use super::{
     fault::Kind,
+    ledger::Written,
     resources::Resources,
     scene::{Broken, Promise},
     tally::{Action, Concerned, Count, Tally, errno_name},
@@ -19,6 +20,7 @@ pub struct Report {
     pub took: Duration,
     pub(super) faults: BTreeMap<Kind, u64>,
     pub(super) tally: Tally,
+    pub(super) written: Written,
     pub(super) start: Resources,
     pub(super) end: Resources,
     pub(super) broken: BTreeMap<Promise, Broken>,
@@ -89,6 +91,7 @@ impl Report {
             "seed": self.seed,
             "seconds": self.took.as_secs_f64(),
             "actions": actions,
+            "written": self.written,
             "faults": faults.collect::<Vec<_>>(),
             "errors": errors.collect::<serde_json::Map<_, _>>(),
             "cold_reads": {
@@ -181,6 +184,16 @@ impl Report {
         println!(
             "errors: {}",
             if errors.is_empty() { "none" } else { &errors }
+        );
+        let Written {
+            files,
+            bytes,
+            failed,
+            reappeared,
+        } = self.written;
+        println!(
+            "written: {files} files ({} MiB) verified, {failed} with a failed call, {reappeared} reappeared",
+            bytes >> 20
         );
         for (promise, broken) in &self.broken {
             println!(

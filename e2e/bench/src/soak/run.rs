@@ -3,6 +3,7 @@
 use super::{
     fault::{Fault, Kind, Planned, schedule},
     history::{Time, length},
+    ledger::{Ledger, Written},
     place::{Dataset, Volume},
     reader::{Habit, Reader},
     report::Report,
@@ -66,6 +67,8 @@ pub fn run(dir: &Path, plan: &Plan, say: &dyn Fn(&str)) -> anyhow::Result<Report
 
     let begun = scene.now();
     let crowd = Crowd::gather(&scene, &stage, &mut rng)?;
+    let ledgers = Volume::all().map(|volume| Ledger::start(dir, &stage, volume, rng.random()));
+    let mut ledgers = ledgers.collect::<anyhow::Result<Vec<_>>>()?;
     let end = begun + Duration::from_secs(plan.seconds);
     let kinds = if plan.only.is_empty() {
         &Kind::ALL[..]
@@ -78,9 +81,14 @@ pub fn run(dir: &Path, plan: &Plan, say: &dyn Fn(&str)) -> anyhow::Result<Report
     wait_until(&scene, end);
     say("no more faults: comparing everything with the stores");
     crowd.leave(&scene)?;
+    ledgers.iter_mut().try_for_each(Ledger::close)?;
     // Nothing changes any more: everything must be seen as it is.
     thread::sleep(SETTLE);
     read_all(&scene, &stage, &mut rng)?;
+    let mut written = Written::default();
+    for ledger in &ledgers {
+        ledger.compare(&scene, &stage, &mut written)?;
+    }
 
     say("waiting until what was taken is given back");
     let mut end = returned(&scene, &stage, |now| now.growth(&start));
@@ -103,6 +111,7 @@ pub fn run(dir: &Path, plan: &Plan, say: &dyn Fn(&str)) -> anyhow::Result<Report
         took: scene.now(),
         faults,
         tally,
+        written,
         start,
         end,
         broken: scene.broken(),

@@ -22,6 +22,8 @@ const DESCRIBED: u64 = 5;
 pub(super) enum Promise {
     /// Bytes are those of the version that was opened.
     Bytes,
+    /// The store gets what was closed.
+    Acknowledged,
     /// A name that the store has is there.
     Names,
     /// Nothing older than the sync interval is shown.
@@ -41,6 +43,7 @@ impl Promise {
     pub(super) fn broken(self) -> String {
         let what = match self {
             Promise::Bytes => "wrong bytes",
+            Promise::Acknowledged => "lost writes",
             Promise::Names => "lost names",
             Promise::Fresh => "old state",
             Promise::Errors(errno) => return format!("unexcused {}", errno_name(errno)),

@@ -2,6 +2,7 @@
 
 use super::{
     fault::{Fault, Kind, Place},
+    ledger::WRITTEN,
     place::{CLUSTERS, Dataset, MASTERS, NODES, Volume},
     store::Store,
     timeline::SYNC,
@@ -9,14 +10,14 @@ use super::{
 use anyhow::Context;
 use forebay_client::Master;
 use forebay_proto::v1::{
-    AttachRequest, DetachRequest, Volume as Wanted, fuse_host_client::FuseHostClient,
+    AttachRequest, AwaitRequest, DetachRequest, Volume as Wanted, fuse_host_client::FuseHostClient,
 };
 use forebay_rpc::Dialer;
 use forebay_testkit::{
     daemon::Daemon,
     interrupt::Entered,
     node::{self, NodeFiles},
-    process::{Forebay, Playground, detach},
+    process::{Forebay, Playground, detach, wait_for_end},
     s3::{self, Effect, FaultHandle},
 };
 use forebay_types::{Address, Addresses, MountSpec, SyncPolicy};
@@ -38,6 +39,8 @@ use tonic::transport::Channel;
 const TIER_MIB: u64 = 24;
 /// Its disk.
 const DISK_MIB: u64 = 64;
+/// How long a stopping worker may wait for its dirty files.
+const DRAIN: Duration = Duration::from_secs(3);
 /// How long attaching a volume may take.
 const ATTACH: Duration = Duration::from_mins(1);
 
@@ -111,7 +114,8 @@ impl Drop for MountPoint {
 }
 
 struct Node {
-    volumes: BTreeMap<Volume, MountPoint>,
+    /// Each once to read, and once to write.
+    volumes: BTreeMap<(Volume, bool), MountPoint>,
     host: Daemon,
     _keeper: Daemon,
     files: NodeFiles,
@@ -146,7 +150,8 @@ impl Stage {
             in_force: Vec::new(),
         };
         for dataset in Dataset::all() {
-            stage.mount(dataset)?;
+            stage.mount(dataset, false)?;
+            stage.mount(dataset, true)?;
         }
         for number in 0..NODES {
             let node = stage.start_node(dir, number)?;
@@ -156,21 +161,26 @@ impl Stage {
     }
 
     /// Mounts a dataset in the tree of its cluster, as the operator does.
-    fn mount(&self, dataset: Dataset) -> anyhow::Result<()> {
-        let name = dataset.name();
+    fn mount(&self, dataset: Dataset, writable: bool) -> anyhow::Result<()> {
+        let (mode, prefix) = if writable {
+            (["through", "back"][dataset.number], WRITTEN)
+        } else {
+            ("off", "")
+        };
         let endpoint = self.store(dataset).server.endpoint.as_str();
         let options = [
             ("endpoint", endpoint),
             ("path_style", "true"),
             ("anonymous", "true"),
+            ("write", mode),
             // Short, so that a store that hangs for seconds is one that does not answer.
             ("request_timeout", "5s"),
             ("idle_timeout", "5s"),
         ];
         let options = options.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let spec = MountSpec {
-            path: format!("/{name}"),
-            uri: format!("s3://{name}"),
+            path: format!("/{}", name(dataset, writable)),
+            uri: format!("s3://{dataset}/{prefix}"),
             options: options.into(),
             sync: SyncPolicy::Interval(SYNC),
             credentials: None,
@@ -201,19 +211,20 @@ impl Stage {
             _keeper: keeper,
             files,
         };
-        for volume in Volume::all().filter(|volume| volume.node == number) {
-            let at = dir.join(volume.dataset.name());
+        let volumes = Volume::all().filter(|volume| volume.node == number);
+        for (volume, writable) in volumes.flat_map(|volume| [(volume, false), (volume, true)]) {
+            let at = dir.join(name(volume.dataset, writable));
             fs::create_dir(&at)?;
             // Before it is attached: whatever comes of that is unmounted.
             let entered = Entered::mount(&at);
             node.volumes.insert(
-                volume,
+                (volume, writable),
                 MountPoint {
                     at,
                     _entered: entered,
                 },
             );
-            self.attach(&node, volume)?;
+            self.attach(&node, volume, writable)?;
         }
         Ok(node)
     }
@@ -223,15 +234,15 @@ impl Stage {
         FuseHostClient::new(Dialer::new().channel(&Address::Unix(node.files.socket.clone())))
     }
 
-    fn attach(&self, node: &Node, volume: Volume) -> anyhow::Result<()> {
+    fn attach(&self, node: &Node, volume: Volume, writable: bool) -> anyhow::Result<()> {
         let cluster = &self.clusters[volume.dataset.cluster];
         let wanted = Wanted {
-            id: volume.dataset.name(),
+            id: name(volume.dataset, writable),
             masters: cluster.addresses.clone(),
-            path: format!("/{}", volume.dataset.name()),
+            path: format!("/{}", name(volume.dataset, writable)),
             worker_socket: cluster.sockets[volume.node].display().to_string(),
-            mount_point: node.volumes[&volume].at.display().to_string(),
-            writable: false,
+            mount_point: node.volumes[&(volume, writable)].at.display().to_string(),
+            writable,
         };
         let mut host = self.host(node);
         let request = AttachRequest {
@@ -249,9 +260,9 @@ impl Stage {
     /// Unmounts all volumes.
     pub(super) fn detach(&self) -> anyhow::Result<()> {
         for node in &self.nodes {
-            for volume in node.volumes.keys() {
+            for &(volume, writable) in node.volumes.keys() {
                 let mut host = self.host(node);
-                let id = volume.dataset.name();
+                let id = name(volume.dataset, writable);
                 let detached = self.runtime.block_on(host.detach(DetachRequest { id }));
                 detached.with_context(|| format!("cannot detach {volume}"))?;
             }
@@ -261,7 +272,27 @@ impl Stage {
 
     /// Where a volume is mounted.
     pub(super) fn mount_point(&self, volume: Volume) -> &Path {
-        &self.nodes[volume.node].volumes[&volume].at
+        &self.nodes[volume.node].volumes[&(volume, false)].at
+    }
+
+    pub(super) fn writable_mount_point(&self, volume: Volume) -> &Path {
+        &self.nodes[volume.node].volumes[&(volume, true)].at
+    }
+
+    /// Waits until the store has what was written. A failed upload is retried after up to a minute.
+    pub(super) fn await_uploads(&self, volume: Volume) -> anyhow::Result<()> {
+        let request = AwaitRequest {
+            id: name(volume.dataset, true),
+            ..AwaitRequest::default()
+        };
+        let wait = || {
+            self.runtime.block_on(
+                self.host(&self.nodes[volume.node])
+                    .await_writers(request.clone()),
+            )
+        };
+        wait().or_else(|_| wait()).or_else(|_| wait())?;
+        Ok(())
     }
 
     /// The store of a dataset.
@@ -338,6 +369,12 @@ impl Stage {
                     daemon.signal(signal)?;
                 }
                 for daemon in &daemons {
+                    // It would wait for a store with a fault, which cannot be lifted meanwhile.
+                    if fault.kind == Kind::RestartWorker
+                        && wait_for_end(daemon.pid(), DRAIN).is_err()
+                    {
+                        daemon.signal(signal)?;
+                    }
                     daemon.wait_for_end()?;
                 }
                 Undo::Start
@@ -409,6 +446,15 @@ impl Drop for Stage {
                 }
             }
         }
+    }
+}
+
+/// The name of a mount and of its volumes.
+fn name(dataset: Dataset, writable: bool) -> String {
+    if writable {
+        format!("{dataset}-{WRITTEN}")
+    } else {
+        dataset.name()
     }
 }
 

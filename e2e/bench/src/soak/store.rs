@@ -67,6 +67,11 @@ impl Store {
         Ok(store)
     }
 
+    pub(super) fn get(&self, key: &str) -> Option<Vec<u8>> {
+        let found = self.objects.open(&self.dataset.name(), key).ok()?;
+        found.content.bytes(0..found.meta.size).ok()
+    }
+
     /// A program that changes the bucket.
     pub(super) fn writer(&self, seed: u64) -> Writer {
         Writer {
