@@ -285,6 +285,7 @@ impl Operator {
             started: clock::now(),
         });
         let claim = Arc::new(UserClaimController {
+            monitor: Arc::clone(&monitor),
             informers: Arc::clone(&informers),
             applier: Arc::clone(&applier),
             events: events.clone(),
@@ -301,7 +302,7 @@ impl Operator {
             status,
             events,
             secrets,
-            monitor,
+            monitor: Arc::clone(&monitor),
             tokens: TokenCache::new(self.client.clone()),
             calls: Arc::new(calls),
             placements: Arc::clone(&self.settings.placements),

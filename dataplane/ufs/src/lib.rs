@@ -23,6 +23,7 @@ mod object;
 mod open;
 mod options;
 mod retry;
+mod transfer;
 mod under_store;
 mod writer;
 
@@ -30,5 +31,6 @@ pub use backend::local::LocalStore;
 pub use directory::rename_directory;
 pub use error::{Error, Result};
 pub use open::{UnderStores, open, sync_timeout};
+pub use transfer::transfer;
 pub use under_store::{Body, Depth, ListPage, Object, Requests, UnderStore};
 pub use writer::{PART_SIZE, Part, Precondition, StoreWriter, Upload};

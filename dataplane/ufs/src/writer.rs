@@ -1,6 +1,6 @@
 //! The interface for changes to an under store.
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
@@ -74,6 +74,21 @@ pub trait StoreWriter: Send + Sync {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint>;
+
+    /// The same for an object below `uri`, at the same service. [`Code::Unsupported`] unless it is in the same bucket.
+    async fn import(
+        &self,
+        _uri: &str,
+        _from: &[u8],
+        _expected: &Fingerprint,
+        _to: &[u8],
+        _condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        Err(Error::new(
+            Code::Unsupported,
+            "the store cannot copy from another mount",
+        ))
+    }
 
     /// Deletes the version `expected` of an object. Succeeds if there is no such object.
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()>;

@@ -16,6 +16,7 @@ use forebay_client::{Ensured, Error, LeaseId, LocalFile, Result};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileId, FileRef, PAGE_SIZE, error::chain, page::page_count};
 use parking_lot::Mutex;
+use quick_cache::{UnitWeighter, sync::Cache};
 use std::{collections::HashSet, fmt, fs::File, ops::Range, sync::Arc};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -30,6 +31,8 @@ const MAX_VERIFYING: usize = 256;
 const MAX_AHEAD: usize = 1024;
 /// Attempts to open a file that is being dropped concurrently.
 const MAX_ATTEMPTS: u32 = 3;
+/// Most copies that share the cached file of their original, at about 80 bytes each.
+const MAX_ALIASES: u64 = 1 << 18;
 /// Largest read that bypasses the cache, in bytes.
 const MAX_UNCACHED: u64 = 64 << 20;
 /// Lets eight large files be replicated at the same time.
@@ -45,6 +48,8 @@ pub struct Engine {
     pub(crate) metrics: Metrics,
     pub(crate) shutdown: Shutdown,
     pub(crate) streams: Streams,
+    /// For files of cloned volumes, a cached file with the same bytes.
+    aliases: Cache<FileId, FileId>,
     verifying: Mutex<HashSet<FileId>>,
     verify_turn: tokio::sync::Semaphore,
     /// Files that may be loaded ahead of readers at the same time.
@@ -100,6 +105,7 @@ impl Engine {
             metrics,
             shutdown: shutdown.clone(),
             streams: Streams::default(),
+            aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
             ahead: Arc::new(tokio::sync::Semaphore::new(MAX_AHEAD)),
@@ -116,6 +122,8 @@ impl Engine {
         owner: u64,
         file_ref: &FileRef,
     ) -> Result<LocalFile> {
+        let original = self.cached_original(file_ref);
+        let file_ref = original.as_ref().unwrap_or(file_ref);
         let (mut lease, mut descriptor) = self.descriptor(file_ref).await?;
         let file = lease.file();
         let cached = file.cached_bytes();
@@ -159,6 +167,23 @@ impl Engine {
             file: descriptor,
             whole,
         })
+    }
+
+    /// Notes that two files have the same bytes.
+    pub(crate) fn alias(&self, copy: FileId, original: FileId) {
+        let mut candidates = [original].into_iter().chain(self.aliases.get(&original));
+        if let Some(cached) = candidates.find(|id| self.store.get(*id).is_some()) {
+            self.aliases.insert(copy, cached);
+        }
+    }
+
+    /// The original of a copy, if it is completely cached. Pages that it loses are fetched from the copy's object.
+    fn cached_original(&self, copy: &FileRef) -> Option<FileRef> {
+        let original = FileRef {
+            id: self.aliases.get(&copy.id)?,
+            ..copy.clone()
+        };
+        self.has_whole(&original).then_some(original)
     }
 
     fn has_whole(&self, file_ref: &FileRef) -> bool {

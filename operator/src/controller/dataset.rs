@@ -10,19 +10,25 @@ use crate::{
         Informers,
         secrets::{Secrets, User},
     },
-    masters::{calls::MountCalls, group::MasterGroup, monitor::MasterMonitor},
+    masters::{
+        calls::{JOB_INTERVAL, MountCalls, run_volume_job},
+        group::MasterGroup,
+        monitor::MasterMonitor,
+    },
     plan::{
         cluster::observed_pod::ObservedPod,
         condition,
         dataset::{self, Masters, Observed, Plan, placement, volume},
         name::{Key, Names, cluster_of, uid},
         object::Kind,
+        reason::Reason,
         view::View,
     },
     status::StatusWriter,
     tokens::TokenCache,
 };
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus};
+use futures::future::join_all;
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
     jiff::Timestamp,
@@ -184,6 +190,9 @@ impl DatasetController {
                 }
             }
         }
+        if let Some(masters) = masters {
+            reclaim(masters, &mut plan).await;
+        }
         for act in &plan.volume {
             let acted = self.applier.change_volume(act).await;
             done = done.and(acted);
@@ -249,5 +258,36 @@ impl DatasetController {
         let seen = seen.into_iter();
         seen.map(|(key, seen)| (key.name, seen.credentials()))
             .collect()
+    }
+}
+
+/// Has the masters delete the directories of deleted claims, and adds what follows to the plan.
+async fn reclaim(masters: &MasterGroup, plan: &mut Plan) {
+    let jobs = std::mem::take(&mut plan.reclaim).into_iter();
+    let jobs = jobs
+        .map(|(job, then)| async { (job.path.clone(), run_volume_job(masters, job).await, then) });
+    for (path, done, then) in join_all(jobs).await {
+        plan.requeue_after = Some(
+            plan.requeue_after
+                .unwrap_or(Duration::MAX)
+                .min(JOB_INTERVAL),
+        );
+        match done {
+            Ok(true) => plan.volume.push(then),
+            Ok(false) => {}
+            Err(error) => {
+                let message = format!(
+                    "cannot delete {path}: {error}; to keep the files, set the reclaim policy of its volume to Retain"
+                );
+                if let Some(degraded) = plan
+                    .findings
+                    .iter_mut()
+                    .find(|f| f.kind == condition::DEGRADED && !f.holds)
+                {
+                    *degraded =
+                        condition::Finding::yes(condition::DEGRADED, Reason::DeleteFailed, message);
+                }
+            }
+        }
     }
 }

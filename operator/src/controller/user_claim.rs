@@ -6,14 +6,20 @@ use crate::{
     error::Result,
     event::Events,
     informers::Informers,
+    masters::{
+        calls::{JOB_INTERVAL, run_volume_job},
+        monitor::MasterMonitor,
+    },
     plan::{
         dataset::{
+            clone::{self, Source},
             placement,
-            user_claim::{self, Note, Observed},
+            user_claim::{self, Note, Observed, Plan},
             volume,
         },
         name::{Key, cluster_of, uid},
         object::Kind,
+        reason::Reason,
     },
 };
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -32,6 +38,7 @@ pub(crate) struct UserClaimController {
     pub(crate) informers: Arc<Informers>,
     pub(crate) applier: Arc<Applier>,
     pub(crate) events: Events,
+    pub(crate) monitor: Arc<MasterMonitor>,
     pub(crate) placements: Arc<Placements>,
     /// The last event, by the uid of the claim.
     pub(crate) emitted: Mutex<BTreeMap<String, Note>>,
@@ -64,16 +71,37 @@ impl UserClaimController {
                 .get(&Ref::new(&key.name).within(&key.namespace))
         });
         let volume = informers.volumes.get(&Ref::new(&volume::name(&id)));
+        let unprovisioned = dataset.as_deref().filter(|_| volume.is_none());
+        let user_volumes = unprovisioned.map(|dataset| informers.user_volumes(&uid(dataset)));
         let observed = Observed {
+            user_volumes: user_volumes.as_deref().unwrap_or_default(),
+            source: self.source(&claim),
             claim: &claim,
             class: class.as_deref(),
             dataset: dataset.as_deref(),
             cluster: cluster.as_deref(),
             volume: volume.as_deref(),
         };
-        let plan = user_claim::plan(&observed, &of);
+        let mut plan = user_claim::plan(&observed, &of);
         // Its StorageClass may be replaced.
-        let again = plan.note.is_some() && user_claim::waits(&claim);
+        let mut again =
+            (plan.note.is_some() && user_claim::waits(&claim)).then_some(CLASS_INTERVAL);
+        if let Some(job) = plan.job.take() {
+            let done = match cluster.and_then(|cluster| self.monitor.get(&uid(&*cluster))) {
+                Some(masters) => run_volume_job(&masters, job).await,
+                None => Ok(false),
+            };
+            again = Some(if done.is_ok() {
+                JOB_INTERVAL
+            } else {
+                CLASS_INTERVAL
+            });
+            match done {
+                Ok(true) => {}
+                Ok(false) => plan.apply = None,
+                Err(error) => plan = Plan::refused(Reason::CopyFailed, error.message),
+            }
+        }
         if let Some(volume) = plan.apply {
             self.applier.apply(&volume.into()).await?;
         }
@@ -88,7 +116,25 @@ impl UserClaimController {
         } else if let Some(note) = self.new_note(id, plan.note) {
             self.tell(&claim, &note).await;
         }
-        Ok(again.then_some(CLASS_INTERVAL))
+        Ok(again)
+    }
+
+    fn source(&self, claim: &PersistentVolumeClaim) -> Option<Source> {
+        let informers = &self.informers;
+        if let Some(key) = user_claim::named_by(claim) {
+            return informers
+                .datasets
+                .get(&Ref::new(&key.name).within(&key.namespace))
+                .map(Source::Dataset);
+        }
+        let key = clone::source_claim(claim)?;
+        let source = informers
+            .claims
+            .get(&Ref::new(&key.name).within(&key.namespace))?;
+        let volume = informers
+            .volumes
+            .get(&Ref::new(source.spec.as_ref()?.volume_name.as_ref()?))?;
+        Some(Source::Claim(source, volume))
     }
 
     async fn tell(&self, claim: &PersistentVolumeClaim, note: &Note) {

@@ -172,6 +172,21 @@ pub(crate) async fn step(masters: &MasterGroup, step: Step) -> Result<(), CallEr
     }
 }
 
+/// How soon a job on a volume is asked about again.
+pub(crate) const JOB_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Starts a job on the directory of a volume, unless it runs. Returns whether it is done.
+pub(crate) async fn run_volume_job(
+    masters: &MasterGroup,
+    job: v1::VolumeJob,
+) -> Result<bool, CallError> {
+    let run = |mut admin: Admin| async move { admin.run_volume_job(job).await };
+    let Ok(progress) = timeout(JOB_INTERVAL * 2, masters.call("job", run)).await else {
+        return Ok(false);
+    };
+    Ok(progress?.into_inner().done)
+}
+
 /// Starts a run of a warm-up.
 pub(crate) async fn start_warmup(
     masters: &MasterGroup,

@@ -27,6 +27,7 @@ macro_rules! reasons {
 
 reasons! {
     Accepted AccessDenied ApiServerFailed Binding ChangingMasters CleanupDeferred ClusterNotFound
+    Copying CopyFailed DeleteFailed SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles FilesFailed Forbidden GroupsOverlap
     Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached

@@ -133,6 +133,13 @@ impl WorkerData for Service {
         Err(status(Code::Unsupported, "not needed"))
     }
 
+    async fn alias(
+        &self,
+        _: Request<v1::FilesRequest>,
+    ) -> Result<Response<v1::FilesResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn stat(&self, _: Request<v1::FilesRequest>) -> Answer<v1::StatResponse> {
         Err(status(Code::Unsupported, "not needed"))
     }

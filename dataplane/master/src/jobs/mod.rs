@@ -9,5 +9,6 @@ pub(crate) mod progress;
 pub(crate) mod quota;
 pub(crate) mod reap;
 pub(crate) mod refresh;
+pub(crate) mod volume;
 pub(crate) mod walk;
 pub(crate) mod warmup;

@@ -10,6 +10,7 @@ use crate::{
     jobs::{
         quota::QuotaCounter,
         reap,
+        volume::VolumeJobs,
         warmup::{JobContext, Warmups},
     },
     metrics::Metrics,
@@ -47,6 +48,7 @@ pub(crate) struct LeaderTerm {
     pub(crate) quotas: QuotaCounter,
     pub(crate) fleet: Fleet,
     pub(crate) warmups: Warmups,
+    pub(crate) volume_jobs: VolumeJobs,
     /// Begins when the term ends.
     pub(crate) shutdown: Shutdown,
 }
@@ -118,6 +120,7 @@ impl MasterContext {
         };
         Ok(LeaderTerm {
             cluster,
+            volume_jobs: VolumeJobs::default(),
             quotas: QuotaCounter::new(namespace.clone(), &shutdown),
             namespace,
             through,

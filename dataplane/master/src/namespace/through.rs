@@ -81,6 +81,15 @@ impl WriteThrough {
         running.result().await
     }
 
+    /// The same for an operation of a job of the leader.
+    pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
+        let command = match self.change_store(&op).await? {
+            Some(Change { moved, .. }) => Command::Made { op, moved },
+            None => Command::Op(op),
+        };
+        self.proposer.propose(command).await
+    }
+
     async fn run(&self, request: RequestId, op: Op, repeated: bool) -> Result<Reply> {
         self.proposer.raft().read_barrier().await?;
         // An operation that was answered before must not change the store again.
@@ -298,7 +307,7 @@ impl WriteThrough {
     }
 
     /// Whether another under store is mounted at a directory or below.
-    fn has_mounts(&self, dir: Ino) -> Result<bool> {
+    pub(crate) fn has_mounts(&self, dir: Ino) -> Result<bool> {
         let Some(path) = self.meta.path(dir)? else {
             return Ok(false);
         };
@@ -311,7 +320,7 @@ impl WriteThrough {
     }
 
     /// The file with a name.
-    fn file(&self, parent: Ino, name: &Name) -> Result<Option<FileRef>> {
+    pub(crate) fn file(&self, parent: Ino, name: &Name) -> Result<Option<FileRef>> {
         match self.meta.lookup(parent, name)? {
             Some(attr) => Ok(self.meta.file_ref(attr.ino)?),
             None => Ok(None),
@@ -329,7 +338,7 @@ impl WriteThrough {
         Ok(writer(&*store)?.create_directory(&state.prefix).await?)
     }
 
-    fn directory(&self, dir: Ino) -> Result<DirState> {
+    pub(crate) fn directory(&self, dir: Ino) -> Result<DirState> {
         let missing = || Error::new(Code::NotFound, format!("no directory has inode {dir}"));
         self.meta.dir_state(dir)?.ok_or_else(missing)
     }
@@ -340,7 +349,7 @@ impl WriteThrough {
     }
 }
 
-fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
+pub(crate) fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let none = || Error::new(Code::ReadOnly, "the under store can only be read");
     store.writer().ok_or_else(none)
 }

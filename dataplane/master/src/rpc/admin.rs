@@ -1,6 +1,6 @@
 //! The gRPC service for administration: the command line and the operator use it.
 
-use super::{Answer, backup::Backups, write_back::require_clean};
+use super::{Answer, backup::Backups};
 use crate::{
     access::{Authorizer, changes},
     error::{Error, Result, blocking},
@@ -11,6 +11,7 @@ use crate::{
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
+    workers::dirty::require_clean,
 };
 use forebay_consensus::Member;
 use forebay_meta::{ProblemReason, WarmupSpec};
@@ -356,6 +357,19 @@ impl Admin for AdminService {
         changes::replace(meta, &self.proposer, request.into_inner().into(), &who).await?;
         term.workers().set_policy(changes::for_workers(meta));
         Ok(Response::new(v1::SetAccessPolicyResponse {}))
+    }
+
+    async fn run_volume_job(
+        &self,
+        request: Request<v1::VolumeJob>,
+    ) -> std::result::Result<Response<v1::VolumeJobProgress>, Status> {
+        self.metrics.call("RunVolumeJob");
+        let term = self.leadership.confirmed_term().await?;
+        let done = term
+            .volume_jobs
+            .run(&term, who(&request), request.into_inner())
+            .await?;
+        Ok(Response::new(v1::VolumeJobProgress { done }))
     }
 
     async fn start_warmup(

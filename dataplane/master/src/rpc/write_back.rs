@@ -1,21 +1,18 @@
 //! The gRPC service for mounts with `write=back`. The masters know dirty files only from heartbeats.
 
 use crate::{
-    access::{
-        Authorizer,
-        node::{Need, join},
-        node_of, worker_of,
-    },
+    access::{Authorizer, node::Need, node_of, worker_of},
     error::{Error, Result},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::proposer::Proposer,
+    workers::dirty::dirty,
 };
 use forebay_client::DraftRecord;
 use forebay_meta::Command;
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
-use forebay_types::{Code, Op, SetAttr, policy::is_within};
-use std::{sync::Arc, time::Instant};
+use forebay_types::{Code, Op, SetAttr};
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 pub(crate) struct WriteBackService {
@@ -23,42 +20,6 @@ pub(crate) struct WriteBackService {
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) metrics: Arc<Metrics>,
-}
-
-/// The dirty files that may be below a path. `fresh`: including all that were closed before the call.
-async fn dirty(term: &LeaderTerm, path: &[u8], fresh: bool) -> Option<DirtyFiles> {
-    let overlaps = |other: &[u8]| is_within(other, path) || is_within(path, other);
-    let mut mounts = term.mounts.rows();
-    mounts.retain(|(_, mount)| mount.spec.is_writable() && overlaps(mount.spec.path.as_bytes()));
-    if mounts.iter().any(|(_, mount)| mount.spec.writes_back()) {
-        if fresh {
-            term.workers().reported().await;
-        } else {
-            term.workers().settled().await;
-        }
-    }
-    DirtyFiles::total(mounts.iter().flat_map(|(id, mount)| {
-        term.workers()
-            .dirty(*id, Instant::now())
-            .into_iter()
-            .filter(|dirty| {
-                let directory = dirty.prefix.strip_suffix(b"/");
-                directory.is_none_or(|directory| {
-                    overlaps(&join(mount.spec.path.clone().into(), directory))
-                })
-            })
-    }))
-}
-
-/// Fails with `NotEmpty` while there are dirty files below a path.
-pub(super) async fn require_clean(term: &LeaderTerm, path: &str) -> Result<()> {
-    match dirty(term, path.as_bytes(), true).await {
-        Some(dirty) => Err(Error::new(
-            Code::NotEmpty,
-            format!("{path} is busy: {dirty}"),
-        )),
-        None => Ok(()),
-    }
 }
 
 impl WriteBackService {

@@ -1,5 +1,6 @@
 //! The workers: which are alive, how clients learn of them, and calls to all of them.
 
+pub(crate) mod dirty;
 pub(crate) mod fleet;
 mod heartbeat_interval;
 pub(crate) mod registry;

@@ -233,6 +233,13 @@ impl WorkerData for Worker {
         Ok(Response::new(v1::FilesResponse::default()))
     }
 
+    async fn alias(
+        &self,
+        _: Request<v1::FilesRequest>,
+    ) -> Result<Response<v1::FilesResponse>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn stat(
         &self,
         request: Request<v1::FilesRequest>,

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
+    location::Location,
     retry::{Attempts, Failure, Retry},
     writer::{Part, Precondition, StoreWriter, Upload},
 };
@@ -194,6 +195,46 @@ impl ObjectStore {
         }
     }
 
+    /// Copies between absolute keys.
+    async fn copy_object(
+        &self,
+        from: Bytes,
+        expected: &Fingerprint,
+        to: Bytes,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let max = self.bucket.route().writes().max_copy();
+        if expected.size > max {
+            let uri = self.bucket.uri(&from);
+            let text = format!("cannot copy {uri}: it has more than {max} bytes");
+            return Err(Error::new(Code::Unsupported, text));
+        }
+        let version = Precondition::Version(expected.clone());
+        let copy = Change::Copy {
+            from: &from,
+            version: expected,
+            source: &self.expect(Purpose::Copy, &from, &version).await?,
+            replaces: &self.expect(Purpose::Replace, &to, condition).await?,
+        };
+        let copied = match self.bucket.write(&to, &copy).await {
+            Ok(Some(copied)) => copied,
+            Ok(None) => return Err(self.incomplete(&to, "no request was sent")),
+            Err(refused) => return self.copied_before(&from, expected, &to, refused).await,
+        };
+        if self.bucket.route().writes().is_copying(&copied.headers) {
+            return self.finish_copy(&to, expected.size).await;
+        }
+        let etag = match self.document(&to, &copied)?.etag {
+            Some(etag) => Some(etag),
+            None => copied.headers.get(ETAG).and_then(text).map(str::to_owned),
+        };
+        let etag = etag.ok_or_else(|| self.incomplete(&to, "the response has no etag"))?;
+        Ok(Fingerprint {
+            etag,
+            ..expected.clone()
+        })
+    }
+
     /// Waits for a copy of `size` bytes that goes on after the response. Until then it is empty.
     async fn finish_copy(&self, to: &Bytes, size: u64) -> Result<Fingerprint> {
         let deadline = Instant::now() + COPY_TIMEOUT;
@@ -310,36 +351,27 @@ impl StoreWriter for ObjectStore {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let (from, to) = (self.bucket.absolute(from), self.bucket.absolute(to));
-        let max = self.bucket.route().writes().max_copy();
-        if expected.size > max {
-            let uri = self.bucket.uri(&from);
-            let text = format!("cannot copy {uri}: it has more than {max} bytes");
-            return Err(Error::new(Code::Unsupported, text));
+        self.copy_object(from, expected, to, condition).await
+    }
+
+    async fn import(
+        &self,
+        uri: &str,
+        from: &[u8],
+        expected: &Fingerprint,
+        to: &[u8],
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let source = Location::parse(uri)?;
+        if source.root() != self.bucket.root {
+            return Err(Error::new(
+                Code::Unsupported,
+                format!("{uri} is in another bucket"),
+            ));
         }
-        let version = Precondition::Version(expected.clone());
-        let copy = Change::Copy {
-            from: &from,
-            version: expected,
-            source: &self.expect(Purpose::Copy, &from, &version).await?,
-            replaces: &self.expect(Purpose::Replace, &to, condition).await?,
-        };
-        let copied = match self.bucket.write(&to, &copy).await {
-            Ok(Some(copied)) => copied,
-            Ok(None) => return Err(self.incomplete(&to, "no request was sent")),
-            Err(refused) => return self.copied_before(&from, expected, &to, refused).await,
-        };
-        if self.bucket.route().writes().is_copying(&copied.headers) {
-            return self.finish_copy(&to, expected.size).await;
-        }
-        let etag = match self.document(&to, &copied)?.etag {
-            Some(etag) => Some(etag),
-            None => copied.headers.get(ETAG).and_then(text).map(str::to_owned),
-        };
-        let etag = etag.ok_or_else(|| self.incomplete(&to, "the response has no etag"))?;
-        Ok(Fingerprint {
-            etag,
-            ..expected.clone()
-        })
+        let from = [source.prefix.as_bytes(), from].concat().into();
+        self.copy_object(from, expected, self.bucket.absolute(to), condition)
+            .await
     }
 
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {

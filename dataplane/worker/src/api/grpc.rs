@@ -148,6 +148,16 @@ impl WorkerData for WorkerService {
         self.pin(request, false).await
     }
 
+    async fn alias(
+        &self,
+        request: Request<FilesRequest>,
+    ) -> Result<Response<FilesResponse>, Status> {
+        for [copy, original] in files_of(request).as_chunks().0 {
+            self.engine.alias(*copy, *original);
+        }
+        Ok(Response::new(FilesResponse::default()))
+    }
+
     async fn stat(&self, request: Request<FilesRequest>) -> Result<Response<StatResponse>, Status> {
         let known = files_of(request)
             .into_iter()

@@ -2,10 +2,12 @@
 
 pub mod auth;
 pub mod claim;
+pub mod clone;
 mod deletion;
 pub mod mount;
 pub mod placement;
 mod quota;
+mod reclaim;
 pub mod status;
 pub mod storage_class;
 #[cfg(test)]
@@ -29,7 +31,7 @@ use crate::plan::{
     unreadable::{self, Unreadable},
 };
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
-use forebay_proto::v1::MountUsage;
+use forebay_proto::v1::{MountUsage, VolumeJob};
 use forebay_seal::SealKey;
 use forebay_types::Credentials;
 use forebay_ufs_spec::{ISOLATED, NETWORKS, QUOTA};
@@ -107,6 +109,8 @@ pub struct Plan {
     pub placement: Option<Placement>,
     /// Other changes of volumes.
     pub volume: Vec<claim::VolumeAction>,
+    /// Directories to delete, each with the change that follows.
+    pub reclaim: Vec<(VolumeJob, claim::VolumeAction)>,
     pub calls: Vec<Call>,
     pub findings: Vec<Finding>,
     /// The status without conditions.
@@ -125,7 +129,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         figures: status::figures(observed.dataset, usage),
         ..decide(observed)
     };
-    plan.volume.extend(delete_unclaimed(observed.user_volumes));
+    reclaim::plan(observed, &mut plan);
     plan
 }
 
@@ -137,17 +141,6 @@ fn claims(observed: &Observed<'_>) -> Vec<placement::Target> {
     });
     let own = placement::Target::own(observed.dataset);
     std::iter::once(own).chain(user_volumes).collect()
-}
-
-/// Deletes volumes whose claim was deleted.
-fn delete_unclaimed(user_volumes: &[UserVolume]) -> impl Iterator<Item = claim::VolumeAction> {
-    let gone = user_volumes.iter().filter(|other| other.claim.is_none());
-    gone.flat_map(|other| {
-        claim::delete(&VolumeAndClaim {
-            volume: Some(&other.volume),
-            claim: None,
-        })
-    })
 }
 
 fn decide(observed: &Observed<'_>) -> Plan {

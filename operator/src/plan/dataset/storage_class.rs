@@ -40,9 +40,6 @@ pub fn dataset(class: &StorageClass) -> Result<Key, String> {
             "unknown parameter '{unknown}': use {DATASET} and {DIRECTORY}"
         ));
     }
-    if class.reclaim_policy.as_deref() != Some("Retain") {
-        return bad("files stay when a claim is deleted, so its reclaimPolicy must be Retain");
-    }
     match parameters
         .get(DATASET)
         .and_then(|text| text.split_once('/'))
@@ -129,17 +126,15 @@ mod tests {
     fn what_is_wrong_with_a_class_is_named() {
         let good = json!({DATASET: "ml/d"});
         assert_eq!(dataset(&class(&good, "Retain")), Ok(Key::new("ml", "d")));
-        for (parameters, reclaim, expected) in [
-            (good, "Delete", "must be Retain"),
-            (json!({}), "Retain", "NAMESPACE/NAME"),
-            (json!({DATASET: "d"}), "Retain", "NAMESPACE/NAME"),
+        for (parameters, expected) in [
+            (json!({}), "NAMESPACE/NAME"),
+            (json!({DATASET: "d"}), "NAMESPACE/NAME"),
             (
                 json!({DATASET: "ml/d", "size": "1"}),
-                "Retain",
                 "unknown parameter 'size'",
             ),
         ] {
-            let error = dataset(&class(&parameters, reclaim)).unwrap_err();
+            let error = dataset(&class(&parameters, "Delete")).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }

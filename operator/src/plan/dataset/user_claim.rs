@@ -3,7 +3,9 @@
 
 use crate::plan::{
     dataset::{
+        UserVolume,
         claim::VolumeAction,
+        clone::{self, Source},
         quota, storage_class,
         volume::{self, Claimant, READ_ONLY},
     },
@@ -11,6 +13,7 @@ use crate::plan::{
     reason::Reason,
 };
 use forebay_crds::{CacheCluster, Dataset};
+use forebay_proto::v1::VolumeJob;
 use k8s_openapi::api::{
     core::v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec},
     storage::v1::StorageClass,
@@ -30,10 +33,16 @@ pub struct Observed<'a> {
     pub cluster: Option<&'a CacheCluster>,
     /// Of the claim.
     pub volume: Option<&'a PersistentVolume>,
+    /// All volumes that users have of the Dataset.
+    pub user_volumes: &'a [UserVolume],
+    /// What the claim names as its source, if that exists.
+    pub source: Option<Source>,
 }
 
 #[derive(Debug, Default, PartialEq)]
 pub struct Plan {
+    /// What the masters must have done before the volume is applied.
+    pub job: Option<VolumeJob>,
     pub apply: Option<PersistentVolume>,
     pub act: Option<VolumeAction>,
     pub note: Option<Note>,
@@ -65,18 +74,33 @@ impl Plan {
         Plan::note(false, reason, message)
     }
 
-    fn refused(reason: Reason, message: String) -> Plan {
+    pub(crate) fn refused(reason: Reason, message: String) -> Plan {
         Plan::note(true, reason, message)
     }
 }
 
 /// The Dataset from which a user created a claim, by itself or with this StorageClass.
 pub fn dataset_of(claim: &PersistentVolumeClaim, class: Option<&StorageClass>) -> Option<Key> {
-    named_by(claim).or_else(|| storage_class::dataset(class?).ok())
+    if is_view(claim, class) {
+        named_by(claim)
+    } else {
+        storage_class::dataset(class?).ok()
+    }
+}
+
+/// Whether a claim shows the Dataset that it names. One that writes and has a StorageClass of ours gets a copy instead.
+fn is_view(claim: &PersistentVolumeClaim, class: Option<&StorageClass>) -> bool {
+    let mut modes = claim
+        .spec
+        .iter()
+        .flat_map(|spec| &spec.access_modes)
+        .flatten();
+    let has_class = class.is_some() || storage_class::is_expected(claim);
+    named_by(claim).is_some() && (!has_class || modes.all(|mode| mode == READ_ONLY))
 }
 
 /// The Dataset that a claim names.
-fn named_by(claim: &PersistentVolumeClaim) -> Option<Key> {
+pub fn named_by(claim: &PersistentVolumeClaim) -> Option<Key> {
     let source = claim.spec.as_ref()?.data_source_ref.as_ref()?;
     if claim.labels().contains_key(DATASET)
         || source.api_group.as_deref() != Some("forebay.io")
@@ -122,7 +146,7 @@ pub fn wrong_class(class: &StorageClass) -> Option<Note> {
 /// Plans a claim of the Dataset `of`.
 pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     let claim = observed.claim;
-    let provisions = named_by(claim).is_none();
+    let provisions = !is_view(claim, observed.class);
     let (key, uid) = (Key::of(claim), uid(claim));
     let spec = claim.spec.clone().unwrap_or_default();
     let ours = volume::name(&uid);
@@ -176,6 +200,16 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     };
     let dataset = name::uid(dataset);
     let desired = volume::volume(of, &dataset, &Names::of(cluster), &claimant);
+    let is_predecessor = |other: &&UserVolume| {
+        other.claim.is_none() && volume::path(&other.volume) == volume::path(&desired)
+    };
+    if provisions && let Some(other) = observed.user_volumes.iter().find(is_predecessor) {
+        let message = format!(
+            "waiting until volume {} of an earlier claim is deleted",
+            other.volume.name_any()
+        );
+        return Plan::wait(Reason::Waiting, message);
+    }
     match observed
         .volume
         .filter(|volume| !volume::is_same(volume, &desired))
@@ -192,11 +226,57 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
             "a bound volume cannot show another Dataset or directory: delete the PersistentVolumeClaim and create it again"
                 .to_owned(),
         ),
+None if provisions && spec.data_source_ref.is_some() && observed.volume.is_none_or(clone::is_copying) => {
+copy(observed, cluster, volume::settled(desired, observed.volume)).unwrap_or_else(|(reason, message)| Plan::refused(reason, message))
+}
         None => Plan {
             apply: Some(volume::settled(desired, observed.volume)),
             ..Plan::default()
         },
     }
+}
+
+/// The next step for a claim that starts as a copy.
+fn copy(
+    observed: &Observed<'_>,
+    cluster: &CacheCluster,
+    desired: PersistentVolume,
+) -> Result<Plan, (Reason, String)> {
+    let namespace = observed.claim.namespace().unwrap_or_default();
+    let source = clone::source_path(
+        observed.source.as_ref(),
+        sub_path(observed.claim)?,
+        &namespace,
+        cluster,
+    );
+    let source = source.map_err(|message| (Reason::SourceNotUsable, message))?;
+    let plan = Plan::wait(Reason::Copying, format!("copying the files of {source}"));
+    let (job, volume) = clone::next_step(desired, source, observed.volume.is_some());
+    Ok(Plan {
+        job: Some(job),
+        apply: Some(volume),
+        ..plan
+    })
+}
+
+fn sub_path(claim: &PersistentVolumeClaim) -> Result<Option<&str>, (Reason, String)> {
+    let Some(text) = claim
+        .annotations()
+        .get(SUB_PATH)
+        .map(|text| text.trim_end_matches('/'))
+    else {
+        return Ok(None);
+    };
+    if text.is_empty()
+        || !Path::new(text)
+            .components()
+            .all(|name| matches!(name, Component::Normal(_)))
+    {
+        let message =
+            format!("annotation {SUB_PATH}: '{text}' must be a relative path without '..'");
+        return Err((Reason::SubPathInvalid, message));
+    }
+    Ok(Some(text))
 }
 
 fn claimant(
@@ -213,12 +293,7 @@ fn claimant(
     }
     if class.is_some() {
         let refuse = |message: &str| Err((Reason::ModeNotSupported, message.to_owned()));
-        if spec.data_source.is_some() || spec.data_source_ref.is_some() {
-            return refuse(
-                "Forebay cannot copy volumes: create the PersistentVolumeClaim without dataSource",
-            );
-        }
-        if modes.iter().all(|mode| mode == READ_ONLY) {
+        if spec.data_source_ref.is_none() && modes.iter().all(|mode| mode == READ_ONLY) {
             return refuse(
                 "a new directory is empty: create the PersistentVolumeClaim with accessModes [ReadWriteMany] or [ReadWriteOnce]",
             );
@@ -240,23 +315,12 @@ fn claimant(
         );
         return Err((Reason::ModeNotSupported, message));
     }
-    let sub_path = claim.annotations().get(SUB_PATH);
-    let sub_path = match (class, sub_path.map(|text| text.trim_end_matches('/'))) {
-        (Some(class), _) => {
+    let sub_path = match class {
+        Some(class) => {
             let directory = storage_class::directory(class, &Key::of(claim));
             Some(directory.map_err(|message| (Reason::InvalidStorageClass, message))?)
         }
-        (None, None) => None,
-        (None, Some(text)) => {
-            let mut names = Path::new(text).components();
-            let good = !text.is_empty() && names.all(|name| matches!(name, Component::Normal(_)));
-            if !good {
-                let message =
-                    format!("annotation {SUB_PATH}: '{text}' must be a relative path without '..'");
-                return Err((Reason::SubPathInvalid, message));
-            }
-            Some(text.to_owned())
-        }
+        None => sub_path(claim)?.map(str::to_owned),
     };
     let requests = spec.resources.as_ref().and_then(|r| r.requests.as_ref());
     let size = requests.and_then(|requests| requests.get("storage"));
@@ -265,6 +329,8 @@ fn claimant(
         uid: Some(uid(claim)),
         sub_path,
         is_provisioned: class.is_some(),
+        is_deleted: class
+            .is_some_and(|class| class.reclaim_policy.as_deref() == Some(volume::DELETE)),
         is_isolated: dataset.spec.isolated,
         class: spec.storage_class_name.clone().unwrap_or_default(),
         size: size.map_or_else(|| own.size.clone(), |size| size.0.clone()),
@@ -325,6 +391,8 @@ mod tests {
         volume: Option<&PersistentVolume>,
     ) -> Plan {
         let observed = Observed {
+            user_volumes: &[],
+            source: None,
             claim,
             class: None,
             dataset,
@@ -448,6 +516,8 @@ mod tests {
         let decide = |mode, dataset: &Dataset| {
             let claim = claim(mode);
             let observed = Observed {
+                user_volumes: &[],
+                source: None,
                 claim: &claim,
                 class: Some(&class),
                 dataset: Some(dataset),

@@ -8,6 +8,7 @@ use crate::plan::{
     },
 };
 use forebay_crds::{CacheCluster, Dataset};
+use forebay_proto::v1::{VolumeJob, volume_job::Kind};
 use forebay_types::Ticket;
 use k8s_openapi::{
     api::core::v1::{
@@ -26,6 +27,9 @@ const SIZE: &str = "1Mi";
 /// Annotation of volumes that were created for a StorageClass.
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 
+/// The reclaim policy that deletes files.
+pub const DELETE: &str = "Delete";
+
 /// A claim of a Dataset, or of a part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claimant {
@@ -38,6 +42,8 @@ pub struct Claimant {
     pub sub_path: Option<String>,
     /// Whether a StorageClass gave it this directory, so that its size is a quota.
     pub is_provisioned: bool,
+    /// Whether that directory is deleted with the claim.
+    pub is_deleted: bool,
     /// StorageClass, size and access modes, as the claim requires them.
     pub class: String,
     pub size: String,
@@ -57,6 +63,7 @@ impl Claimant {
             handle: uid.to_owned(),
             sub_path: None,
             is_provisioned: false,
+            is_deleted: false,
             class: String::new(),
             size: SIZE.to_owned(),
             modes: vec![mode.to_owned()],
@@ -128,6 +135,16 @@ pub fn ticket(volume: &PersistentVolume) -> Option<(Key, Ticket)> {
     if matches!(phase, Some("Released" | "Failed")) {
         return None;
     }
+    let ticket = Ticket {
+        volume: handle(volume)?.to_owned(),
+        path: path(volume)?,
+        writable: attribute(volume, "writable") == Some("true"),
+    };
+    Some((holder(volume)?, ticket))
+}
+
+/// The directory that a volume shows, in the cluster's tree.
+pub fn path(volume: &PersistentVolume) -> Option<String> {
     let mut path = attribute(volume, "path")?.to_owned();
     let below = attribute(volume, "subPath").unwrap_or_default().split('/');
     path.extend(
@@ -135,12 +152,17 @@ pub fn ticket(volume: &PersistentVolume) -> Option<(Key, Ticket)> {
             .filter(|name| !name.is_empty())
             .flat_map(|name| ["/", name]),
     );
-    let ticket = Ticket {
-        volume: handle(volume)?.to_owned(),
-        path,
-        writable: attribute(volume, "writable") == Some("true"),
-    };
-    Some((holder(volume)?, ticket))
+    Some(path)
+}
+
+/// A job of the masters on the directory of a volume.
+pub fn job(volume: &PersistentVolume, kind: Kind) -> VolumeJob {
+    VolumeJob {
+        kind: kind.into(),
+        volume: handle(volume).unwrap_or_default().to_owned(),
+        path: path(volume).unwrap_or_default(),
+        source: String::new(),
+    }
 }
 
 /// The claim that a volume is for.
@@ -221,7 +243,14 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
             capacity: Some(quantities([("storage", &claimant.size)])),
             access_modes: Some(claimant.modes.clone()),
             volume_mode: Some("Filesystem".to_owned()),
-            persistent_volume_reclaim_policy: Some("Retain".to_owned()),
+            persistent_volume_reclaim_policy: Some(
+                if claimant.is_deleted {
+                    DELETE
+                } else {
+                    "Retain"
+                }
+                .to_owned(),
+            ),
             storage_class_name: Some(claimant.class.clone()),
             claim_ref: Some(claim),
             node_affinity: ((is_writable || claimant.is_isolated) && !claimant.writers.is_empty())

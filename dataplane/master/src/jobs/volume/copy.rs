@@ -1,0 +1,264 @@
+//! Copies a directory with everything below. Each file is copied in one version, but not all at the same moment.
+
+use super::{PARALLEL, entries, find};
+use crate::{
+    error::{Error, Result},
+    leader::term::LeaderTerm,
+    namespace::through::writer,
+    workers::{dirty::await_stored, fleet::Client},
+};
+use forebay_meta::Reply;
+use forebay_types::{
+    Access, Attr, Code, FileId, FileKind, FileRef, Fingerprint, Ino, MountId, MountSpec, Name, Op,
+    policy::is_within,
+};
+use forebay_ufs::{PART_SIZE, Precondition, transfer};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::sync::Arc;
+
+/// Attempts to copy a file that changes meanwhile.
+const ATTEMPTS: usize = 4;
+/// For the directory of a volume and those above it.
+const EVERYBODY: Access = Access {
+    mode: 0o777,
+    uid: 0,
+    gid: 0,
+};
+
+pub(super) async fn run(term: &LeaderTerm, source: &str, target: &str) -> Result<()> {
+    if is_within(target.as_bytes(), source.as_bytes()) {
+        return Err(Error::new(
+            Code::InvalidArgument,
+            format!("cannot copy {source} into itself"),
+        ));
+    }
+    await_stored(term, source).await?;
+    // A volume has no directory before its first pod.
+    let Some(from) = find(term, source).await? else {
+        return Ok(());
+    };
+    let mut to = Ino::ROOT;
+    for name in target.split('/').filter(|name| !name.is_empty()) {
+        let name = Name::new(name.as_bytes().to_vec())
+            .map_err(|error| Error::new(Code::InvalidArgument, error.to_string()))?;
+        to = make_directory(term, to, name, EVERYBODY).await?;
+    }
+    let mut stack = vec![(from.attr.ino, to, None)];
+    while let Some((from, to, mut after)) = stack.pop() {
+        let batch = entries(term, from, &mut after).await?;
+        if batch.is_empty() {
+            continue;
+        }
+        stack.push((from, to, after));
+        let (copier, mut files) = (Copier::new(term, from, to)?, Vec::new());
+        for (name, attr) in batch {
+            match attr.kind {
+                FileKind::Directory => stack.push((
+                    attr.ino,
+                    make_directory(term, to, name, copier.access(attr)?).await?,
+                    None,
+                )),
+                FileKind::File => files.push(copier.copy(name)),
+            }
+        }
+        let pairs: Vec<_> = stream::iter(files)
+            .buffer_unordered(PARALLEL)
+            .try_collect()
+            .await?;
+        copier
+            .share(pairs.into_iter().flatten().flatten().collect())
+            .await;
+    }
+    Ok(())
+}
+
+/// The directory with a name, which is created if it is missing.
+async fn make_directory(term: &LeaderTerm, parent: Ino, name: Name, access: Access) -> Result<Ino> {
+    term.namespace.sync().name(parent, &name).await?;
+    if let Some(found) = term.namespace.meta().lookup(parent, &name)? {
+        return Ok(found.ino);
+    }
+    writable_mount(term, parent)?;
+    Ok(created(
+        &term
+            .through
+            .apply_own(Op::Mkdir {
+                parent,
+                name,
+                access,
+            })
+            .await?,
+    )?
+    .ino)
+}
+
+fn created(reply: &Reply) -> Result<Attr> {
+    match reply {
+        Reply::Attr(attr) => Ok(*attr),
+        _ => Err(Error::new(Code::Internal, "a new inode has no attributes")),
+    }
+}
+
+/// The mount of a directory, if names may be added there.
+fn writable_mount(term: &LeaderTerm, dir: Ino) -> Result<(MountId, Arc<MountSpec>)> {
+    let meta = term.namespace.meta();
+    let mount = term
+        .through
+        .directory(dir)?
+        .mount
+        .and_then(|id| Some((id, meta.mount(id)?.spec)));
+    let read_only = || {
+        Error::new(
+            Code::ReadOnly,
+            "no writable store is mounted at the directory",
+        )
+    };
+    let (id, spec) = mount
+        .filter(|(_, spec)| spec.is_writable())
+        .ok_or_else(read_only)?;
+    if meta.file_limit(spec.tenant(), 0).is_some() {
+        return Err(Error::new(
+            Code::QuotaExceeded,
+            format!("namespace {} has reached its limit of files", spec.tenant()),
+        ));
+    }
+    Ok((id, spec))
+}
+
+/// Copies files from one directory to another.
+struct Copier<'a> {
+    term: &'a LeaderTerm,
+    from: Ino,
+    to: Ino,
+    /// The mount of `to`.
+    mount: MountId,
+    spec: Arc<MountSpec>,
+}
+
+impl Copier<'_> {
+    fn new(term: &LeaderTerm, from: Ino, to: Ino) -> Result<Copier<'_>> {
+        let (mount, spec) = writable_mount(term, to)?;
+        Ok(Copier {
+            term,
+            from,
+            to,
+            mount,
+            spec,
+        })
+    }
+
+    /// Modes and owners that programs have set are kept; others are the defaults of the target.
+    fn access(&self, mut attr: Attr) -> Result<Access> {
+        if self
+            .term
+            .namespace
+            .meta()
+            .stored_mtime_ns(attr.ino)?
+            .is_some()
+        {
+            self.spec.access().apply(&mut attr);
+        }
+        Ok(Access {
+            mode: attr.mode,
+            uid: attr.uid,
+            gid: attr.gid,
+        })
+    }
+
+    /// Returns the new copy and its original, unless there was nothing to do.
+    async fn copy(&self, name: Name) -> Result<Option<[FileId; 2]>> {
+        for _ in 1..ATTEMPTS {
+            match self.try_copy(&name).await {
+                Err(error) if matches!(error.code, Code::Stale | Code::NotFound) => {
+                    for dir in [self.from, self.to] {
+                        self.term.namespace.sync().compare_name(dir, &name).await?;
+                    }
+                }
+                copied => return copied,
+            }
+        }
+        self.try_copy(&name).await
+    }
+
+    async fn try_copy(&self, name: &Name) -> Result<Option<[FileId; 2]>> {
+        let (meta, through) = (self.term.namespace.meta(), &self.term.through);
+        let Some(attr) = meta.lookup(self.from, name)? else {
+            return Ok(None);
+        };
+        let is_done = meta
+            .lookup(self.to, name)?
+            .is_some_and(|copy| (copy.size, copy.mtime_ns) == (attr.size, attr.mtime_ns));
+        let Some(original) = meta.file_ref(attr.ino)?.filter(|_| !is_done) else {
+            return Ok(None);
+        };
+        let condition = through
+            .file(self.to, name)?
+            .map_or(Precondition::Absent, |old| {
+                Precondition::Version(old.fingerprint)
+            });
+        let key = [&through.directory(self.to)?.prefix, name.as_bytes()].concat();
+        let publish = Op::Publish {
+            parent: self.to,
+            name: name.clone(),
+            access: self.access(attr)?,
+            content: self.copy_object(&original, &key, &condition).await?,
+            mtime_ns: attr.mtime_ns,
+        };
+        let Attr { ino, version, .. } = created(&through.apply_own(publish).await?)?;
+        Ok(Some([FileId { ino, version }, original.id]))
+    }
+
+    /// Copies inside the store if it can, and through this process otherwise.
+    async fn copy_object(
+        &self,
+        original: &FileRef,
+        key: &[u8],
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let (source, target) = (
+            self.term.mounts.store(original.mount)?,
+            self.term.mounts.store(self.mount)?,
+        );
+        let (target, from, version) = (writer(&*target)?, &original.key[..], &original.fingerprint);
+        let other = self.term.namespace.meta().mount(original.mount);
+        let inside = if original.mount == self.mount {
+            Some(target.copy(from, version, key, condition).await)
+        } else if let Some(other) =
+            other.filter(|other| other.spec.service_options().eq(self.spec.service_options()))
+        {
+            // The credentials of the target must not fetch what those of the source cannot read.
+            source.stat(from).await?;
+            Some(
+                target
+                    .import(&other.spec.uri, from, version, key, condition)
+                    .await,
+            )
+        } else {
+            None
+        };
+        match inside {
+            Some(Err(error))
+                if matches!(error.code, Code::Unsupported | Code::PermissionDenied) => {}
+            Some(copied) => return Ok(copied?),
+            None => {}
+        }
+        let _room = self
+            .term
+            .volume_jobs
+            .room
+            .acquire_many(version.size.min(PART_SIZE) as u32)
+            .await;
+        Ok(transfer((&*source, from), version, (target, key), condition).await?)
+    }
+
+    /// Lets workers serve copies from the cached files of their originals. Isolated mounts trust no such file.
+    async fn share(&self, pairs: Vec<FileId>) {
+        let alias = |mut client: Client, request| async move { client.alias(request).await };
+        if !pairs.is_empty()
+            && !self.spec.is_isolated()
+            && let Err(error) = self.term.fleet.ask_all("alias", &pairs, alias).await
+        {
+            tracing::info!(%error, "some copies do not share the cached files of their originals");
+        }
+    }
+}

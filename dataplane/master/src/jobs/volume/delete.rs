@@ -1,0 +1,70 @@
+//! Deletes a directory with everything below, from the under store and from the tree.
+
+use super::{PARALLEL, entries, find};
+use crate::{
+    error::{Error, Result},
+    leader::term::LeaderTerm,
+    namespace::tree::Resolved,
+    workers::dirty::await_stored,
+};
+use forebay_types::{Code, FileKind, Op};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+
+pub(super) async fn run(term: &LeaderTerm, path: &str) -> Result<()> {
+    // They would appear afterwards.
+    await_stored(term, path).await?;
+    let Some(Resolved {
+        attr,
+        parent,
+        name: Some(name),
+    }) = find(term, path).await?
+    else {
+        return Ok(());
+    };
+    if term.through.has_mounts(attr.ino)?
+        || !term
+            .mounts
+            .is_writable(term.through.directory(attr.ino)?.mount)
+    {
+        return Err(Error::new(
+            Code::ReadOnly,
+            format!("{path} is read-only or contains a mount point"),
+        ));
+    }
+    // A directory stays on the stack until it is found empty.
+    let mut stack = vec![(attr.ino, Op::RemoveDir { parent, name }, None)];
+    while let Some((parent, remove, mut after)) = stack.pop() {
+        let batch = entries(term, parent, &mut after).await?;
+        if batch.is_empty() {
+            apply(term, remove).await?;
+            continue;
+        }
+        stack.push((parent, remove, after));
+        let mut files = Vec::new();
+        for (name, attr) in batch {
+            match attr.kind {
+                FileKind::Directory => stack.push((attr.ino, Op::RemoveDir { parent, name }, None)),
+                FileKind::File => files.push(apply(term, Op::Remove { parent, name })),
+            }
+        }
+        stream::iter(files)
+            .buffer_unordered(PARALLEL)
+            .try_collect::<()>()
+            .await?;
+    }
+    Ok(())
+}
+
+/// In an object store, a directory without a marker may vanish with its last file.
+async fn apply(term: &LeaderTerm, op: Op) -> Result<()> {
+    let is_gone = |op: &Op| match op {
+        Op::Remove { parent, name } | Op::RemoveDir { parent, name } => {
+            matches!(term.namespace.meta().lookup(*parent, name), Ok(None))
+        }
+        _ => false,
+    };
+    match term.through.apply_own(op.clone()).await {
+        Err(error) if !is_gone(&op) => Err(error),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,66 @@
+//! The dirty files of all workers, by their heartbeats.
+
+use crate::{
+    access::node::join,
+    error::{Error, Result},
+    leader::term::LeaderTerm,
+};
+use forebay_proto::v1::DirtyFiles;
+use forebay_types::{Code, policy::is_within};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The dirty files that may be below a path. `fresh`: including all that were closed before the call.
+pub(crate) async fn dirty(term: &LeaderTerm, path: &[u8], fresh: bool) -> Option<DirtyFiles> {
+    let overlaps = |other: &[u8]| is_within(other, path) || is_within(path, other);
+    let mut mounts = term.mounts.rows();
+    mounts.retain(|(_, mount)| mount.spec.is_writable() && overlaps(mount.spec.path.as_bytes()));
+    if mounts.iter().any(|(_, mount)| mount.spec.writes_back()) {
+        if fresh {
+            term.workers().reported().await;
+        } else {
+            term.workers().settled().await;
+        }
+    }
+    DirtyFiles::total(mounts.iter().flat_map(|(id, mount)| {
+        term.workers()
+            .dirty(*id, Instant::now())
+            .into_iter()
+            .filter(|dirty| {
+                let directory = dirty.prefix.strip_suffix(b"/");
+                directory.is_none_or(|directory| {
+                    overlaps(&join(mount.spec.path.clone().into(), directory))
+                })
+            })
+    }))
+}
+
+/// Fails with `NotEmpty` while there are dirty files below a path.
+pub(crate) async fn require_clean(term: &LeaderTerm, path: &str) -> Result<()> {
+    match dirty(term, path.as_bytes(), true).await {
+        Some(dirty) => Err(Error::new(
+            Code::NotEmpty,
+            format!("{path} is busy: {dirty}"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Waits until the under store has the files below a path that were closed before the call. Fails if an upload does.
+pub(crate) async fn await_stored(term: &LeaderTerm, path: &str) -> Result<()> {
+    let mut horizon = None;
+    while let Some(dirty) = dirty(term, path.as_bytes(), horizon.is_none()).await
+        && dirty.oldest_ns <= *horizon.get_or_insert(dirty.newest_ns)
+    {
+        if dirty.failed > 0 {
+            return Err(Error::new(
+                Code::Unavailable,
+                format!("files of {path} cannot be uploaded: see the status of the Dataset"),
+            ));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}

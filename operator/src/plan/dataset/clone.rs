@@ -1,0 +1,113 @@
+//! Claims of a StorageClass that start as a copy of another claim or of a Dataset.
+//!
+//! The volume is the record of a copy in progress. It is created once its directory is known to be empty, but too small
+//! to be bound, and gets its size when the copy is complete.
+
+use crate::plan::{
+    cluster::pod::quantities,
+    condition::READY,
+    dataset::volume,
+    name::{Key, cluster_of, root, uid},
+};
+use forebay_crds::{CacheCluster, Dataset};
+use forebay_proto::v1::{VolumeJob, volume_job::Kind};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use kube::ResourceExt as _;
+use std::sync::Arc;
+
+/// Annotation of a volume whose directory is being filled.
+const COPYING: &str = "forebay.io/copying";
+
+/// What a claim is copied from.
+pub enum Source {
+    Claim(Arc<PersistentVolumeClaim>, Arc<PersistentVolume>),
+    Dataset(Arc<Dataset>),
+}
+
+/// The claim of the same namespace that a claim names as its source.
+pub fn source_claim(claim: &PersistentVolumeClaim) -> Option<Key> {
+    let source = claim.spec.as_ref()?.data_source_ref.as_ref()?;
+    let is_claim = source.kind == "PersistentVolumeClaim"
+        && source.api_group.as_deref().is_none_or(str::is_empty);
+    let is_near = source.namespace.is_none() || source.namespace == claim.namespace();
+    (is_claim && is_near).then_some(Key::new(claim.namespace()?, &source.name))
+}
+
+pub(super) fn is_copying(volume: &PersistentVolume) -> bool {
+    volume.annotations().contains_key(COPYING)
+}
+
+/// The path to copy for a claim of `namespace`, or why there is none. `sub_path` selects a part of a Dataset.
+pub(super) fn source_path(
+    source: Option<&Source>,
+    sub_path: Option<&str>,
+    namespace: &str,
+    cluster: &CacheCluster,
+) -> Result<String, String> {
+    let missing = || {
+        format!(
+            "dataSourceRef must name a ready Dataset or a bound claim of CacheCluster {}",
+            Key::of(cluster)
+        )
+    };
+    match source.ok_or_else(missing)? {
+        Source::Claim(claim, volume) => {
+            // Anybody can write the name of a volume into a claim.
+            let holder = volume
+                .spec
+                .as_ref()
+                .and_then(|spec| spec.claim_ref.as_ref()?.uid.clone());
+            let is_usable = holder == Some(uid(&**claim))
+                && claim.metadata.deletion_timestamp.is_none()
+                && volume::cluster(volume) == cluster.metadata.uid.as_deref();
+            volume::path(volume)
+                .filter(|_| is_usable)
+                .ok_or_else(missing)
+        }
+        Source::Dataset(dataset) => {
+            let key = Key::of(&**dataset);
+            if key.namespace != namespace
+                && !dataset
+                    .spec
+                    .access
+                    .as_ref()
+                    .is_some_and(|access| access.grants(namespace))
+            {
+                return Err(format!(
+                    "Dataset {key} does not allow claims of namespace {namespace}: add it to its spec.access.namespaces"
+                ));
+            }
+            let mut conditions = dataset.status.iter().flat_map(|status| &status.conditions);
+            if cluster_of(dataset) != Key::of(cluster)
+                || !conditions.any(|c| c.type_ == READY && c.status == "True")
+            {
+                return Err(missing());
+            }
+            Ok(sub_path.map_or_else(|| root(&key), |below| format!("{}/{below}", root(&key))))
+        }
+    }
+}
+
+/// The next job, and the volume to apply once that is done. `exists`: the volume of the first step does.
+pub(super) fn next_step(
+    mut desired: PersistentVolume,
+    source: String,
+    exists: bool,
+) -> (VolumeJob, PersistentVolume) {
+    if exists {
+        return (
+            VolumeJob {
+                source,
+                ..volume::job(&desired, Kind::Copy)
+            },
+            desired,
+        );
+    }
+    desired.annotations_mut().insert(COPYING.to_owned(), source);
+    if let Some(spec) = &mut desired.spec {
+        spec.capacity = Some(quantities([("storage", "1")]));
+        // Nobody wants half a copy.
+        spec.persistent_volume_reclaim_policy = Some(volume::DELETE.to_owned());
+    }
+    (volume::job(&desired, Kind::RequireEmpty), desired)
+}

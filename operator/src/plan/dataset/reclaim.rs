@@ -1,0 +1,62 @@
+//! Deletes the volumes of deleted claims, and before that their files if the reclaim policy says so.
+
+use super::{
+    Observed, Plan, UserVolume,
+    claim::{self, VolumeAndClaim},
+    volume,
+};
+use forebay_proto::v1::volume_job::Kind;
+use forebay_types::policy::is_within;
+use k8s_openapi::api::core::v1::PersistentVolume;
+
+pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
+    for UserVolume { volume, .. } in observed
+        .user_volumes
+        .iter()
+        .filter(|other| other.claim.is_none())
+    {
+        let delete = claim::delete(&VolumeAndClaim {
+            volume: Some(volume),
+            claim: None,
+        });
+        let phase = volume
+            .status
+            .as_ref()
+            .and_then(|status| status.phase.as_deref());
+        if !deletes_files(observed, volume) {
+            plan.volume.extend(delete);
+        } else if phase == Some("Released") {
+            // Kubernetes has confirmed that the claim is gone, and not only missing from our cache.
+            plan.reclaim.extend(
+                delete
+                    .into_iter()
+                    .map(|then| (volume::job(volume, Kind::Delete), then)),
+            );
+        }
+    }
+}
+
+/// Files stay if the CacheCluster is gone, or another volume was provisioned with the same directory.
+fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
+    let policy = volume
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.persistent_volume_reclaim_policy.as_deref());
+    let Some(directory) =
+        volume::provisioned_directory(volume).filter(|_| policy == Some(volume::DELETE))
+    else {
+        return false;
+    };
+    let is_shared = observed
+        .user_volumes
+        .iter()
+        .filter(|other| other.claim.is_some())
+        .any(|other| {
+            volume::provisioned_directory(&other.volume)
+                .is_some_and(|other| is_within(other.as_bytes(), directory.as_bytes()))
+        });
+    !is_shared
+        && observed
+            .cluster
+            .is_some_and(|cluster| cluster.metadata.uid.as_deref() == volume::cluster(volume))
+}
