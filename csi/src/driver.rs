@@ -83,6 +83,7 @@ impl Driver {
         target: PathBuf,
         flags: Flags,
         pod: Option<Pod>,
+        group: Option<u32>,
     ) -> Result<(), Error> {
         if let Some(record) = self
             .store
@@ -97,8 +98,9 @@ impl Driver {
         let done = self.alone(id, "publish", async move |driver: Driver| {
             let volumes = driver.host.volumes().await?;
             let mut record = driver.store.get(&volume);
-            if let (Some(record), Some(pod)) = (&mut record, pod) {
-                record.pods.insert(target.clone(), pod);
+            if let Some(record) = &mut record {
+                record.pods.extend(pod.map(|pod| (target.clone(), pod)));
+                record.group = group.or(record.group);
             }
             let seen = match &record {
                 Some(record) => driver.look(record, &volumes).await?,
@@ -287,11 +289,15 @@ impl Driver {
             },
             Action::Unmount(path) => apart(move || mounter::unmount_all(&path)).await,
             Action::Bind {
+                volume,
                 staging,
                 sub_path,
                 create,
                 target,
             } => {
+                if let Some(record) = store.get(&volume) {
+                    self.host.set_group(&record).await?;
+                }
                 let opened = self.fuse.open(&staging, sub_path.as_ref(), create);
                 let from = opened.await?;
                 apart(move || mounter::bind(&from, &target)).await

@@ -6,7 +6,7 @@ use crate::{
     volume::{Volume, VolumeId, record::Record},
 };
 use forebay_proto::v1::{
-    self, AttachRequest, AwaitRequest, DetachRequest, VolumesRequest,
+    self, AttachRequest, AwaitRequest, DetachRequest, SetGroupRequest, VolumesRequest,
     fuse_host_client::FuseHostClient, volumes_response::State,
 };
 use forebay_rpc::Dialer;
@@ -75,6 +75,22 @@ impl Host {
         let id = id.as_str().to_owned();
         let request = within(DETACH, DetachRequest { id });
         let answer = self.client.clone().detach(request).await;
+        answer.map(drop).map_err(|status| self.failed(status))
+    }
+
+    /// Applies the `fsGroup` of a record, if it has one.
+    pub async fn set_group(&self, record: &Record) -> Result<(), Error> {
+        let Some(group) = record.group else {
+            return Ok(());
+        };
+        let request = within(
+            VOLUMES,
+            SetGroupRequest {
+                id: record.id().as_str().to_owned(),
+                group,
+            },
+        );
+        let answer = self.client.clone().set_group(request).await;
         answer.map(drop).map_err(|status| self.failed(status))
     }
 

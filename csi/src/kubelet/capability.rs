@@ -59,6 +59,22 @@ pub fn flags(capability: Option<VolumeCapability>, writable: bool) -> Result<Fla
     Ok(flags)
 }
 
+/// The `fsGroup` of the pod, if it has one.
+pub fn group(capability: Option<&VolumeCapability>) -> Result<Option<u32>, String> {
+    match capability.and_then(|capability| capability.access_type.as_ref()) {
+        Some(AccessType::Mount(mount)) if !mount.volume_mount_group.is_empty() => {
+            let group = &mount.volume_mount_group;
+            group.parse().map(Some).map_err(|_| {
+                format!(
+                    "volume mount group '{}' is not a number",
+                    group.escape_debug()
+                )
+            })
+        }
+        _ => Ok(None),
+    }
+}
+
 /// What users write in `accessModes`.
 fn name_in_kubernetes(mode: Mode) -> &'static str {
     match mode {

@@ -31,7 +31,8 @@ pub struct NodeService {
     pub node_name: String,
 }
 
-const CAPABILITIES: [rpc::Type; 3] = [
+const CAPABILITIES: [rpc::Type; 4] = [
+    rpc::Type::VolumeMountGroup,
     rpc::Type::StageUnstageVolume,
     rpc::Type::GetVolumeStats,
     rpc::Type::VolumeCondition,
@@ -72,14 +73,18 @@ impl Node for NodeService {
         let pod = Pod::of(&mut request.volume_context);
         let target = path("target path", request.target_path)?;
         let writable = Volume::is_writable(&request.volume_context);
+        let group =
+            capability::group(request.volume_capability.as_ref()).map_err(Error::Invalid)?;
         let flags = capability::flags(request.volume_capability, writable);
         let mut flags = flags.map_err(Error::Invalid)?;
         if request.readonly {
             flags.insert(Flag::Ro);
         }
         let staging = path("staging target path", request.staging_target_path)?;
+        // As with other volumes, readers change no permissions.
+        let group = group.filter(|_| !flags.contains(&Flag::Ro));
         self.driver
-            .publish(&id, staging, target, flags, pod)
+            .publish(&id, staging, target, flags, pod, group)
             .await?;
         Ok(Response::new(NodePublishVolumeResponse {}))
     }

@@ -46,6 +46,8 @@ pub enum Action {
     /// Mount the volume that is mounted at `staging`, or a directory below its root, at `target`
     /// too.
     Bind {
+        /// Its `fsGroup` is applied first.
+        volume: VolumeId,
         /// Where the volume is mounted.
         staging: PathBuf,
         /// What of it.
@@ -172,6 +174,7 @@ fn rebind(record: &Record, seen: &Seen, target: &Path, flags: &Flags) -> Vec<Act
             actions.push(Action::Unmount(target.to_owned()));
         }
         actions.push(Action::Bind {
+            volume: record.id().clone(),
             staging: record.staging.clone(),
             sub_path: record.volume.sub_path.clone(),
             create: record.volume.writable,

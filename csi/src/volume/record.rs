@@ -20,6 +20,9 @@ pub struct Record {
     /// The pods that see it there, as far as the kubelet named them.
     #[serde(default)]
     pub pods: BTreeMap<PathBuf, Pod>,
+    /// The `fsGroup` of the last pod that may write and had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<u32>,
 }
 
 /// A pod.
@@ -59,6 +62,7 @@ impl Record {
             staging,
             targets: BTreeMap::new(),
             pods: BTreeMap::new(),
+            group: None,
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::fuse_fs::FuseFs;
 use forebay_proto::v1::{
     AttachRequest, AttachResponse, AwaitRequest, AwaitResponse, DetachRequest, DetachResponse,
-    Volume, VolumesRequest, VolumesResponse,
+    SetGroupRequest, SetGroupResponse, Volume, VolumesRequest, VolumesResponse,
     fuse_host_server::{FuseHost, FuseHostServer},
     volumes_response::State,
 };
@@ -206,6 +206,13 @@ impl FuseHost for Service {
             }
         }
         Ok(Response::new(AttachResponse {}))
+    }
+
+    async fn set_group(
+        &self,
+        _: Request<SetGroupRequest>,
+    ) -> Result<Response<SetGroupResponse>, Status> {
+        Ok(Response::new(SetGroupResponse {}))
     }
 
     async fn await_writers(

@@ -123,10 +123,6 @@ impl FuseHost {
             runtime: Handle::current(),
             waiting: waiting.clone(),
             allow_id_mapping: link.allows_id_mapping(),
-            owner: (
-                rustix::process::geteuid().as_raw(),
-                rustix::process::getegid().as_raw(),
-            ),
         };
         let inherited = matches!(link, Link::Inherited(..));
         let at = mount_point.clone();

@@ -8,6 +8,7 @@ pub(crate) mod drafts;
 mod failure;
 mod links;
 mod mount_root;
+pub(crate) mod ownership;
 mod quota;
 mod request;
 pub(crate) mod usage;
@@ -28,6 +29,8 @@ use drafts::{Drafts, is_draft};
 use forebay_client::{LocalFile, LocalWorker};
 use forebay_types::{Attr, Code, Ino, Name};
 use forebay_vfs::{Data, Leased, Listing, Located, Namespace, Source, Usage, Vfs};
+use ownership::Ownership;
+use parking_lot::RwLock;
 use quota::Ledgers;
 use std::{
     fs::File,
@@ -63,6 +66,7 @@ pub struct Fs<B> {
     pending: Pending,
     /// Whether programs can write.
     writable: bool,
+    ownership: RwLock<Ownership>,
     passthrough: AtomicBool,
     ledgers: Ledgers,
     usage: LastUsage,
@@ -97,6 +101,7 @@ impl<B: Backing> Fs<B> {
             draft_log: None,
             pending: Pending::default(),
             writable: false,
+            ownership: RwLock::default(),
             passthrough: AtomicBool::new(passthrough),
             ledgers: Ledgers::default(),
             usage: LastUsage::default(),
@@ -128,6 +133,15 @@ impl<B: Backing> Fs<B> {
     /// Whether programs can write.
     pub fn is_writable(&self) -> bool {
         self.writable
+    }
+
+    pub(crate) fn ownership(&self) -> Ownership {
+        *self.ownership.read()
+    }
+
+    /// Sets the `fsGroup`; returns whether it has changed.
+    pub(crate) fn set_group(&self, group: Option<u32>) -> bool {
+        std::mem::replace(&mut self.ownership.write().fs_group, group) != group
     }
 
     /// Ends passthrough, which the kernel refuses. Returns whether it was on.

@@ -67,8 +67,6 @@ pub(crate) struct Adapter {
     pub(crate) waiting: TaskTracker,
     /// Whether pods with their own user namespace can mount it: requests then come without a user.
     pub(crate) allow_id_mapping: bool,
-    /// The owner and group that `stat` shows for everything.
-    pub(crate) owner: (u32, u32),
     /// Counts the requests.
     pub(crate) cpu_latency: Arc<CpuLatencyGuard>,
 }
@@ -242,7 +240,7 @@ impl Filesystem for Adapter {
     }
 
     fn lookup(&self, req: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let (fs, owner) = (self.fs.clone(), self.owner);
+        let (fs, owner) = (self.fs.clone(), self.fs.ownership());
         let name = name.as_bytes().to_vec();
         self.serve(Op::Lookup, req, async move {
             match fs.lookup(Ino(parent.0), &name).await {
@@ -256,7 +254,7 @@ impl Filesystem for Adapter {
                 Ok(Leased { value: None, valid }) => match kernel_lease(valid) {
                     Duration::ZERO => reply.error(Errno::ENOENT),
                     // The kernel keeps a negative answer if it gets an entry of inode 0.
-                    valid => reply.entry(&valid, &no_entry(), GENERATION),
+                    valid => reply.entry(&valid, &no_entry(owner), GENERATION),
                 },
                 Err(failure) => reply.error(errno(&fs, Op::Lookup, &failure)),
             }
@@ -268,7 +266,7 @@ impl Filesystem for Adapter {
     }
 
     fn getattr(&self, req: &Request, ino: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
-        let (fs, owner) = (self.fs.clone(), self.owner);
+        let (fs, owner) = (self.fs.clone(), self.fs.ownership());
         self.serve(Op::GetAttr, req, async move {
             match fs.getattr(Ino(ino.0)).await {
                 Ok(attr) => reply.attr(&kernel_lease(attr.valid), &stat(&attr.value, owner)),
@@ -412,7 +410,7 @@ impl Filesystem for Adapter {
         offset: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
-        let (fs, owner) = (self.fs.clone(), self.owner);
+        let (fs, owner) = (self.fs.clone(), self.fs.ownership());
         self.serve(Op::ReadDir, req, async move {
             match fs.snapshot(Ino(ino.0), fh.0).await {
                 Ok((listing, valid)) => {
@@ -590,7 +588,7 @@ impl Filesystem for Adapter {
         _flags: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        let (fs, owner) = (self.fs.clone(), self.owner);
+        let (fs, owner) = (self.fs.clone(), self.fs.ownership());
         let set = SetAttr {
             mode: mode.map(|mode| (mode & 0o7777) as u16),
             uid,
@@ -599,7 +597,10 @@ impl Filesystem for Adapter {
         };
         let request = request_id(req);
         self.serve(Op::Other, req, async move {
-            match fs.setattr(Ino(ino.0), size, set, request).await {
+            match fs
+                .setattr(Ino(ino.0), size, owner.change(set), request)
+                .await
+            {
                 Ok(attr) => reply.attr(&Duration::ZERO, &stat(&attr, owner)),
                 Err(failure) => reply.error(errno(&fs, Op::Other, &failure)),
             }
@@ -616,8 +617,15 @@ impl Filesystem for Adapter {
         flags: i32,
         reply: ReplyCreate,
     ) {
-        let (fs, owner, name) = (self.fs.clone(), self.owner, name.as_bytes().to_vec());
-        let (access, opener) = (access(req, mode), process_of(req.pid()));
+        let (fs, owner, name) = (
+            self.fs.clone(),
+            self.fs.ownership(),
+            name.as_bytes().to_vec(),
+        );
+        let (access, opener) = (
+            owner.create(access(req, mode), FileKind::File),
+            process_of(req.pid()),
+        );
         let exclusive = flags & OFlags::EXCL.bits() as i32 != 0;
         let direct = self.past_page_cache(flags);
         let request = request_id(req);
@@ -702,8 +710,15 @@ impl Filesystem for Adapter {
         _umask: u32,
         reply: ReplyEntry,
     ) {
-        let (fs, owner, name) = (self.fs.clone(), self.owner, name.as_bytes().to_vec());
-        let (access, request) = (access(req, mode), request_id(req));
+        let (fs, owner, name) = (
+            self.fs.clone(),
+            self.fs.ownership(),
+            name.as_bytes().to_vec(),
+        );
+        let (access, request) = (
+            owner.create(access(req, mode), FileKind::Directory),
+            request_id(req),
+        );
         self.serve(Op::Other, req, async move {
             let made = fs.mkdir(Ino(parent.0), &name, access).await;
             match fs.unless_made(made, Ino(parent.0), &name, request).await {
@@ -721,7 +736,11 @@ impl Filesystem for Adapter {
         target: &Path,
         reply: ReplyEntry,
     ) {
-        let (fs, owner, name) = (self.fs.clone(), self.owner, name.as_bytes().to_vec());
+        let (fs, owner, name) = (
+            self.fs.clone(),
+            self.fs.ownership(),
+            name.as_bytes().to_vec(),
+        );
         let (target, access) = (target.as_os_str().as_bytes().to_vec(), access(req, 0o644));
         let request = request_id(req);
         self.serve(Op::Other, req, async move {

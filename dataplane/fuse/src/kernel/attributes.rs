@@ -1,6 +1,9 @@
 //! Attributes, as the kernel wants them and as it sends them.
 
-use crate::{fs::writing::time_ns, inodes::is_link};
+use crate::{
+    fs::{ownership::Ownership, writing::time_ns},
+    inodes::is_link,
+};
 use forebay_types::{Access, Attr, ContentVersion, FileKind, Ino};
 use fuser::{FileAttr, FileType, INodeNo, Request, TimeOrNow};
 use std::time::{Duration, SystemTime};
@@ -25,8 +28,9 @@ pub(super) fn set_time_ns(time: TimeOrNow) -> i64 {
     })
 }
 
-/// What `stat` shows of an inode. It belongs to `owner` unless it has an owner of its own.
-pub(super) fn stat(attr: &Attr, owner: (u32, u32)) -> FileAttr {
+/// What `stat` shows of an inode.
+pub(super) fn stat(attr: &Attr, owner: Ownership) -> FileAttr {
+    let Access { mode, uid, gid } = owner.show(attr);
     let nanos = Duration::from_nanos(attr.mtime_ns.unsigned_abs());
     let epoch = SystemTime::UNIX_EPOCH;
     let changed = if attr.mtime_ns < 0 {
@@ -44,14 +48,14 @@ pub(super) fn stat(attr: &Attr, owner: (u32, u32)) -> FileAttr {
         ctime: changed,
         crtime: changed,
         kind: file_type(attr.ino, attr.kind),
-        perm: if is_link(attr.ino) { 0o777 } else { attr.mode },
+        perm: if is_link(attr.ino) { 0o777 } else { mode },
         nlink: if attr.kind == FileKind::Directory {
             2
         } else {
             1
         },
-        uid: if attr.uid == 0 { owner.0 } else { attr.uid },
-        gid: if attr.gid == 0 { owner.1 } else { attr.gid },
+        uid,
+        gid,
         rdev: 0,
         blksize: BLOCK,
         flags: 0,
@@ -67,7 +71,7 @@ pub(super) fn file_type(ino: Ino, kind: FileKind) -> FileType {
 }
 
 /// The entry that means "no such name".
-pub(super) fn no_entry() -> FileAttr {
+pub(super) fn no_entry(owner: Ownership) -> FileAttr {
     let attr = Attr {
         ino: Ino(0),
         kind: FileKind::File,
@@ -78,5 +82,5 @@ pub(super) fn no_entry() -> FileAttr {
         gid: 0,
         version: ContentVersion(0),
     };
-    stat(&attr, (0, 0))
+    stat(&attr, owner)
 }

@@ -15,6 +15,8 @@ pub(super) struct Handover {
     pub(super) volume: Volume,
     /// What the kernel supports, as it reported to the first process that served the mount; 0: no process has.
     pub(super) capabilities: u64,
+    /// The `fsGroup`.
+    pub(super) group: Option<u32>,
     /// The mount.
     pub(super) device: File,
     /// The record, and the table of open inodes.
@@ -30,11 +32,13 @@ impl Handover {
         let HandoverRecord {
             volume,
             capabilities,
+            group,
         } = read(&file)?;
         anyhow::ensure!(capabilities != 0, "it was never served");
         Ok(Handover {
             volume: volume.unwrap_or_default(),
             capabilities,
+            group,
             device: device.into(),
             file,
         })
@@ -110,6 +114,7 @@ mod tests {
     #[test]
     fn a_record_reads_back() {
         let mut record = HandoverRecord {
+            group: Some(1),
             volume: Some(Volume {
                 id: "x".to_owned(),
                 ..Volume::default()

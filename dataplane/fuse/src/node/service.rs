@@ -3,7 +3,8 @@
 use super::{slot::VolumeState, volumes::Volumes};
 use forebay_proto::v1::{
     AttachRequest, AttachResponse, AwaitRequest, AwaitResponse, DetachRequest, DetachResponse,
-    Volume, VolumesRequest, VolumesResponse, fuse_host_server::FuseHost, volumes_response,
+    SetGroupRequest, SetGroupResponse, Volume, VolumesRequest, VolumesResponse,
+    fuse_host_server::FuseHost, volumes_response,
 };
 use tonic::{Request, Response, Status, async_trait};
 
@@ -34,11 +35,25 @@ impl FuseHost for Service {
         Ok(Response::new(DetachResponse {}))
     }
 
+    async fn set_group(
+        &self,
+        request: Request<SetGroupRequest>,
+    ) -> Result<Response<SetGroupResponse>, Status> {
+        let SetGroupRequest { id, group } = request.into_inner();
+        let set = self.0.served(&id, |served| served.set_group(group)).await;
+        set.ok_or_else(|| Status::unavailable(format!("volume {id} is not served")))??;
+        Ok(Response::new(SetGroupResponse {}))
+    }
+
     async fn await_writers(
         &self,
         request: Request<AwaitRequest>,
     ) -> Result<Response<AwaitResponse>, Status> {
-        if let Some(barrier) = self.0.barrier(&request.get_ref().id).await {
+        if let Some(barrier) = self
+            .0
+            .served(&request.get_ref().id, |served| served.barrier.clone())
+            .await
+        {
             barrier.await_writers(request.into_inner()).await?;
         }
         Ok(Response::new(AwaitResponse {}))
@@ -48,7 +63,11 @@ impl FuseHost for Service {
         &self,
         request: Request<AwaitRequest>,
     ) -> Result<Response<AwaitResponse>, Status> {
-        if let Some(barrier) = self.0.barrier(&request.get_ref().id).await {
+        if let Some(barrier) = self
+            .0
+            .served(&request.get_ref().id, |served| served.barrier.clone())
+            .await
+        {
             barrier.await_uploads(request.into_inner()).await?;
         }
         Ok(Response::new(AwaitResponse {}))

@@ -29,6 +29,7 @@ use forebay_types::{Addresses, Code, Ino, NameError};
 use forebay_vfs::Vfs;
 use parking_lot::Mutex;
 use std::{
+    fs::File,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -49,6 +50,8 @@ pub(super) struct Served {
     /// As it was asked for.
     pub(super) volume: Volume,
     host: Option<FuseHost>,
+    /// What a successor reads.
+    record: File,
     pub(super) barrier: Arc<Barrier>,
     /// Why its root could not be read when it was last checked; empty if it could.
     fault: Arc<Mutex<String>>,
@@ -87,6 +90,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     let record = |capabilities| HandoverRecord {
         volume: Some(volume.clone()),
         capabilities,
+        group: None,
     };
     let cannot = |error: io::Error| {
         let text = format!("cannot mount at {}: {error}", volume.mount_point);
@@ -103,6 +107,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     let handover = Handover {
         volume: volume.clone(),
         capabilities: 0,
+        group: None,
         device,
         file,
     };
@@ -112,9 +117,9 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     let Handover { device, file, .. } = handover;
     let link = Link::Fresh(device);
     let served = prepared
-        .serve(node, volume.clone(), mount_point.clone(), link)
+        .serve(node, volume.clone(), mount_point.clone(), link, file)
         .await?;
-    handover::write(&file, &record(served.capabilities())).map_err(cannot)?;
+    handover::write(&served.record, &record(served.capabilities())).map_err(cannot)?;
     std::mem::forget(mounted);
     Ok(served)
 }
@@ -149,7 +154,11 @@ pub(super) async fn take_over(
     prepared.record_in(table, open);
     let device = handover.device.try_clone().map_err(failed)?;
     let link = Link::Inherited(device, handover.capabilities);
-    let served = prepared.serve(node, volume, mount_point, link).await;
+    prepared.fs.set_group(handover.group);
+    let record = handover.file.try_clone().map_err(failed)?;
+    let served = prepared
+        .serve(node, volume, mount_point, link, record)
+        .await;
     served.map_err(refused)
 }
 
@@ -204,6 +213,7 @@ impl Prepared {
         volume: Volume,
         at: PathBuf,
         link: Link,
+        record: File,
     ) -> Result<Served, Status> {
         let cpu_latency = node.cpu_latency.clone();
         let host = FuseHost::serve(
@@ -230,6 +240,7 @@ impl Prepared {
             volume,
             barrier: Barrier::new(host.fs().clone()),
             host: Some(host),
+            record,
             fault,
             part,
             _cluster: self.cluster,
@@ -240,6 +251,24 @@ impl Prepared {
 impl Served {
     fn capabilities(&self) -> u64 {
         self.host.as_ref().map_or(0, FuseHost::capabilities)
+    }
+
+    pub(super) fn set_group(&self, group: u32) -> io::Result<()> {
+        let (volume, group) = (Some(self.volume.clone()), Some(group));
+        handover::write(
+            &self.record,
+            &HandoverRecord {
+                volume,
+                capabilities: self.capabilities(),
+                group,
+            },
+        )?;
+        if let Some(host) = &self.host
+            && host.fs().set_group(group)
+        {
+            host.fs().namespace().invalidate_kernel();
+        }
+        Ok(())
     }
 
     /// Whether the kernel has ended the mount because another process unmounted it.

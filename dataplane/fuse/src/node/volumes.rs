@@ -1,11 +1,10 @@
 //! The volumes of the node: attached, taken over from a predecessor, and detached.
 
 use super::{
-    barrier::Barrier,
     context::NodeContext,
     handover::{DEVICE_PREFIX, Handover},
     slot::{Slot, VolumeState},
-    volume::{self, TakeoverError},
+    volume::{self, Served, TakeoverError},
 };
 use backon::BackoffBuilder;
 use forebay_client::call::backoff;
@@ -185,11 +184,11 @@ impl Volumes {
         ended
     }
 
-    /// The barrier of a volume that is served.
-    pub(super) async fn barrier(&self, id: &str) -> Option<Arc<Barrier>> {
+    /// Calls `with` if the volume is served.
+    pub(super) async fn served<T>(&self, id: &str, with: impl FnOnce(&Served) -> T) -> Option<T> {
         let slot = self.inner.slots.lock().get(id)?.clone();
         match &*slot.lock().await {
-            VolumeState::Served(served) => Some(served.barrier.clone()),
+            VolumeState::Served(served) => Some(with(served)),
             VolumeState::None | VolumeState::Waiting(_) => None,
         }
     }

@@ -376,6 +376,11 @@ impl Namespace {
         self.view.cache.invalidate(&[MetadataChange::Inode(ino)]);
     }
 
+    /// Makes the kernel ask again for all names and attributes.
+    pub fn invalidate_kernel(&self) {
+        self.view.invalidate_all();
+    }
+
     /// Changes from now on; a receiver that lags must treat it as [`Invalidation::All`].
     pub fn invalidations(&self) -> broadcast::Receiver<Invalidation> {
         self.view.invalidations()
