@@ -49,6 +49,8 @@ pub struct Keep {
     pub is_durable: bool,
     /// The content has changed since it was last kept, not only the record.
     pub is_modified: bool,
+    /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
+    pub since_ns: i64,
 }
 
 /// The progress of a file that is uploaded while it is being written.
@@ -69,6 +71,9 @@ pub enum StreamEvent {
 pub struct KeptDraft {
     pub record: DraftRecord,
     pub content: File,
+    /// As in [`Keep`].
+    pub since_ns: i64,
+    pub is_durable: bool,
     /// Where it is in the tree, unless its directory has an odd key.
     pub path: Bytes,
 }

@@ -330,7 +330,10 @@ impl Engine {
     /// the limit are left out.
     pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>) {
         let _runtime = self.disk.enter();
-        for file in files {
+        for file in files
+            .into_iter()
+            .filter(|file| self.cached_original(file).is_none())
+        {
             let Ok(permit) = self.ahead.clone().try_acquire_owned() else {
                 return;
             };

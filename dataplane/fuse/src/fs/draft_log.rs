@@ -112,13 +112,13 @@ impl DraftLog {
                 .map(|fd| fd.map(File::from))
         };
         let content = open(Role::Current)?.ok_or(io::ErrorKind::NotFound)?;
-        let (is_kept, is_durable) = (row.kept, row.durable);
+        let (kept_ns, is_durable) = (row.kept_ns, row.durable);
         let (counts, mut record) = decode(row).ok_or(io::ErrorKind::InvalidData)?;
-        let draft = if is_kept {
+        let draft = if let Some(since_ns) = kept_ns {
             record.maybe_stored = true;
             let id = |file: &File| file.metadata().ok().map(|file| (file.dev(), file.ino()));
             let earlier = open(Role::Earlier)?.filter(|earlier| id(earlier) != id(&content));
-            Draft::resume_kept(record, content, earlier, is_durable)
+            Draft::resume_kept(record, content, earlier, is_durable, since_ns)
         } else {
             // Whatever it was, the under store may lack it.
             Draft::resume(record, content, counts.writers.min(1))
@@ -177,10 +177,10 @@ impl DraftLog {
                 return Some((role, content));
             }
         }
-        let (mut counts, kept) = (drafts.counts(ino), draft?.kept());
+        let (mut counts, kept) = (drafts.counts(ino), draft.as_ref()?.kept());
         counts.writers = counts.writers.saturating_sub(closes.into());
         let row = DraftRow {
-            kept: kept.is_some(),
+            kept_ns: draft?.kept_ns(),
             durable: kept.is_some_and(|(_, is_durable)| is_durable),
             ..encode(ino, counts, record?)
         };
@@ -223,6 +223,7 @@ fn encode(ino: Ino, counts: Counts, record: DraftRecord) -> DraftRow {
         opens: counts.opens,
         writers: counts.writers,
         last: counts.last,
+        renamed: counts.renamed,
         // The cache may have it as soon as nobody writes to it.
         adopted: record.adopted || counts.writers == 0 || counts.pending,
         pending: counts.pending,
@@ -235,6 +236,7 @@ fn decode(row: DraftRow) -> Option<(Counts, DraftRecord)> {
         opens: row.opens,
         writers: row.writers,
         last: row.last,
+        renamed: row.renamed,
         pending: row.pending,
     };
     Some((counts, DraftRecord::read(row)?))

@@ -68,6 +68,8 @@ pub(super) struct Counts {
     pub(super) writers: u64,
     /// The request that has changed these numbers last.
     pub(super) last: u64,
+    /// The request that has renamed it last.
+    pub(super) renamed: u64,
     /// One of the writers is this process.
     pub(super) pending: bool,
 }
@@ -84,6 +86,7 @@ struct Entry {
     writers: u64,
     /// The request that has changed these numbers last.
     last: u64,
+    renamed: u64,
     /// One of the writers is this process, which stores the file once no program writes to it.
     pending: bool,
     /// A program was refused, and will open it.
@@ -101,6 +104,7 @@ impl Entry {
             opens: 0,
             writers: 0,
             last: 0,
+            renamed: 0,
             pending: false,
             claimed: false,
             since: Instant::now(),
@@ -227,15 +231,22 @@ impl Drafts {
         })
     }
 
-    /// The file that a predecessor of this process has opened or closed for a request that is repeated.
+    /// The file that a predecessor of this process has opened, closed or renamed for a request that is repeated.
     pub(super) fn done(&self, request: RequestId) -> Option<Ino> {
         if !request.is_repeated() {
             return None;
         }
         let table = self.0.lock();
         let mut files = table.files.iter();
-        let (ino, _) = files.find(|(_, entry)| entry.last == request.number())?;
+        let (ino, _) =
+            files.find(|(_, entry)| [entry.last, entry.renamed].contains(&request.number()))?;
         Some(*ino)
+    }
+
+    pub(super) fn set_renamed(&self, ino: Ino, request: RequestId) {
+        if let Some(entry) = self.0.lock().files.get_mut(&ino) {
+            entry.renamed = request.number();
+        }
     }
 
     /// Adds a file that was open when a predecessor of this process ended.
@@ -245,6 +256,7 @@ impl Drafts {
             opens: counts.opens,
             writers: counts.writers,
             last: counts.last,
+            renamed: counts.renamed,
             pending: counts.pending,
             ..Entry::new(Ino(0), content)
         };
@@ -285,6 +297,7 @@ impl Drafts {
             opens: entry.opens,
             writers: entry.writers,
             last: entry.last,
+            renamed: entry.renamed,
             pending: entry.pending,
         })
     }

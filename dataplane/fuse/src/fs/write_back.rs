@@ -123,7 +123,8 @@ impl Queue {
 
 /// Whether an empty file is in the directory of a dirty one or above, so that it has to be stored after that.
 fn follows(marker: &Draft, other: &Draft) -> bool {
-    if marker.attr().size > 0 || other.is_uploaded() || !other.is_kept() {
+    let is_earlier = |other| marker.kept_ns().is_none_or(|marker| other <= marker);
+    if marker.attr().size > 0 || other.is_uploaded() || !other.kept_ns().is_some_and(is_earlier) {
         return false;
     }
     let (marker, other) = (marker.record().0, other.record().0);
@@ -150,8 +151,7 @@ impl<B: Backing> Fs<B> {
     /// Queues the pending files of a predecessor.
     pub(super) fn resume_pending(&self) {
         let mut all = self.drafts.all();
-        // The order in which they were closed is unknown, so markers come last.
-        all.sort_by_cached_key(|(_, draft)| (draft.attr().size == 0, draft.attr().mtime_ns));
+        all.sort_by_cached_key(|(_, draft)| draft.kept_ns());
         for (ino, _) in all {
             if self.drafts.counts(ino).pending || self.drafts.set_pending(ino) {
                 self.store_later(ino, Duration::ZERO);
@@ -162,11 +162,9 @@ impl<B: Backing> Fs<B> {
     /// The files of this volume that have been dirty since `before` or longer.
     pub(crate) fn dirty(&self, before: SystemTime) -> Option<DirtyFiles> {
         DirtyFiles::total(self.drafts.all().into_iter().filter_map(|(_, draft)| {
-            let oldest_ns = time_ns(
-                draft
-                    .kept_since()
-                    .filter(|since| *since <= before && !draft.is_uploaded())?,
-            );
+            let oldest_ns = draft
+                .kept_ns()
+                .filter(|since| *since <= time_ns(before) && !draft.is_uploaded())?;
             Some(DirtyFiles {
                 files: 1,
                 bytes: draft.attr().size,
@@ -269,9 +267,10 @@ impl<B: Backing> Fs<B> {
         let Some(draft) = self.drafts.get(ino) else {
             return Ok(());
         };
-        let is_recent = |since: SystemTime| since.elapsed().is_ok_and(|age| age < OPEN_REST);
+        let now = SystemTime::now();
+        let is_recent = |since| (time_ns(now - OPEN_REST)..=time_ns(now)).contains(&since);
         let is_closed = draft.is_closed();
-        if !is_closed && draft.kept_since().is_none_or(is_recent) {
+        if !is_closed && draft.kept_ns().is_none_or(is_recent) {
             return Ok(());
         }
         if draft.is_changed() {

@@ -220,6 +220,8 @@ impl<B: Backing> Fs<B> {
             Failure::of(Code::Internal, text)
         };
         let draft = self.drafts.get(ino).ok_or_else(lost)?;
+        // A successor must know of every upload that the worker is about to learn of.
+        self.record(ino).await;
         let saved = self.save_draft(&draft, is_durable).await;
         self.set_pending(ino);
         self.record(ino).await;
@@ -242,7 +244,17 @@ impl<B: Backing> Fs<B> {
         if self.drafts.done(request).is_some() {
             return;
         }
-        if let Some(draft) = self.drafts.get(ino) {
+        let Counts {
+            writers, pending, ..
+        } = self.drafts.counts(ino);
+        let has_other_writers = writers > u64::from(writes) + u64::from(pending);
+        // Half of what another program is writing must not replace a whole file.
+        let is_left_to_others = |draft: &Draft| has_other_writers && (!writes || draft.is_kept());
+        if let Some(draft) = self
+            .drafts
+            .get(ino)
+            .filter(|draft| !is_left_to_others(draft))
+        {
             // A program that has inherited the descriptor may have written after the last flush.
             let saved = self.save_draft(&draft, false).await;
             let Counts { opens, writers, .. } = self.drafts.counts(ino);
@@ -427,17 +439,11 @@ impl<B: Backing> Fs<B> {
             self.place(from.0, from.1).await?,
             self.place(to.0, to.1).await?,
         );
-        if request.is_repeated()
-            && self.vfs.lookup(from.0, &from.1).await?.value.is_none()
-            && let Some(attr) = self.vfs.lookup(target.0, &target.1).await?.value
-        {
-            // A predecessor of this process has done it.
-            if let Some((ino, draft)) = self.drafts.at(from.0, &from.1) {
-                self.vfs.settle(&draft, target, attr.ino).await?;
-                self.record(ino).await;
-            }
+        if request.is_repeated() && self.finish_rename(&from, &target, request).await? {
             return Ok(());
         }
+        // The target may be what the first attempt has left. The kernel has checked it before that.
+        let no_replace = no_replace && !request.is_repeated();
         let (name, is_link) = self.stored_name(from.0, &from.1).await?;
         let new_name = Fs::<B>::renamed(&target.1, is_link)?;
         let (from, to) = ((from.0, &name), (target.0, &new_name));
@@ -460,12 +466,52 @@ impl<B: Backing> Fs<B> {
         }
         let (ino, draft) = self.drafts.at(from.0, from.1).unzip();
         let (replaced_ino, replaced) = self.drafts.at(to.0, to.1).unzip();
+        if let Some(ino) = ino {
+            self.drafts.set_renamed(ino, request);
+        }
         let renamed = self
             .vfs
             .rename(from, to, no_replace, draft.as_ref(), replaced.as_ref());
         renamed.await?;
-        self.record_all([ino, replaced_ino]).await;
+        self.record_all([replaced_ino, ino]).await;
         self.remove_other(target.0, &target.1, is_link).await
+    }
+
+    /// Completes a rename if a predecessor of this process has made it; returns whether it has.
+    async fn finish_rename(&self, from: &Place, to: &Place, request: RequestId) -> Result<bool> {
+        let moved = self.drafts.done(request);
+        let drafts = self
+            .drafts
+            .all()
+            .into_iter()
+            .filter(|(_, draft)| draft.is_at(to.0, &to.1));
+        let (arrived, replaced): (Vec<_>, Vec<_>) =
+            drafts.partition(|(ino, _)| Some(*ino) == moved);
+        let source = self.drafts.at(from.0, &from.1);
+        if arrived.is_empty() {
+            // The masters cannot tell of a file that they may never have known. It is stored and renamed again.
+            if source
+                .as_ref()
+                .is_some_and(|(_, draft)| draft.ino() == Ino(0))
+                || self.vfs.lookup(from.0, &from.1).await?.value.is_some()
+                || self.link(from.0, &from.1).await?.value.is_some()
+            {
+                return Ok(false);
+            }
+            let Some(attr) = self.vfs.lookup(to.0, &to.1).await?.value else {
+                return Ok(false);
+            };
+            if let Some((ino, draft)) = &source {
+                self.drafts.set_renamed(*ino, request);
+                self.vfs.settle(draft, to.clone(), attr.ino).await?;
+            }
+        }
+        for (ino, draft) in replaced {
+            self.vfs.set_replaced(&draft).await;
+            self.record(ino).await;
+        }
+        self.record_all([source.map(|(ino, _)| ino)]).await;
+        Ok(true)
     }
 
     async fn keep_named(&self, dir: Ino, name: &Name) -> Result<()> {

@@ -194,7 +194,7 @@ impl Vfs {
         // The masters get them with the content, unless they have that already.
         if !draft.is_changed() && draft.place().is_some() {
             self.namespace().apply(Op::SetAttr { ino, set }).await?;
-        } else if draft.is_kept() {
+        } else if draft.is_at_rest() {
             self.keep_draft(draft, false).await;
         }
         Ok(())

@@ -1,11 +1,11 @@
 //! Keeps drafts on this node while the under store does not have them.
 
-use super::{Draft, Kept, Place, State};
+use super::{Draft, Kept, Place, State, now_ns};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Keep, KeptDraft, Result};
 use forebay_types::{Code, Ino, Name};
-use std::{fmt, fs::File, sync::Arc, time::SystemTime};
+use std::{fmt, fs::File, sync::Arc};
 
 impl Vfs {
     /// The files that the cache has kept since an earlier process ended. Each has to be stored.
@@ -18,12 +18,14 @@ impl Vfs {
             mut record,
             content,
             path,
+            since_ns,
+            is_durable,
         } in worker.kept_drafts().await?
         {
             let place = self.find_place(&record, &path).await?;
             let is_lost = place.is_none() && record.place.is_some();
             record.place = place.or(record.place);
-            let draft = Draft::resume_kept(record, content, None, false);
+            let draft = Draft::resume_kept(record, content, None, is_durable, since_ns);
             draft.set_closed(true);
             if is_lost {
                 self.give_up(&draft, &"its directory is gone").await;
@@ -102,7 +104,9 @@ impl Vfs {
             return false;
         };
         let is_durable = is_durable || was_durable;
+        let since_ns = kept.as_ref().map_or_else(now_ns, |kept| kept.since_ns);
         let keep = Keep {
+            since_ns,
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
@@ -115,16 +119,18 @@ impl Vfs {
                 return false;
             }
         }
-        let new = Kept {
-            content: content.clone(),
-            record,
-            is_durable,
-            changes,
-            since: kept
-                .as_ref()
-                .map_or_else(SystemTime::now, |kept| kept.since),
-        };
-        draft.state.lock().kept = Some(new);
+        {
+            let mut state = draft.state.lock();
+            // An upload may have ended meanwhile.
+            let since_ns = state.kept.as_ref().map_or(since_ns, |kept| kept.since_ns);
+            state.kept = Some(Kept {
+                content: content.clone(),
+                record,
+                is_durable,
+                changes,
+                since_ns,
+            });
+        }
         if let Some(old) = kept.filter(|old| !Arc::ptr_eq(&old.content, &content)) {
             self.forget_content(old.content).await;
         }

@@ -71,7 +71,7 @@ struct Kept {
     /// How often the file was changed before.
     changes: u64,
     /// When the under store started to lack something that was acknowledged.
-    since: SystemTime,
+    since_ns: i64,
 }
 
 impl Draft {
@@ -119,6 +119,7 @@ impl Draft {
         content: File,
         earlier: Option<File>,
         is_durable: bool,
+        since_ns: i64,
     ) -> Draft {
         // It may have changed since it was kept.
         let mut draft = Draft::resume(record.clone(), content, 2);
@@ -130,7 +131,7 @@ impl Draft {
             record,
             is_durable,
             changes: 1,
-            since: SystemTime::now(),
+            since_ns,
         });
         draft
     }
@@ -144,9 +145,18 @@ impl Draft {
             .map(|kept| (kept.content.clone(), kept.is_durable))
     }
 
-    /// Since when the cache has kept the file without the under store receiving any version of it.
-    pub fn kept_since(&self) -> Option<SystemTime> {
-        Some(self.state.lock().kept.as_ref()?.since)
+    /// Since when the under store has lacked something that the cache keeps, nanoseconds since the Unix epoch.
+    pub fn kept_ns(&self) -> Option<i64> {
+        Some(self.state.lock().kept.as_ref()?.since_ns)
+    }
+
+    /// Whether the cache keeps the file, and no program is in the middle of changing it.
+    fn is_at_rest(&self) -> bool {
+        let state = self.state.lock();
+        state
+            .kept
+            .as_ref()
+            .is_some_and(|kept| state.closed || kept.changes == state.changes)
     }
 
     /// Leaves a closed file to the worker, which stores and publishes it once this process has dropped the content.

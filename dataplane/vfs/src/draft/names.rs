@@ -71,6 +71,12 @@ impl Vfs {
         Ok(())
     }
 
+    /// Drops a draft whose name a predecessor of this process has given to another file.
+    pub async fn set_replaced(&self, draft: &Draft) {
+        let _alone = draft.turn.lock().await;
+        self.set_removed(draft).await;
+    }
+
     pub(super) async fn set_removed(&self, draft: &Draft) {
         {
             let mut state = draft.state.lock();

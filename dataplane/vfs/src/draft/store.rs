@@ -1,11 +1,11 @@
 //! Uploads drafts, publishes them, and passes their content to the cache.
 
-use super::{Draft, State, Streaming};
+use super::{Draft, State, Streaming, now_ns};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
 use forebay_types::{Access, Attr, Code, Ino, Op, SetAttr};
-use std::{fs::File, sync::Arc, time::SystemTime};
+use std::{fs::File, sync::Arc};
 
 impl Vfs {
     /// Lets the worker upload what is written of a large file. To be called after writes.
@@ -75,7 +75,9 @@ impl Vfs {
             if draft.is_safe() {
                 self.continue_in_copy(draft).await?;
             }
-            draft.state.lock().kept.clone()
+            let mut state = draft.state.lock();
+            state.record.maybe_stored = true;
+            state.kept.clone()
         };
         if let Some(kept) = kept.filter(|kept| kept.changes > draft.state.lock().stored_changes) {
             self.store_now(draft, kept.content, kept.changes).await?;
@@ -87,6 +89,7 @@ impl Vfs {
     /// Stores content that has the first `changes`. To be called in the draft's turn, while nobody writes to that content.
     async fn store_now(&self, draft: &Draft, written: Arc<File>, changes: u64) -> Result<()> {
         let (record, _) = draft.record();
+        let started_ns = now_ns();
         let DraftRecord {
             mount,
             attr,
@@ -169,7 +172,7 @@ impl Vfs {
             state.record.attr.ino = ino;
             state.stored_changes = changes;
             if let Some(kept) = &mut state.kept {
-                kept.since = SystemTime::now();
+                kept.since_ns = started_ns;
             }
             state.record.attr
         };

@@ -215,6 +215,7 @@ impl Connection {
             file,
             is_durable,
             is_modified,
+            since_ns,
         } = keep;
         let record = file
             .and_then(DraftRecord::read)
@@ -227,6 +228,7 @@ impl Connection {
                     record,
                     is_durable,
                     is_modified,
+                    since_ns,
                 },
             )
             .await?;

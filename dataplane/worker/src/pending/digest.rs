@@ -58,13 +58,14 @@ impl Engine {
         })
     }
 
-    /// The earlier contents for a new record of `content`.
+    /// The lists `earlier` and `attempted` for a new record of `content`.
     pub(super) async fn earlier_contents(
         &self,
         content: ContentId,
         record: &DraftRecord,
-    ) -> Result<Vec<Digest>> {
+    ) -> Result<[Vec<Digest>; 2]> {
         let (mut earlier, stored) = (Vec::new(), record.stored.clone().map(Into::into));
+        let mut attempted = Vec::new();
         for entry in self.versions(content, record.mount, &record.key) {
             // Otherwise the owner has learned since what the under store has.
             if entry
@@ -74,6 +75,7 @@ impl Engine {
                 .is_some_and(|file| file.stored == stored)
             {
                 remember(&mut earlier, entry.row.earlier.clone());
+                remember(&mut attempted, entry.row.attempted.clone());
             }
             if entry.content == content {
                 continue;
@@ -82,10 +84,10 @@ impl Engine {
             if record.maybe_stored
                 && let Some(replaced) = self.open_pending(&entry).await?
             {
-                remember(&mut earlier, [self.digest(&replaced).await?]);
+                remember(&mut attempted, [self.digest(&replaced).await?]);
             }
         }
-        Ok(earlier)
+        Ok([earlier, attempted])
     }
 
     /// The version of an object, if that has an earlier content of this file.
@@ -103,7 +105,12 @@ impl Engine {
         }
         let rows = versions.into_iter().map(|entry| entry.row);
         let earlier: Vec<_> = rows
-            .flat_map(|row| row.earlier.into_iter().chain(row.digest))
+            .flat_map(|row| {
+                row.earlier
+                    .into_iter()
+                    .chain(row.attempted)
+                    .chain(row.digest)
+            })
             .collect();
         if earlier.is_empty() {
             return Ok(None);

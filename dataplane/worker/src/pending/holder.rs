@@ -40,7 +40,13 @@ impl Replication for ReplicationService {
         &self,
         request: Request<RemoveReplicaRequest>,
     ) -> Answer<RemoveReplicaResponse> {
-        for entry in self.0.replicas(request.get_ref().id) {
+        let RemoveReplicaRequest { id, number } = request.into_inner();
+        for entry in self
+            .0
+            .replicas(id)
+            .into_iter()
+            .filter(|entry| entry.row.number <= number)
+        {
             let removed = self.0.forget_entry(&entry).await;
             removed.map_err(|error| status(error.code, error.message))?;
         }

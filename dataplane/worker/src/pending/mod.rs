@@ -37,6 +37,8 @@ impl Engine {
         let store = self.store.clone();
         let found = self.disk.blocking(move || store.pending()).await;
         let mut table = self.pending.lock();
+        // Beyond the numbers of records that only holders still have.
+        table.next = Timestamp::now().as_nanosecond() as u64;
         for Pending { content, record } in found.map_err(|error| from_cache(&error))? {
             let row = PendingFile::decode(&record[..]).ok();
             let Some(row) =
@@ -82,7 +84,8 @@ impl Engine {
         else {
             return Ok(false);
         };
-        row.earlier = self.earlier_contents(id, &keep.record).await?;
+        [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
+        row.since_ns = keep.since_ns;
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
         {
@@ -121,7 +124,6 @@ impl Engine {
             id: random_id(),
             origin: self.sources.own.0,
             holders: self.sources.holders(mount, copies.saturating_sub(1))?,
-            since_ns: Timestamp::now().as_nanosecond() as i64,
             ..PendingFile::default()
         })
     }
@@ -231,6 +233,8 @@ impl Engine {
                     .concat()
                     .into();
                 drafts.push(KeptDraft {
+                    since_ns: entry.row.since_ns,
+                    is_durable: entry.row.is_durable,
                     record: DraftRecord { mount, ..record },
                     content,
                     path,

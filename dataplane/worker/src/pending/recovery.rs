@@ -155,7 +155,7 @@ impl Recovery {
             let mut orphans = self.engine.pending.lock().select(|entry| entry.is_orphan);
             let all = orphans.clone();
             // Files that the store refuses must not hold up the others.
-            orphans.sort_by_key(|entry| entry.error.is_some());
+            orphans.sort_by_key(|entry| entry.tried);
             for orphan in orphans {
                 let key = (orphan.mount(), orphan.content);
                 let mut earlier = all
@@ -183,6 +183,9 @@ impl Recovery {
 
     async fn recover(&self, orphan: &Entry) -> Result<()> {
         let engine = &self.engine;
+        if let Some(entry) = engine.pending.lock().current(orphan) {
+            entry.tried = Some(Instant::now());
+        }
         let record = orphan.row.file.clone().and_then(DraftRecord::read);
         let (Some(content), Some(record)) = (engine.open_pending(orphan).await?, record) else {
             return Ok(());

@@ -73,7 +73,10 @@ impl Engine {
 
     /// A holder that misses this learns of it from its next check.
     pub(super) async fn remove_replicas(&self, entry: &Entry) {
-        let request = RemoveReplicaRequest { id: entry.row.id };
+        let request = RemoveReplicaRequest {
+            id: entry.row.id,
+            number: entry.row.number,
+        };
         let remove = |holder: &u64| {
             self.call(*holder, TIMEOUT, move |mut client| async move {
                 client.remove(request).await

@@ -30,6 +30,8 @@ pub(crate) struct Entry {
     pub(super) silent_since: Option<Instant>,
     /// Its owner is gone, so this worker stores it. It no longer changes.
     pub(super) is_orphan: bool,
+    /// When this worker last tried that.
+    pub(super) tried: Option<Instant>,
 }
 
 impl Entry {
@@ -42,6 +44,7 @@ impl Entry {
             error: None,
             silent_since: None,
             is_orphan: false,
+            tried: None,
         }
     }
 

@@ -186,6 +186,7 @@ fn another_worker_stores_the_files_of_a_lost_node() {
     );
     program.run("log = open('log', 'wb', 0); log.write(b'synced'); os.fsync(log.fileno()); log.write(b', not synced')");
     program.run("write('_SUCCESS', b''); never = open('never', 'wb', 0); never.write(b'closed')");
+    program.run("half = open('latest', 'wb', 0); half.write(b'half'); open('latest').close(); os.chmod('latest', 0o640)");
     node.lose();
     let slow = node.refuse_uploads("model");
     refusal.lift();
@@ -334,4 +335,33 @@ fn a_forced_unmount_sets_dirty_files_aside() {
         fs::read(unsent.join(&names(&unsent)[0]).join("file")).unwrap(),
         b"precious"
     );
+}
+
+#[test]
+fn an_origin_that_a_power_cut_has_set_back_does_not_remove_a_later_replica() {
+    let (mut node, at) = start();
+    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    program.run("write('log', b'one')");
+    let pending = node.cache(0, "pending");
+    let on_disk: Vec<_> = names(&pending)
+        .into_iter()
+        .filter_map(|name| Some((fs::read(pending.join(&name)).ok()?, name)))
+        .collect();
+    program.run("with open('log', 'ab') as log: log.write(b', two')");
+    node.lose();
+    for (bytes, name) in on_disk {
+        fs::write(pending.join(name), bytes).unwrap();
+    }
+    refusal.lift();
+    let _worker = node.restart_worker(0);
+    node.await_object("log", b"one, two");
+}
+
+#[test]
+fn a_reader_that_closes_a_file_does_not_store_half_of_it() {
+    let node = Node::start();
+    let mut program = Program::start(&writable_volume(&node, "through"));
+    program.run("half = open('file', 'wb', 0); half.write(b'half'); open('file').close()");
+    program.run("for n in range(20): write('later', b'later')");
+    assert_eq!(node.object("file"), None);
 }
