@@ -1,7 +1,8 @@
 #!/bin/bash
-# python-image.sh NAME:TAG OUT.tar: an image of this machine's python3 with its standard library, without a daemon.
+# python-image.sh NAME:TAG OUT.tar: stands in for the public image of that name, without a daemon: this machine's python3
+# with its standard library; unless it is slim, also a shell, and either pip and git, or Java and Spark.
 set -euo pipefail
-K=$(cd "$(dirname "$0")" && pwd)
+. "$(dirname "$0")/env.sh"
 out=$2
 # The interpreter, and where its library is, built modules included.
 read -r python lib < <(python3 -c 'import os, sys, sysconfig
@@ -9,8 +10,35 @@ print(os.path.realpath(sys.executable), sysconfig.get_path("stdlib"))')
 t=$(mktemp -d); trap 'rm -rf "$t"' EXIT
 cp -r "$lib" "$t/lib"
 # What programs do not import.
-rm -rf "$t"/lib/{test,idlelib,lib2to3,tkinter,ensurepip,site-packages,dist-packages,config-*}
+rm -rf "$t"/lib/{test,idlelib,lib2to3,tkinter,site-packages,dist-packages,config-*}
 find "$t/lib" -name __pycache__ -prune -exec rm -rf {} +
-files=("$python=$python" "$t/lib=$lib")
-for l in $(ldd "$python" "$t"/lib/lib-dynload/*.so 2>/dev/null | sed -nE 's#^.*[[:space:]](/[^ ]+) \(0x.*#\1#p' | sort -u); do files+=("$l=$l"); done
-DIRS=/usr/bin LINKS="$python:/usr/bin/python3" bash "$K/image.sh" "$1" "$out" '["python3"]' "${files[@]}"
+files=("$t/lib=$lib") programs=("$python") linked=("$t"/lib/lib-dynload/*.so) links="$python:/usr/bin/python3"
+if [[ $1 != *-slim ]]; then
+  files+=("$(command -v busybox)=/bin/busybox")
+  links+=" /bin/busybox:/usr/bin/env $(busybox --list | sed 's#.*#/bin/busybox:/bin/&#')"
+fi
+case $1 in
+  *-slim) ;;
+  *spark*)
+    java=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")
+    "$java/bin/jlink" --add-modules java.se,jdk.unsupported,jdk.incubator.vector,jdk.security.auth,jdk.management --output "$t/java" >/dev/null
+    echo 'spark:x:185:0::/tmp:/bin/sh' >"$t/passwd"
+    files+=("$t/java=/opt/java" "$BIN/python/pyspark=/opt/spark" "$t/passwd=/etc/passwd")
+    programs+=(/bin/bash)
+    # Compression libraries that Spark unpacks need those of the C library that nothing else names.
+    libc=$(dirname "$(ldd /bin/bash | awk '/libc\.so/ {print $3}')")
+    programs+=("$libc"/lib{pthread.so.0,dl.so.2,rt.so.1})
+    linked+=("$t"/java/lib/{server/libjvm,libjli}.so)
+    links+=" /opt/java/bin/java:/usr/bin/java"
+    ;;
+  *)
+    mkdir -p "$t/lib/ensurepip/_bundled"
+    cp "$BIN"/python/pip-*.whl "$t/lib/ensurepip/_bundled"
+    python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/lib"
+    programs+=(/usr/bin/git)
+    links+=" /usr/bin/git:/usr/bin/git-upload-pack"
+    ;;
+esac
+libraries=$( (ldd "${programs[@]}" "${linked[@]}" 2>/dev/null || true) | sed -nE 's#^.*[[:space:]](/[^ ]+) \(0x.*#\1#p' | sort -u)
+for file in "${programs[@]}" $libraries; do files+=("$file=$file"); done
+DIRS=/usr/bin LINKS=$links bash "$K/image.sh" "$1" "$out" '["python3"]' "${files[@]}"

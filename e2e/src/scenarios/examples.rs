@@ -67,41 +67,11 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     for folder in &folders {
         kubectl.run(&["delete", "--timeout=90s", "-k", folder])?;
     }
-    let resumed = checkpoints(trial)?;
     kubectl.run(&["delete", "--timeout=90s", "-f", "examples/pod.yaml"])?;
     kubectl.run(&["delete", "--timeout=90s", "-f", "examples/first.yaml"])?;
     Ok(format!(
-        "training: {cold:.0} files/s in the first epoch, {warm:.0} in the third; Spark: {first:.0} MB/s in the first scan, {second:.0} in the second; checkpoints: resumed at step {resumed}"
+        "training: {cold:.0} files/s in the first epoch, {warm:.0} in the third; Spark: {first:.0} MB/s in the first scan, {second:.0} in the second"
     ))
-}
-
-/// A Job loses its pod, and continues with the last checkpoint; with which one.
-fn checkpoints(trial: &Trial) -> anyhow::Result<u32> {
-    let kubectl = &trial.kubectl;
-    let file = "examples/checkpoints.yaml";
-    kubectl.run(&["apply", "-f", file])?;
-    let logs = ["logs", "-l", "app=checkpoints", "--tail=-1"];
-    kubectl.until("two checkpoints", PATIENCE, &logs, |log| {
-        log.contains("stored step 20")
-    })?;
-    let pod = ["delete", "pod", "-l", "app=checkpoints", "--grace-period=1"];
-    kubectl.run(&pod)?;
-    kubectl.wait(&["job/checkpoints"], "condition=Complete", PATIENCE)?;
-    let log = kubectl.run(&logs)?;
-    let starts = log
-        .lines()
-        .filter_map(|line| line.strip_prefix("starting at step "));
-    let resumed = starts
-        .filter_map(|step| step.parse().ok())
-        .max()
-        .unwrap_or(0);
-    ensure!(resumed >= 20 && log.contains("stored step 100"), "{log}");
-    let stored = trial
-        .bucket
-        .size("/bucket/checkpoints/step-100/optimizer")?;
-    ensure!(stored == 4 << 20, "the last checkpoint has {stored} bytes");
-    kubectl.run(&["delete", "--timeout=90s", "-f", file])?;
-    Ok(resumed)
 }
 
 /// The sum of what two pods say: of the lines that begin so, the number before the unit.

@@ -26,7 +26,9 @@ mod stolen_node;
 mod story;
 mod tenants;
 mod upgrade;
+mod volumes;
 mod warmup;
+mod write_back;
 mod writing;
 
 use forebay_testkit::kubernetes::Trial;
@@ -146,6 +148,18 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "a StorageClass gives each claim a directory of its own, which outlives it",
         shares: true,
         run: provisioning::run,
+    },
+    Scenario {
+        name: "volumes",
+        claim: "the examples of a notebook, a clone and Spark run; fsGroup and reclaimPolicy are honored",
+        shares: false,
+        run: volumes::run,
+    },
+    Scenario {
+        name: "write-back",
+        claim: "no closed file is lost with a node, by a drain, or by deleting workers and Dataset",
+        shares: false,
+        run: write_back::run,
     },
     Scenario {
         name: "no-master",

@@ -51,4 +51,30 @@ spec:
     matchLabels:
       app.kubernetes.io/component: operator
       app.kubernetes.io/name: forebay
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: forebay
+  namespace: {{ toJson $.Release.Namespace }}
+spec:
+  groups:
+  - name: forebay
+    rules:
+    - alert: ForebayUploadsFailing
+      annotations:
+        description: The condition Degraded of the Dataset has the error; see kubectl
+          get datasets -A.
+        summary: A worker cannot upload files that pods have written.
+      expr: forebay_worker_dirty_failed_files > 0
+      for: 5m
+      labels:
+        severity: warning
+    - alert: ForebayDirtyFilesTooOld
+      annotations:
+        description: Do not remove their nodes. See status.dirty of the Datasets.
+        summary: Files have existed only on workers for more than 30 minutes.
+      expr: forebay_worker_dirty_age_seconds > 1800
+      labels:
+        severity: critical
 {{- end }}

@@ -120,6 +120,18 @@ impl Bucket {
         curl(&[&format!("{}{path}", self.endpoint)], path)
     }
 
+    /// The first 1,000 keys of a bucket that start with `prefix`.
+    pub fn keys(&self, bucket: &str, prefix: &str) -> anyhow::Result<Vec<String>> {
+        let listing = self.get(&format!(
+            "/{bucket}?list-type=2&prefix={}",
+            prefix.replace('/', "%2F")
+        ))?;
+        Ok(listing
+            .split("<Key>")
+            .filter_map(|rest| Some(rest.split_once("</Key>")?.0.to_owned()))
+            .collect())
+    }
+
     /// Bytes of the object under `path`.
     pub fn size(&self, path: &str) -> anyhow::Result<u64> {
         let url = format!("{}{path}", self.endpoint);

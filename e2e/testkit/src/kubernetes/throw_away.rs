@@ -178,7 +178,7 @@ impl ThrowAway {
         Ok(())
     }
 
-    /// Makes an image of this machine's python3, on all nodes.
+    /// Makes a stand-in for an image of Python or Spark from this machine's programs, on all nodes.
     pub fn python(&self, name: &str) -> anyhow::Result<()> {
         let image = tempfile::Builder::new().suffix(".tar").tempfile()?;
         let tar = image.path().display();

@@ -1,5 +1,6 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
+mod provisioned;
 mod replacement;
 mod write_back;
 mod writing;

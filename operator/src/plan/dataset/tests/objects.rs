@@ -367,3 +367,77 @@ fn a_dataset_that_pods_may_change_gets_another_volume() {
     let gpu = json!({"key": "gpu", "operator": "In", "values": ["yes"]});
     assert_eq!(*terms, json!([{"matchExpressions": [gpu]}]));
 }
+
+#[test]
+fn files_are_deleted_only_with_a_released_volume_that_says_so() {
+    let provisioned = |uid: &str, claim, policy: &str, phase: &str| {
+        let mut user = other(uid, claim);
+        let mut volume = serde_json::to_value(&*user.volume).unwrap();
+        volume["metadata"]["annotations"] =
+            json!({"pv.kubernetes.io/provisioned-by": "csi.forebay.io"});
+        volume["spec"]["csi"]["volumeAttributes"]["subPath"] = json!("team/mine");
+        volume["spec"]["persistentVolumeReclaimPolicy"] = json!(policy);
+        volume["status"] = json!({"phase": phase});
+        user.volume = Arc::new(serde_json::from_value(volume).unwrap());
+        user
+    };
+    let released = provisioned("A", None, "Delete", "Released");
+    for (user_volumes, paths, volumes) in [
+        (vec![released.clone()], &["/ns/d/team/mine"][..], 0),
+        (vec![provisioned("A", None, "Retain", "Released")], &[], 1),
+        (vec![provisioned("A", None, "Delete", "Bound")], &[], 0),
+        (
+            vec![released, provisioned("B", Some("mine"), "Delete", "Bound")],
+            &[],
+            1,
+        ),
+    ] {
+        let plan = Case {
+            user_volumes,
+            ..Case::default()
+        }
+        .plan();
+        assert!(plan.reclaim.iter().map(|(job, _)| &job.path).eq(paths));
+        assert_eq!(plan.volume.len(), volumes);
+    }
+}
+
+#[test]
+fn no_timeout_deletes_a_dataset_that_writes_back() {
+    let mut case = Case::default()
+        .without_volume()
+        .deleted()
+        .failed(None, Code::NotEmpty, 100);
+    assert!(!case.plan().finalizer);
+    case.dataset.spec.write = serde_json::from_value(json!({"mode": "back"})).unwrap();
+    assert!(case.plan().finalizer);
+    case.dataset.status =
+        serde_json::from_value(json!({"underStore": {"files": 1, "bytes": 1, "complete": true}}))
+            .unwrap();
+    (case.table, case.now) = (None, 1_000_000);
+    assert!(case.plan().finalizer);
+}
+
+#[test]
+fn only_what_a_namespace_may_read_is_cloned() {
+    let path = |source, namespace| {
+        clone::source_path(Some(&source), None, namespace, &cluster("ns", &[])).ok()
+    };
+    let bound = Arc::new(claim("Bound"));
+    let of = |volume| clone::Source::Claim(bound.clone(), Arc::new(volume));
+    assert_eq!(
+        path(of(volume(&uid(&*bound))), "ns").as_deref(),
+        Some("/ns/d")
+    );
+    assert_eq!(path(of(volume("another claim")), "ns"), None);
+    assert_eq!(
+        path(of(volume_of("another cluster", &uid(&*bound))), "ns"),
+        None
+    );
+    let mut dataset = one();
+    let ready = json!({"type": "Ready", "status": "True", "reason": "", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    dataset.status = serde_json::from_value(json!({"conditions": [ready]})).unwrap();
+    let source = || clone::Source::Dataset(Arc::new(dataset.clone()));
+    assert_eq!(path(source(), "ns").as_deref(), Some("/ns/d"));
+    assert_eq!(path(source(), "stranger"), None);
+}
