@@ -153,10 +153,10 @@ test-stores: build
 	$(CARGO) test $(PROFILE) --workspace --test stores -- --ignored --test-threads=6
 
 # The CSI driver under the conformance suite of CSI.
-csi-sanity: deps
+csi-sanity: build
 	scripts/install-csi-sanity $(CACHE)/tools
 	PATH="$(CACHE)/tools/bin:$$PATH" \
-	$(CARGO) test $(PROFILE) -p forebay-csi --test node -- --ignored --exact sanity::the_suite_passes --nocapture
+	$(CARGO) test $(PROFILE) --workspace --test node -- --ignored --exact sanity::the_suite_passes --nocapture
 
 # Clusters under simulated faults (docs/simulation.md): SEEDS=n seeds, FROM=n on, on all cores; or one SEED=n, told step
 # by step, under its own SCHEDULE or the one given.

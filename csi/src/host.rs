@@ -143,6 +143,7 @@ impl Host {
             worker_socket: text(&worker.join("worker.sock"))?,
             mount_point: text(mount_point)?,
             writable: volume.writable,
+            selinux_context: volume.selinux_context.clone(),
         })
     }
 

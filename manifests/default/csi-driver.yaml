@@ -6,4 +6,5 @@ spec:
   attachRequired: false
   podInfoOnMount: true
   fsGroupPolicy: None
+  seLinuxMount: true
   volumeLifecycleModes: [Persistent]

@@ -8,6 +8,9 @@ use crate::{
     volume::flag::{Flag, Flags},
 };
 
+/// The mount option with an SELinux label. It applies to the mount of the node, not to those of pods.
+const CONTEXT: &str = "context=";
+
 /// The flags that a capability means. `writable`: whether pods can change the files of the volume. If not, a capability that
 /// would write is refused.
 pub fn flags(capability: Option<VolumeCapability>, writable: bool) -> Result<Flags, String> {
@@ -46,7 +49,11 @@ pub fn flags(capability: Option<VolumeCapability>, writable: bool) -> Result<Fla
             mount.fs_type.escape_debug()
         ));
     }
-    for name in &mount.mount_flags {
+    for name in mount
+        .mount_flags
+        .iter()
+        .filter(|name| !name.starts_with(CONTEXT))
+    {
         let flag = Flag::from_name(name).ok_or_else(|| {
             format!(
                 "mount option '{}' is not known: use {}",
@@ -57,6 +64,18 @@ pub fn flags(capability: Option<VolumeCapability>, writable: bool) -> Result<Fla
         flags.insert(flag);
     }
     Ok(flags)
+}
+
+/// The SELinux label that the kubelet asks for.
+pub fn selinux_context(capability: Option<&VolumeCapability>) -> Option<String> {
+    let AccessType::Mount(mount) = capability?.access_type.as_ref()? else {
+        return None;
+    };
+    let label = mount
+        .mount_flags
+        .iter()
+        .find_map(|flag| flag.strip_prefix(CONTEXT))?;
+    Some(label.trim_matches('"').to_owned())
 }
 
 /// The `fsGroup` of the pod, if it has one.
@@ -114,6 +133,19 @@ mod tests {
             Ok(Flags::from([Flag::Ro]))
         );
         assert!(flags(Some(writer(&[])), false).is_err());
+    }
+
+    #[test]
+    fn a_label_is_not_a_flag() {
+        let labeled = capability(
+            Mode::SingleNodeWriter,
+            mount(&[r#"context="u:r:t:s0:c1,c2""#], ""),
+        );
+        assert_eq!(
+            selinux_context(Some(&labeled)).as_deref(),
+            Some("u:r:t:s0:c1,c2")
+        );
+        assert_eq!(flags(Some(labeled), true), Ok(Flags::new()));
     }
 
     #[test]

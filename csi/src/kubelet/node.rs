@@ -47,7 +47,10 @@ impl Node for NodeService {
         let request = request.into_inner();
         let id = id(request.volume_id)?;
         let staging = path("staging target path", request.staging_target_path)?;
-        let volume = Volume::parse(id, request.volume_context).map_err(Error::Invalid)?;
+        let volume = Volume {
+            selinux_context: capability::selinux_context(request.volume_capability.as_ref()),
+            ..Volume::parse(id, request.volume_context).map_err(Error::Invalid)?
+        };
         capability::flags(request.volume_capability, volume.writable).map_err(Error::Invalid)?;
         self.driver.stage(volume, staging).await?;
         Ok(Response::new(NodeStageVolumeResponse {}))

@@ -181,6 +181,9 @@ pub struct Volume {
     /// Pods can change files.
     #[serde(default)]
     pub writable: bool,
+    /// The SELinux label that the kubelet wants all files to have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selinux_context: Option<String>,
 }
 
 /// The attribute of volumes whose files pods can change: `true`.
@@ -234,6 +237,7 @@ impl Volume {
             path: path.ok_or_else(|| missing("path"))?,
             sub_path,
             writable,
+            selinux_context: None,
         })
     }
 }

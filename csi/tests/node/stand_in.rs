@@ -1,16 +1,14 @@
-//! What csi-sanity wants and the driver is not: a Controller service that makes volumes, and volumes that
-//! may be written. Everything about a node goes to the driver; only the access mode is made
-//! that of a reader on the way.
+//! What csi-sanity wants and the driver does not have: a Controller service that creates volumes. All requests
+//! about a node go to the driver unchanged.
 
 use forebay_csi::kubelet::proto::csi::{
-    self, Volume, VolumeCapability,
+    self, Volume,
     controller_server::{Controller, ControllerServer},
     identity_client::IdentityClient,
     identity_server::{Identity, IdentityServer},
     node_client::NodeClient,
     node_server::{Node, NodeServer},
     plugin_capability::{Service, Type, service},
-    volume_capability::access_mode::Mode,
 };
 use std::path::Path;
 use tokio::net::UnixListener;
@@ -42,12 +40,6 @@ pub(crate) fn serve(socket: &Path, driver: &Channel) {
     tokio::spawn(server.serve_with_incoming(incoming));
 }
 
-fn as_reader(capability: &mut Option<VolumeCapability>) {
-    if let Some(mode) = capability.as_mut().and_then(|c| c.access_mode.as_mut()) {
-        mode.set_mode(Mode::SingleNodeReaderOnly);
-    }
-}
-
 macro_rules! services {
     (
         pass { $($passed:ident: $question:ident -> $answer:ident,)* }
@@ -55,22 +47,6 @@ macro_rules! services {
     ) => {
         #[tonic::async_trait]
         impl Node for StandIn {
-            async fn node_stage_volume(
-                &self,
-                mut request: Request<csi::NodeStageVolumeRequest>,
-            ) -> Answer<csi::NodeStageVolumeResponse> {
-                as_reader(&mut request.get_mut().volume_capability);
-                self.node.clone().node_stage_volume(request).await
-            }
-
-            async fn node_publish_volume(
-                &self,
-                mut request: Request<csi::NodePublishVolumeRequest>,
-            ) -> Answer<csi::NodePublishVolumeResponse> {
-                as_reader(&mut request.get_mut().volume_capability);
-                self.node.clone().node_publish_volume(request).await
-            }
-
             $(async fn $passed(&self, request: Request<csi::$question>) -> Answer<csi::$answer> {
                 self.node.clone().$passed(request).await
             })*
@@ -82,7 +58,7 @@ macro_rules! services {
                 &self,
                 request: Request<csi::CreateVolumeRequest>,
             ) -> Answer<csi::CreateVolumeResponse> {
-                let volume_context = [("cluster", "u"), ("masters", "m:7000"), ("path", "/ns/data")]
+                let volume_context = [("cluster", "u"), ("masters", "m:7000"), ("path", "/ns/data"), ("writable", "true")]
                     .map(|(key, value)| (key.to_owned(), value.to_owned()));
                 let volume = Some(Volume {
                     volume_id: request.into_inner().name,
@@ -118,6 +94,8 @@ macro_rules! services {
 
 services! {
     pass {
+        node_stage_volume: NodeStageVolumeRequest -> NodeStageVolumeResponse,
+        node_publish_volume: NodePublishVolumeRequest -> NodePublishVolumeResponse,
         node_unstage_volume: NodeUnstageVolumeRequest -> NodeUnstageVolumeResponse,
         node_unpublish_volume: NodeUnpublishVolumeRequest -> NodeUnpublishVolumeResponse,
         node_get_volume_stats: NodeGetVolumeStatsRequest -> NodeGetVolumeStatsResponse,

@@ -305,7 +305,7 @@ impl Link {
     /// them if the mount can be mapped to other users.
     fn new(mount_point: &Path, allow_other: bool, writable: bool) -> io::Result<Link> {
         if rustix::process::geteuid().is_root() {
-            match mount::mount_at(mount_point, allow_other, writable) {
+            match mount::mount_at(mount_point, allow_other, writable, None) {
                 // Without the capability, fusermount3 may still be able to.
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
                 device => return device.map(Link::Fresh),

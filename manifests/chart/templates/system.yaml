@@ -994,5 +994,6 @@ spec:
   attachRequired: false
   fsGroupPolicy: None
   podInfoOnMount: true
+  seLinuxMount: true
   volumeLifecycleModes:
   - Persistent

@@ -41,7 +41,7 @@ impl KernelFeatures {
     /// Detects them by the kernel's first message to a mount, which is made at the directory `at` and removed.
     pub(crate) fn detect(at: &Path) -> io::Result<KernelFeatures> {
         fs::create_dir_all(at)?;
-        let mut device = mount::mount_at(at, true, false)?;
+        let mut device = mount::mount_at(at, true, false, None)?;
         let mut message = vec![0; MESSAGE];
         let read = device.read(&mut message);
         mount::unmount(at)?;

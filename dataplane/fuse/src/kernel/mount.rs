@@ -124,11 +124,20 @@ pub fn options(allow_other: bool, writable: bool) -> Config {
 }
 
 /// Mounts at `at`. Needs root. The returned device has to be served.
-pub(crate) fn mount_at(at: &Path, allow_other: bool, writable: bool) -> io::Result<File> {
+pub(crate) fn mount_at(
+    at: &Path,
+    allow_other: bool,
+    writable: bool,
+    selinux_context: Option<&str>,
+) -> io::Result<File> {
+    let context = selinux_context
+        .map(context_option)
+        .transpose()?
+        .unwrap_or_default();
     let flags = OFlags::RDWR | OFlags::CLOEXEC;
     let device = rustix::fs::open("/dev/fuse", flags, Mode::empty())?;
     let options = format!(
-        "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions{}",
+        "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions{}{context}",
         device.as_raw_fd(),
         if allow_other { ",allow_other" } else { "" }
     );
@@ -137,6 +146,20 @@ pub(crate) fn mount_at(at: &Path, allow_other: bool, writable: bool) -> io::Resu
     let options = CString::new(options)?;
     rustix::mount::mount("forebay", at, "fuse.forebay", flags, options.as_c_str())?;
     Ok(device.into())
+}
+
+/// The mount option for an SELinux label, which must not be able to add other options.
+fn context_option(label: &str) -> io::Result<String> {
+    if label
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "_-.,:".contains(c))
+    {
+        return Ok(format!(r#",context="{label}""#));
+    }
+    Err(io::Error::other(format!(
+        "'{}' is not an SELinux label",
+        label.escape_debug()
+    )))
 }
 
 /// Unmounts, lazily if files are open; returns whether they are. Succeeds if nothing is mounted there.
@@ -190,6 +213,15 @@ fn mounts() -> Result<MountTable, MountError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_label_is_one_option() {
+        assert_eq!(
+            context_option("u:r:t:s0:c1,c2").unwrap(),
+            r#",context="u:r:t:s0:c1,c2""#
+        );
+        context_option(r#"u:r:t",fd="3"#).unwrap_err();
+    }
 
     #[test]
     fn refuses_what_cannot_be_mounted_on_and_says_what_to_do() {

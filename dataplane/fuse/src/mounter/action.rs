@@ -15,6 +15,7 @@ pub(super) enum Action {
     Mount {
         at: PathBuf,
         writable: bool,
+        selinux_context: Option<String>,
     },
     RaiseReadAhead(PathBuf),
     Unmount(PathBuf),
@@ -44,9 +45,19 @@ impl Action {
                 Outcome::Path(mount::check(at).map_err(io::Error::other)?),
                 None,
             ),
-            Action::Mount { at, writable } => {
-                (Outcome::Done, Some(mount::mount_at(at, true, *writable)?))
-            }
+            Action::Mount {
+                at,
+                writable,
+                selinux_context,
+            } => (
+                Outcome::Done,
+                Some(mount::mount_at(
+                    at,
+                    true,
+                    *writable,
+                    selinux_context.as_deref(),
+                )?),
+            ),
             Action::RaiseReadAhead(at) => {
                 mount::raise_read_ahead(at);
                 (Outcome::Done, None)

@@ -10,6 +10,7 @@ pub use server::serve;
 use crate::kernel::features::KernelFeatures;
 use action::{Action, Outcome};
 use forebay_client::seqpacket;
+use forebay_proto::v1::Volume;
 use forebay_types::Ino;
 use std::{
     fs::File,
@@ -61,10 +62,11 @@ impl Mounter {
     }
 
     /// Mounts a volume, and returns the device to serve.
-    pub(crate) fn mount(&self, at: &Path, writable: bool) -> io::Result<File> {
+    pub(crate) fn mount(&self, at: &Path, volume: &Volume) -> io::Result<File> {
         let (_, device) = self.perform(&Action::Mount {
             at: at.to_owned(),
-            writable,
+            writable: volume.writable,
+            selinux_context: volume.selinux_context.clone(),
         })?;
         device.ok_or_else(unexpected)
     }

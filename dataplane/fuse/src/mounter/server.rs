@@ -83,6 +83,7 @@ mod tests {
         postcard::to_allocvec(&Action::Mount {
             at: at.into(),
             writable: true,
+            selinux_context: None,
         })
         .unwrap()
     }

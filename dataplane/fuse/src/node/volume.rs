@@ -99,10 +99,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
     let file = handover::create(&record(0)).map_err(cannot)?;
     let table = file.try_clone().and_then(HandoverTable::open);
     prepared.record_in(table.map_err(cannot)?.0, Vec::new());
-    let device = node
-        .mounter
-        .mount(&mount_point, volume.writable)
-        .map_err(cannot)?;
+    let device = node.mounter.mount(&mount_point, &volume).map_err(cannot)?;
     let mounted = Mounted(&node.mounter, &mount_point);
     let handover = Handover {
         volume: volume.clone(),

@@ -243,6 +243,7 @@ impl Stage {
             worker_socket: cluster.sockets[volume.node].display().to_string(),
             mount_point: node.volumes[&(volume, writable)].at.display().to_string(),
             writable,
+            selinux_context: None,
         };
         let mut host = self.host(node);
         let request = AttachRequest {

@@ -191,6 +191,7 @@ impl Node {
             worker_socket: worker.to_str().unwrap().to_owned(),
             mount_point: at.to_str().unwrap().to_owned(),
             writable: false,
+            selinux_context: None,
         }
     }
 
