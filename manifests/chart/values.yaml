@@ -48,6 +48,6 @@ node:
       requests: {cpu: 10m, memory: 32Mi}
       limits: {memory: 128Mi}
 
-# Creates PodMonitors for the Prometheus operator.
+# Creates PodMonitors and alerts for the Prometheus operator.
 monitoring:
   enabled: false
