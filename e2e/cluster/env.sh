@@ -13,6 +13,7 @@ PROXYMODE=${PROXYMODE:-iptables}
 ETCD=${ETCD:-etcd}                         # Debian's 3.4 works; or a newer binary
 ETCDPORT=${ETCDPORT:-12379}
 APIPORT=${APIPORT:-6443}
+export PATH=$BIN:$PATH
 CERTS=$DIR/pki
 export KUBECONFIG=$DIR/admin.kubeconfig
 # directories that every node gets for itself (bind-mounted inside its mount namespace)
