@@ -1,6 +1,11 @@
 //! `forebay report`.
 
-use crate::{args::ReportArgs, cluster::Target, failure::Failure, output};
+use crate::{
+    args::ReportArgs,
+    cluster::{Target, shown},
+    failure::Failure,
+    output,
+};
 use forebay_proto::v1::{Mount, MountUsage, ReportRequest, ReportResponse, WorkerCounters};
 use forebay_rpc::Dialer;
 
@@ -158,6 +163,9 @@ fn print_mounts(report: &ReportResponse) {
     }
     output::print(&mounts);
     for (mount, usage) in usages(report) {
+        if let Some(dirty) = &usage.dirty {
+            println!("{}: {}", mount.path, shown(dirty.to_string().as_bytes()));
+        }
         if usage.stale_since_ns > 0 {
             println!(
                 "{}: under store unreachable since {}; names and attributes may be outdated",
@@ -233,6 +241,10 @@ fn json(report: &ReportResponse) -> serde_json::Value {
             "unlisted": usage.unlisted,
             "last_sync_ns": usage.last_sync_ns,
             "stale_since_ns": usage.stale_since_ns,
+            "dirty": usage.dirty.as_ref().map(|dirty| serde_json::json!({
+                "files": dirty.files, "bytes": dirty.bytes, "since_ns": dirty.oldest_ns,
+                "failed_files": dirty.failed, "error": dirty.error,
+            })),
             "cached_bytes": usage.cached_bytes,
             "unique_bytes": usage.unique_bytes,
             "cached_share": ratio(usage.unique_bytes, usage.bytes),

@@ -296,6 +296,11 @@ fn unmounting_and_stopping_wait_for_dirty_files_and_say_so() {
     assert_eq!([0, 1].map(|n| node.gauge(n, "dirty_bytes")), [8, 0]);
     assert_eq!(node.dirty("/ns/x/a").map(|dirty| dirty.bytes), Some(8));
     assert_eq!(node.dirty("/ns/x/b"), None);
+    let report = Forebay::new("report").unwrap().arg(&at).output().unwrap();
+    assert!(
+        report.contains("/ns/x: 1 file (8 B) has been waiting"),
+        "{report}"
+    );
     let unmounted = node.runtime.block_on(node.master.unmount("/ns/x", false));
     let replaced = node.mount("/ns/x", "y", &node.world.credentials.secret_key, "back");
     for error in [unmounted.unwrap_err(), replaced.unwrap_err()] {
