@@ -447,10 +447,16 @@ spec:
                   Lets pods change files, whatever user they run as, unless the options of a
                   mount say otherwise. Defaults to a read-only Dataset.
                 properties:
+                  copies:
+                    description: "In mode `back`, the number of workers that have a file when `close` returns: 1 to 3. While fewer are reachable, `close` waits for the under store. Defaults to 2."
+                    maximum: 3.0
+                    minimum: 1.0
+                    type: integer
                   mode:
-                    description: "When a changed file is stored. `through`: the under store has it when `close` returns."
+                    description: "When a changed file is stored. `through`: the under store has it when `close` returns. `back`: workers have it then, and the under store and other nodes some seconds later."
                     enum:
                     - through
+                    - back
                     type: string
                   quota:
                     description: >-
@@ -555,6 +561,33 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              dirty:
+                description: >-
+                  Files that were written in mode `back`, and that the under store does not have
+                  yet. Absent if there are none.
+                properties:
+                  bytes:
+                    description: Their total size in bytes.
+                    minimum: 0.0
+                    type: integer
+                  failedFiles:
+                    description: Number of files whose last upload failed. They are retried.
+                    minimum: 0.0
+                    type: integer
+                  files:
+                    description: Number of files.
+                    minimum: 0.0
+                    type: integer
+                  since:
+                    description: Since when the oldest has waited.
+                    format: date-time
+                    type: string
+                required:
+                - bytes
+                - failedFiles
+                - files
+                - since
+                type: object
               observedGeneration:
                 description: The `metadata.generation` that this status describes.
                 format: int64
@@ -606,6 +639,8 @@ spec:
         x-kubernetes-validations:
         - message: "metadata.name: must be at most 63 characters"
           rule: self.metadata.name.size() <= 63
+        - message: "spec.write.mode: must be through in an isolated Dataset, whose files stay on their nodes"
+          rule: "!has(self.spec.isolated) || !self.spec.isolated || !has(self.spec.write) || self.spec.write.mode != 'back'"
     served: true
     storage: true
     subresources:

@@ -35,6 +35,7 @@ case $1 in
     mkdir -p "$t/lib/ensurepip/_bundled"
     cp "$BIN"/python/pip-*.whl "$t/lib/ensurepip/_bundled"
     python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/lib"
+    rm -r "$t"/lib/pip-*.dist-info
     programs+=(/usr/bin/git)
     links+=" /usr/bin/git:/usr/bin/git-upload-pack"
     ;;

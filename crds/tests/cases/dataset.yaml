@@ -123,5 +123,8 @@ spec: {auth: {serviceAccountName: trainer, secretRef: {name: s}}}
 refusedEdit: "spec.isolated: cannot be changed: create another Dataset"
 spec: {isolated: true}
 ---
+refused: "spec.write.mode: must be through in an isolated Dataset, whose files stay on their nodes"
+spec: {isolated: true, write: {mode: back}}
+---
 refused: "spec.mounts[0].options.roleArn: must be the name of a cloud resource"
 spec: {mounts: [{uri: s3://a, auth: {serviceAccountName: s}, options: {roleArn: "my role"}}]}
