@@ -49,7 +49,7 @@ fn one(txn: &mut Txn, proposal: &Proposal, alone: bool) -> Result<Outcome> {
         Admission::Answered(outcome) => Ok(outcome),
         Admission::First => {
             let outcome = attempt(txn, &proposal.command)?;
-            session::record(txn, request, &outcome)?;
+            session::record(txn, request, &outcome);
             Ok(outcome)
         }
     }

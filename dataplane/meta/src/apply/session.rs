@@ -67,23 +67,22 @@ fn stored(kv: &dyn Kv, id: SessionId, sequence: u64) -> Result<Outcome> {
 }
 
 /// Stores the outcome of a new request, and drops acknowledged ones.
-pub(crate) fn record(txn: &mut Txn, request: &RequestId, outcome: &Outcome) -> Result<()> {
+pub(crate) fn record(txn: &mut Txn, request: &RequestId, outcome: &Outcome) {
     let RequestId {
         session,
         sequence,
         acknowledged,
     } = *request;
     let now_ns = txn.now_ns();
-    // The request itself may have ended the session.
-    if txn.sessions.get(txn.kv, session)?.is_none() {
-        return Ok(());
+    // The request itself may have ended the session, whose row is then still in the store.
+    if !txn.sessions.known.contains_key(&session) {
+        return;
     }
     let session = txn.sessions.used(session, now_ns);
     session.row.floor = session.row.floor.max(acknowledged.min(sequence));
     session.trim();
     session.kept.insert(sequence, Some(schema::encode(outcome)));
     session.added.push(sequence);
-    Ok(())
 }
 
 /// Removes some of the sessions that were last used before a time. Those with a time in the future, from a

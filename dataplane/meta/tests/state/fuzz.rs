@@ -142,26 +142,53 @@ fn journal() -> Vec<Proposal> {
     (0..).zip(commands).map(proposal).collect()
 }
 
+/// A request ends its own session, and an earlier one is repeated.
+fn own_expiry() -> Vec<Proposal> {
+    let open = Command::OpenSession { client: "c".into() };
+    let expire = Command::ExpireSessions { unused_since_ns: 9 };
+    let steps = [
+        (None, &open),
+        (Some(1), &open),
+        (Some(2), &expire),
+        (Some(1), &open),
+    ];
+    let request = |sequence| RequestId {
+        session: SessionId(1),
+        sequence,
+        acknowledged: 0,
+    };
+    steps
+        .map(|(sequence, command)| Proposal {
+            now_ns: 2,
+            request: sequence.map(request),
+            command: command.clone(),
+        })
+        .into()
+}
+
 #[test]
 fn fuzz_journals() {
-    forebay_fuzz::fuzz(&[postcard::to_allocvec(&journal()).unwrap()], |bytes| {
-        let Ok(journal) = postcard::from_bytes::<Vec<Proposal>>(bytes) else {
-            return;
-        };
-        let kv = Arc::new(MemKv::new());
-        let meta = Meta::open(kv.clone(), 1 << 16).unwrap();
-        for (index, proposal) in (1..).zip(journal) {
-            meta.apply(&[Entry {
-                index,
-                proposals: vec![proposal],
-            }])
-            .unwrap();
-        }
-        let reopened = Meta::open(kv, 1 << 16).unwrap();
-        assert_eq!(reopened.policy(), meta.policy());
-        for ino in (1..12).map(Ino) {
-            reopened.last_path(ino).unwrap();
-            reopened.read_dir(ino, None, 9).unwrap();
-        }
-    });
+    forebay_fuzz::fuzz(
+        &[journal(), own_expiry()].map(|journal| postcard::to_allocvec(&journal).unwrap()),
+        |bytes| {
+            let Ok(journal) = postcard::from_bytes::<Vec<Proposal>>(bytes) else {
+                return;
+            };
+            let kv = Arc::new(MemKv::new());
+            let meta = Meta::open(kv.clone(), 1 << 16).unwrap();
+            for (index, proposal) in (1..).zip(journal) {
+                meta.apply(&[Entry {
+                    index,
+                    proposals: vec![proposal],
+                }])
+                .unwrap();
+            }
+            let reopened = Meta::open(kv, 1 << 16).unwrap();
+            assert_eq!(reopened.policy(), meta.policy());
+            for ino in (1..12).map(Ino) {
+                reopened.last_path(ino).unwrap();
+                reopened.read_dir(ino, None, 9).unwrap();
+            }
+        },
+    );
 }
