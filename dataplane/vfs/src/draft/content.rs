@@ -42,7 +42,7 @@ impl Vfs {
     /// Opens the file with a name for writing; `truncated`: without its content. `Stale`: it was just replaced.
     pub async fn edit(&self, dir: Ino, name: &Name, truncated: bool) -> Result<Draft> {
         let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
-        let attr = self.lookup(dir, name).await?.value.ok_or_else(gone)?;
+        let mut attr = self.lookup(dir, name).await?.value.ok_or_else(gone)?;
         let file = self.namespace().file_ref(attr.ino, false).await;
         let file = file.map_err(|error| self.vanished(attr.ino, error))?;
         // What was changed in the under store before this moment is no conflict.
@@ -50,12 +50,13 @@ impl Vfs {
             return Err(self.stale(&file));
         }
         let content = self.writer()?.create_draft(file.mount).await?;
-        let is_emptied = truncated && file.size() > 0;
-        if !truncated && file.size() > 0 {
+        if truncated {
+            attr.mtime_ns = now_ns();
+        } else if file.size() > 0 {
             self.copy(&file, &content).await?;
         }
         let place = (dir, name.clone());
-        Ok(Draft::new(content, file, attr, place, is_emptied.into()))
+        Ok(Draft::new(content, file, attr, place, truncated.into()))
     }
 
     async fn copy(&self, file: &FileRef, content: &File) -> Result<()> {

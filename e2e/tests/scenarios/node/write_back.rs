@@ -370,3 +370,12 @@ fn a_reader_that_closes_a_file_does_not_store_half_of_it() {
     program.run("for n in range(20): write('later', b'later')");
     assert_eq!(node.object("file"), None);
 }
+
+#[test]
+fn opening_with_o_trunc_sets_the_time() {
+    let node = Node::start();
+    let mut program = Program::start(&writable_volume(&node, "through"));
+    program.run("write('stamp', b''); os.utime('stamp', (1, 1))");
+    program.run("while os.stat('stamp').st_ino >> 63: pass");
+    program.run("write('stamp', b''); assert os.stat('stamp').st_mtime > 1");
+}
