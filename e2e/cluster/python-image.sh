@@ -34,8 +34,8 @@ case $1 in
   *)
     mkdir -p "$t/lib/ensurepip/_bundled"
     cp "$BIN"/python/pip-*.whl "$t/lib/ensurepip/_bundled"
-    python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/lib"
-    rm -r "$t"/lib/pip-*.dist-info
+    python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/site"
+    files+=("$t/site/.=$(python3 -c 'import site, sys; print(site.getsitepackages([sys.base_prefix])[0])')")
     programs+=(/usr/bin/git)
     links+=" /usr/bin/git:/usr/bin/git-upload-pack"
     ;;

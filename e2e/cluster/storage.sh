@@ -10,7 +10,7 @@ metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-clas
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 Y
-for n in $(seq $N); do for i in $(seq 20); do
+for n in $(seq $N); do for i in $(seq 30); do
   mkdir -p "$DIR/nodes/$PFX$n/srv/pv$i"
   cat <<Y
 ---
