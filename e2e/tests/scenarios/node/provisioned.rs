@@ -65,6 +65,8 @@ fn a_clone_is_copied_by_the_store_and_shares_the_cache() {
         .unwrap_err();
     node.run_job(Kind::Copy, "/ns/x/team/c", "/ns/x")
         .unwrap_err();
+    node.run_job(Kind::Copy, "/ns/x/team/c", "/ns/y/typo")
+        .unwrap_err();
     for protected in ["/ns/x", "/ns/y/dir"] {
         node.run_job(Kind::Delete, protected, "").unwrap_err();
     }

@@ -6,7 +6,7 @@
 use crate::plan::{
     cluster::pod::quantities,
     condition::READY,
-    dataset::volume,
+    dataset::volume::{self, COPYING},
     name::{Key, cluster_of, root, uid},
 };
 use forebay_crds::{CacheCluster, Dataset};
@@ -14,9 +14,6 @@ use forebay_proto::v1::{VolumeJob, volume_job::Kind};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 use std::sync::Arc;
-
-/// Annotation of a volume whose directory is being filled.
-const COPYING: &str = "forebay.io/copying";
 
 /// What a claim is copied from.
 pub enum Source {
@@ -31,10 +28,6 @@ pub fn source_claim(claim: &PersistentVolumeClaim) -> Option<Key> {
         && source.api_group.as_deref().is_none_or(str::is_empty);
     let is_near = source.namespace.is_none() || source.namespace == claim.namespace();
     (is_claim && is_near).then_some(Key::new(claim.namespace()?, &source.name))
-}
-
-pub(super) fn is_copying(volume: &PersistentVolume) -> bool {
-    volume.annotations().contains_key(COPYING)
 }
 
 /// The path to copy for a claim of `namespace`, or why there is none. `sub_path` selects a part of a Dataset.
@@ -58,6 +51,7 @@ pub(super) fn source_path(
                 .as_ref()
                 .and_then(|spec| spec.claim_ref.as_ref()?.uid.clone());
             let is_usable = holder == Some(uid(&**claim))
+                && !volume::is_copying(volume)
                 && claim.metadata.deletion_timestamp.is_none()
                 && volume::cluster(volume) == cluster.metadata.uid.as_deref();
             volume::path(volume)
@@ -83,31 +77,47 @@ pub(super) fn source_path(
             {
                 return Err(missing());
             }
-            Ok(sub_path.map_or_else(|| root(&key), |below| format!("{}/{below}", root(&key))))
+            let names = sub_path
+                .unwrap_or_default()
+                .split('/')
+                .filter(|name| !["", "."].contains(name));
+            Ok(names.fold(root(&key), |path, name| format!("{path}/{name}")))
         }
     }
 }
 
-/// The next job, and the volume to apply once that is done. `exists`: the volume of the first step does.
+/// The next job, and the volume to apply once that is done. Fails if the copy has started with another source.
 pub(super) fn next_step(
     mut desired: PersistentVolume,
-    source: String,
-    exists: bool,
-) -> (VolumeJob, PersistentVolume) {
-    if exists {
-        return (
+    (object, source): (Option<&Source>, String),
+    started: Option<&PersistentVolume>,
+) -> Result<(VolumeJob, PersistentVolume), String> {
+    let object = object.map(|object| match object {
+        Source::Claim(claim, _) => uid(&**claim),
+        Source::Dataset(dataset) => uid(&**dataset),
+    });
+    let identity = format!("{} {source}", object.unwrap_or_default());
+    if let Some(started) = started {
+        if started.annotations().get(COPYING) != Some(&identity) {
+            return Err(
+                "the source was replaced during the copy: create the claim again".to_owned(),
+            );
+        }
+        return Ok((
             VolumeJob {
                 source,
                 ..volume::job(&desired, Kind::Copy)
             },
             desired,
-        );
+        ));
     }
-    desired.annotations_mut().insert(COPYING.to_owned(), source);
+    desired
+        .annotations_mut()
+        .insert(COPYING.to_owned(), identity);
     if let Some(spec) = &mut desired.spec {
         spec.capacity = Some(quantities([("storage", "1")]));
         // Nobody wants half a copy.
         spec.persistent_volume_reclaim_policy = Some(volume::DELETE.to_owned());
     }
-    (volume::job(&desired, Kind::RequireEmpty), desired)
+    Ok((volume::job(&desired, Kind::RequireEmpty), desired))
 }

@@ -1,9 +1,9 @@
 //! The deletion of a Dataset.
 
 use super::{
-    Masters, Observed, Plan,
+    Masters, Observed, Plan, UserVolume,
     claim::{self, VolumeAndClaim},
-    has_finalizer, mount, status, unmount_next,
+    has_finalizer, mount, status, unmount_next, volume,
 };
 use crate::plan::{
     condition::{DEGRADED, DELETION_BLOCKED, Finding, PROGRESSING, READY},
@@ -41,23 +41,26 @@ fn may_be_dirty(dataset: &Dataset) -> bool {
 
 pub(super) fn plan(observed: &Observed<'_>) -> Plan {
     let mut plan = next_step(observed);
-    if let Masters::Leading {
+    let Masters::Leading {
         table,
         usage,
         faults,
         ..
     } = observed.masters
-        && let Some(dirty) = status::dirty(observed.dataset, usage).filter(|_| plan.finalizer)
-    {
-        // Uploads may need renewed credentials.
+    else {
+        return plan;
+    };
+    let dirty = status::dirty(observed.dataset, usage);
+    let is_provisioned = |user: &UserVolume| volume::provisioned_directory(&user.volume).is_some();
+    if plan.finalizer && (dirty.is_some() || observed.user_volumes.iter().any(is_provisioned)) {
+        // Uploads, and deleting the files of claims, may need renewed credentials.
         let mut serving = Plan::default();
         super::mounts(observed, &mut serving, table, faults, claim::Fit::Bound);
         (plan.calls, plan.requeue_after) = (serving.calls, serving.requeue_after);
-        plan.findings.push(Finding::yes(
-            DELETION_BLOCKED,
-            Reason::DirtyFiles,
-            dirty.to_string(),
-        ));
+        plan.findings
+            .extend(dirty.map(|dirty| {
+                Finding::yes(DELETION_BLOCKED, Reason::DirtyFiles, dirty.to_string())
+            }));
     }
     plan
 }

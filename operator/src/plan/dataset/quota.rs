@@ -1,7 +1,7 @@
 //! Quotas: that of a Dataset, and the sizes of the claims that have a directory in it.
 
 use crate::plan::{
-    dataset::{UserVolume, claim::VolumeAction, clone, volume},
+    dataset::{UserVolume, claim::VolumeAction, volume},
     name::Key,
 };
 use forebay_crds::{Dataset, Mount};
@@ -27,7 +27,7 @@ pub(super) fn of_mount(dataset: &Dataset, mount: &Mount, volumes: &[UserVolume])
     for UserVolume { volume, .. } in volumes.iter().filter(|volume| volume.claim.is_some()) {
         if let Some(directory) = volume::provisioned_directory(volume)
             && let Some(directory) = format!("/{directory}").strip_prefix(&inside)
-            && !clone::is_copying(volume)
+            && !volume::is_copying(volume)
             && let Some(size) = capacity(volume)
         {
             quotas.set(directory, bytes(size));

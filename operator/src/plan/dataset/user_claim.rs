@@ -157,6 +157,7 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     if provisions
         && spec.volume_name.is_some()
         && let Some(volume) = observed.volume
+        && !volume::is_copying(volume)
     {
         // Only its size changes, even if the StorageClass is replaced.
         return Plan {
@@ -226,7 +227,7 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
             "a bound volume cannot show another Dataset or directory: delete the PersistentVolumeClaim and create it again"
                 .to_owned(),
         ),
-None if provisions && spec.data_source_ref.is_some() && observed.volume.is_none_or(clone::is_copying) => {
+None if provisions && spec.data_source_ref.is_some() && observed.volume.is_none_or(volume::is_copying) => {
 copy(observed, cluster, volume::settled(desired, observed.volume)).unwrap_or_else(|(reason, message)| Plan::refused(reason, message))
 }
         None => Plan {
@@ -251,7 +252,8 @@ fn copy(
     );
     let source = source.map_err(|message| (Reason::SourceNotUsable, message))?;
     let plan = Plan::wait(Reason::Copying, format!("copying the files of {source}"));
-    let (job, volume) = clone::next_step(desired, source, observed.volume.is_some());
+    let step = clone::next_step(desired, (observed.source.as_ref(), source), observed.volume);
+    let (job, volume) = step.map_err(|message| (Reason::SourceNotUsable, message))?;
     Ok(Plan {
         job: Some(job),
         apply: Some(volume),

@@ -27,6 +27,9 @@ const SIZE: &str = "1Mi";
 /// Annotation of volumes that were created for a StorageClass.
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 
+/// Annotation of a volume whose directory is being filled. It identifies the source.
+pub(super) const COPYING: &str = "forebay.io/copying";
+
 /// The reclaim policy that deletes files.
 pub const DELETE: &str = "Delete";
 
@@ -128,11 +131,20 @@ pub fn cluster(volume: &PersistentVolume) -> Option<&str> {
     attribute(volume, "cluster")
 }
 
+/// Whether it is an incomplete clone, which no pod may use even if a claim is bound to it.
+pub(super) fn is_copying(volume: &PersistentVolume) -> bool {
+    volume
+        .metadata
+        .annotations
+        .as_ref()
+        .is_some_and(|all| all.contains_key(COPYING))
+}
+
 /// The claim of a volume, and the ticket for the nodes that use it. `None` once the claim was deleted,
 /// because another claim may have its name.
 pub fn ticket(volume: &PersistentVolume) -> Option<(Key, Ticket)> {
     let phase = volume.status.as_ref().and_then(|s| s.phase.as_deref());
-    if matches!(phase, Some("Released" | "Failed")) {
+    if matches!(phase, Some("Released" | "Failed")) || is_copying(volume) {
         return None;
     }
     let ticket = Ticket {

@@ -33,10 +33,13 @@ pub(super) async fn run(term: &LeaderTerm, source: &str, target: &str) -> Result
         ));
     }
     await_stored(term, source).await?;
-    // A volume has no directory before its first pod.
-    let Some(from) = find(term, source).await? else {
-        return Ok(());
+    let missing = || {
+        Error::new(
+            Code::NotFound,
+            format!("{source} does not exist; a claim gets its directory with its first pod"),
+        )
     };
+    let from = find(term, source).await?.ok_or_else(missing)?;
     let mut to = Ino::ROOT;
     for name in target.split('/').filter(|name| !name.is_empty()) {
         let name = Name::new(name.as_bytes().to_vec())
@@ -208,6 +211,16 @@ impl Copier<'_> {
         Ok(Some([FileId { ino, version }, original.id]))
     }
 
+    /// The mount of the source, if its requests go where those of the target go.
+    fn source_at_same_service(&self) -> Option<Arc<MountSpec>> {
+        let mount = self.term.through.directory(self.from).ok()?.mount?;
+        let source = self.term.namespace.meta().mount(mount)?.spec;
+        source
+            .service_options()
+            .eq(self.spec.service_options())
+            .then_some(source)
+    }
+
     /// Copies inside the store if it can, and through this process otherwise.
     async fn copy_object(
         &self,
@@ -220,17 +233,14 @@ impl Copier<'_> {
             self.term.mounts.store(self.mount)?,
         );
         let (target, from, version) = (writer(&*target)?, &original.key[..], &original.fingerprint);
-        let other = self.term.namespace.meta().mount(original.mount);
         let inside = if original.mount == self.mount {
             Some(target.copy(from, version, key, condition).await)
-        } else if let Some(other) =
-            other.filter(|other| other.spec.service_options().eq(self.spec.service_options()))
-        {
+        } else if let Some(other) = self.source_at_same_service() {
             // The credentials of the target must not fetch what those of the source cannot read.
             source.stat(from).await?;
             Some(
                 target
-                    .import(&other.spec.uri, from, version, key, condition)
+                    .import(&other.uri, from, version, key, condition)
                     .await,
             )
         } else {
@@ -251,11 +261,15 @@ impl Copier<'_> {
         Ok(transfer((&*source, from), version, (target, key), condition).await?)
     }
 
-    /// Lets workers serve copies from the cached files of their originals. Isolated mounts trust no such file.
+    /// Lets workers serve copies from the cached files of their originals. Pages that such a file loses may come from either
+    /// object, so both must be at the same service, and neither isolated.
     async fn share(&self, pairs: Vec<FileId>) {
         let alias = |mut client: Client, request| async move { client.alias(request).await };
         if !pairs.is_empty()
             && !self.spec.is_isolated()
+            && self
+                .source_at_same_service()
+                .is_some_and(|source| !source.is_isolated())
             && let Err(error) = self.term.fleet.ask_all("alias", &pairs, alias).await
         {
             tracing::info!(%error, "some copies do not share the cached files of their originals");

@@ -441,3 +441,16 @@ fn only_what_a_namespace_may_read_is_cloned() {
     assert_eq!(path(source(), "ns").as_deref(), Some("/ns/d"));
     assert_eq!(path(source(), "stranger"), None);
 }
+
+#[test]
+fn an_incomplete_clone_gets_no_ticket_and_keeps_its_source() {
+    let source = clone::Source::Dataset(Arc::new(one()));
+    let step = |path: &str, started: Option<&PersistentVolume>| {
+        clone::next_step(volume("P"), (Some(&source), path.to_owned()), started)
+    };
+    let (_, started) = step("/ns/d/a", None).unwrap();
+    assert_eq!(volume::ticket(&started), None);
+    step("/ns/d/b", Some(&started)).unwrap_err();
+    let (job, done) = step("/ns/d/a", Some(&started)).unwrap();
+    assert!(job.source == "/ns/d/a" && volume::ticket(&done).is_some());
+}
