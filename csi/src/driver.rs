@@ -295,11 +295,12 @@ impl Driver {
                 create,
                 target,
             } => {
+                let opened = self.fuse.open(&staging, sub_path.as_ref(), create);
+                let from = opened.await?;
+                // Not earlier: the directories above a volume are not the pod's.
                 if let Some(record) = store.get(&volume) {
                     self.host.set_group(&record).await?;
                 }
-                let opened = self.fuse.open(&staging, sub_path.as_ref(), create);
-                let from = opened.await?;
                 apart(move || mounter::bind(&from, &target)).await
             }
             Action::AddFlags(path, flags) => apart(move || mounter::add_flags(&path, &flags)).await,

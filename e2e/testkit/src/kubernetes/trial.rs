@@ -170,9 +170,14 @@ spec:
 "
         ))?;
         let name = format!("pod/{pod}");
-        self.kubectl
-            .wait(&[&name], "jsonpath={.status.phase}=Succeeded", PATIENCE)?;
+        let phase = ["get", &name, "-o", "jsonpath={.status.phase}"];
+        let phase = self
+            .kubectl
+            .until("the pod ends", PATIENCE, &phase, |phase| {
+                ["Succeeded", "Failed"].contains(&phase)
+            })?;
         let said = self.kubectl.run(&["logs", &pod])?;
+        ensure!(phase == "Succeeded", "'{line}' has failed: {said}");
         self.delete("default", &[&name])?;
         Ok(said)
     }
