@@ -103,7 +103,7 @@ fn clones(trial: &Trial) -> anyhow::Result<String> {
         "-o",
         "jsonpath={.items[0].spec.nodeName}",
     ])?;
-    let survey = r#"cd /data; find . -type f | sort >/tmp/all; xargs md5sum </tmp/all; xargs stat -c "%n %a %u %g %Y" </tmp/all; readlink env/bin/python"#;
+    let survey = r#"cd /data; find . -type f | sort | xargs md5sum; find . -type f | sort | xargs stat -c "%n %a %u %g %Y"; readlink env/bin/python"#;
     let fetched = trial.fetched("default")?;
     let copy = trial.script("notebook-copy", node, survey)?;
     let fetched = trial.fetched("default")? - fetched;
