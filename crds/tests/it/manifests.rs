@@ -263,7 +263,7 @@ fn through_its_type(object: &Value) -> Option<Value> {
     let through = match object["kind"].as_str().unwrap() {
         "CacheCluster" | "Dataset" | "WarmupPolicy" => return None,
         // No type of Kubernetes: the Prometheus operator's.
-        "PodMonitor" => Value::clone,
+        "PodMonitor" | "PrometheusRule" => Value::clone,
         "ClusterRole" => through::<ClusterRole>,
         "ClusterRoleBinding" => through::<ClusterRoleBinding>,
         "ConfigMap" => through::<ConfigMap>,
