@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
     category = "forebay",
     doc = "Dataset makes one or more buckets available to pods as a directory, cached by a CacheCluster. Pods mount the PersistentVolumeClaim of the same name.",
     validation = Rule::new("self.metadata.name.size() <= 63").message("metadata.name: must be at most 63 characters"),
-    validation = Rule::new("!has(self.spec.isolated) || !self.spec.isolated || !has(self.spec.write) || self.spec.write.mode != 'back'").message("spec.write.mode: must be through in an isolated Dataset, whose files stay on their nodes"),
     printcolumn(
         name = "Ready",
         type_ = "string",
@@ -72,6 +71,8 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 #[schemars(transform = mount_option::require_auth)]
+#[x_kube(validation = Rule::new("!has(self.isolated) || !self.isolated || !has(self.write) || self.write.mode != 'back'")
+    .message("write.mode must be through in an isolated Dataset, whose files stay on their nodes"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.

@@ -483,6 +483,10 @@ spec:
                 has(self.auth) || self.mounts.all(m, m.uri.startsWith('hdfs://') || true in
                 [has(m.auth), has(m.secretRef), has(m.options) && has(m.options.anonymous) &&
                 m.options.anonymous])
+            - message: >-
+                write.mode must be through in an isolated Dataset, whose files stay on their
+                nodes
+              rule: "!has(self.isolated) || !self.isolated || !has(self.write) || self.write.mode != 'back'"
           status:
             default:
               observedGeneration: -1
@@ -639,8 +643,6 @@ spec:
         x-kubernetes-validations:
         - message: "metadata.name: must be at most 63 characters"
           rule: self.metadata.name.size() <= 63
-        - message: "spec.write.mode: must be through in an isolated Dataset, whose files stay on their nodes"
-          rule: "!has(self.spec.isolated) || !self.spec.isolated || !has(self.spec.write) || self.spec.write.mode != 'back'"
     served: true
     storage: true
     subresources:

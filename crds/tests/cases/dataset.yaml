@@ -123,7 +123,7 @@ spec: {auth: {serviceAccountName: trainer, secretRef: {name: s}}}
 refusedEdit: "spec.isolated: cannot be changed: create another Dataset"
 spec: {isolated: true}
 ---
-refused: "spec.write.mode: must be through in an isolated Dataset, whose files stay on their nodes"
+refused: "spec: write.mode must be through in an isolated Dataset, whose files stay on their nodes"
 spec: {isolated: true, write: {mode: back}}
 ---
 refused: "spec.mounts[0].options.roleArn: must be the name of a cloud resource"
