@@ -38,4 +38,4 @@ pub use table::{
     usage::Usage,
     warmup::{Warmup, WarmupEnd, WarmupSpec},
 };
-pub use view::{DirState, Mount, Placed, SmallDirEntry};
+pub use view::{DirEntry, DirState, Mount, Placed};

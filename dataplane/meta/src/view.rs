@@ -11,7 +11,7 @@ use crate::{
     meta::Meta,
     table::{
         counters::Counters,
-        edge::{self, Origin},
+        edge::{self, Edge, Origin},
         inode::{self, InodeRow},
         mount::MountRow,
         policy::StoredPolicy,
@@ -48,9 +48,9 @@ pub struct Placed {
     pub dir: Option<(Ino, DirState)>,
 }
 
-/// An entry of a small directory.
+/// An entry of a directory, with its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SmallDirEntry {
+pub struct DirEntry {
     pub name: Name,
     pub attr: Attr,
     /// What a worker needs to fetch the file; `None` for directories, and in scratch mounts.
@@ -150,10 +150,28 @@ impl Meta {
 
     /// The entries of a directory with at most `limit` names, each file with what a worker needs to fetch it. `None` if
     /// there are more, or if they are just being changed.
-    pub fn small_dir(&self, dir: Ino, limit: usize) -> Result<Option<Vec<SmallDirEntry>>> {
+    pub fn small_dir(&self, dir: Ino, limit: usize) -> Result<Option<Vec<DirEntry>>> {
         let dir = self.inner(dir);
         let edges = edge::scan(&*self.kv, dir, None, limit + 1)?;
-        let Some(row) = self.row(dir)?.filter(|_| edges.len() <= limit) else {
+        if edges.len() > limit {
+            return Ok(None);
+        }
+        self.with_files(dir, edges)
+    }
+
+    /// Up to `limit` such entries of any directory, after a name. `None` if they are just being changed.
+    pub fn entries_after(
+        &self,
+        dir: Ino,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Option<Vec<DirEntry>>> {
+        let dir = self.inner(dir);
+        self.with_files(dir, edge::scan(&*self.kv, dir, after, limit)?)
+    }
+
+    fn with_files(&self, dir: Ino, edges: Vec<(Name, Edge)>) -> Result<Option<Vec<DirEntry>>> {
+        let Some(row) = self.row(dir)? else {
             return Ok(None);
         };
         let directory = row.as_directory();
@@ -165,7 +183,7 @@ impl Meta {
             let file = row.as_file().zip(row.place.as_ref()).zip(directory);
             let file = file.and_then(|((file, place), dir)| file.file_ref(edge.ino, place, dir));
             let attr = self.shown(edge.ino, &row);
-            entries.push(SmallDirEntry { name, attr, file });
+            entries.push(DirEntry { name, attr, file });
         }
         Ok(Some(entries))
     }
@@ -295,13 +313,13 @@ impl Meta {
 
     /// Parent and name; `None` for the root, orphans and unknown inodes.
     pub fn parent(&self, ino: Ino) -> Result<Option<(Ino, Name)>> {
-        let way = self.way(ino)?;
+        let way = self.ancestors(ino)?;
         Ok(way.and_then(|way| way.into_iter().next()))
     }
 
     /// Absolute path of an inode in the tree; `None` for orphans and unknown inodes.
     pub fn path(&self, ino: Ino) -> Result<Option<Vec<u8>>> {
-        let Some(way) = self.way(ino)? else {
+        let Some(way) = self.ancestors(ino)? else {
             return Ok(None);
         };
         let mut path = Vec::new();
@@ -446,7 +464,7 @@ impl Meta {
     }
 
     /// Parents and names from an inode up to the root; `None` if it is not in the tree.
-    fn way(&self, ino: Ino) -> Result<Option<Vec<(Ino, Name)>>> {
+    pub fn ancestors(&self, ino: Ino) -> Result<Option<Vec<(Ino, Name)>>> {
         let now = self.kv.snapshot();
         let counters = Counters::load(&*now)?;
         let mut way = Vec::new();

@@ -12,10 +12,10 @@
 //!
 //! It knows neither inode numbers of a kernel nor errno.
 
+mod ahead;
 mod data;
 mod draft;
 mod handle;
-mod in_order;
 pub mod namespace;
 mod single_flight;
 mod vfs;

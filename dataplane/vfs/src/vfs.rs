@@ -1,25 +1,22 @@
 //! Opens and reads files: decides where their bytes come from.
 
 use crate::{
+    ahead::ReadAhead,
     data::{Buffer, Data},
     handle::{ReadHandle, Source},
-    in_order::{Advice, InOrder},
     namespace::{Leased, Listing, Namespace},
 };
 use bytes::Bytes;
 use forebay_client::{Ensured, Error, LeaseId, LocalFile, LocalWorker, RemoteReader, Result};
 use forebay_types::{Attr, Code, FileId, FileRef, Ino, Name, PAGE_SIZE};
-use parking_lot::Mutex;
 use std::{
     future::pending,
     ops::Range,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-/// How long a master may take to name the next files of a reader.
-const ANSWER: Duration = Duration::from_secs(5);
 /// How often the node's worker is asked for a file while no master answers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -30,7 +27,7 @@ pub struct Vfs {
     namespace: Namespace,
     local: Option<Arc<dyn LocalWorker>>,
     remote: Arc<RemoteReader>,
-    in_order: Arc<Mutex<InOrder>>,
+    ahead: Option<Arc<ReadAhead>>,
 }
 
 /// A file that is open until this is dropped.
@@ -78,10 +75,12 @@ impl Vfs {
         remote: Arc<RemoteReader>,
     ) -> Vfs {
         Vfs {
+            ahead: local
+                .clone()
+                .map(|local| ReadAhead::new(namespace.clone(), local)),
             namespace,
             local,
             remote,
-            in_order: Arc::default(),
         }
     }
 
@@ -127,7 +126,9 @@ impl Vfs {
         };
         match cached {
             Ok(cached) => {
-                self.look_ahead(local, ino, !cached.whole);
+                if let Some(ahead) = &self.ahead {
+                    ahead.opened(ino, !cached.whole);
+                }
                 let source = Source::Cached {
                     file: cached.file,
                     lease: cached.lease,
@@ -161,43 +162,6 @@ impl Vfs {
     pub async fn read_start(&self, ino: Ino, most: u64) -> Result<Data> {
         let file = self.open_briefly(ino).await?;
         self.read(file.handle(), 0..most).await
-    }
-
-    /// Has the next files cached of a reader that opens those of a directory in their order.
-    fn look_ahead(&self, local: &Arc<dyn LocalWorker>, ino: Ino, fetched: bool) {
-        let Advice { load, question } = self.in_order.lock().opened(ino, fetched);
-        if !load.is_empty() {
-            local.load_ahead(load);
-        }
-        let Some(question) = question else { return };
-        let known = self
-            .namespace
-            .known_following(question.after, question.count);
-        if let Some(files) = known {
-            let files = self.in_order.lock().learn(question, files);
-            if !files.is_empty() {
-                local.load_ahead(files);
-            }
-            return;
-        }
-        let (namespace, local) = (self.namespace.clone(), local.clone());
-        let in_order = self.in_order.clone();
-        // Ends with the answer of the master, or without it.
-        tokio::spawn(async move {
-            let following = namespace.following(question.after, question.count);
-            let files = match timeout(ANSWER, following).await {
-                Ok(Ok(files)) => files,
-                Ok(Err(error)) => {
-                    tracing::debug!(%error, %ino, "cannot look ahead of a reader");
-                    return;
-                }
-                Err(_) => return,
-            };
-            let files = in_order.lock().learn(question, files);
-            if !files.is_empty() {
-                local.load_ahead(files);
-            }
-        });
     }
 
     /// Finds out what names the bytes of a file: from the masters, or from the node while none can be reached.

@@ -1,6 +1,7 @@
 //! The namespace: mounts, and directories kept in sync with their under stores.
 
 mod attributes;
+mod following;
 pub(crate) mod mounts;
 pub(crate) mod single_flight;
 pub(crate) mod sync;

@@ -11,7 +11,10 @@ use self::{
     names::Names,
     walks::Walks,
 };
-use super::{mounts::Mounts, single_flight::Join};
+use super::{
+    mounts::Mounts,
+    single_flight::{Flight, Join},
+};
 use crate::{
     error::{Error, Result, blocking},
     metrics::Metrics,
@@ -188,18 +191,18 @@ impl Sync {
     /// Finds a name in a directory that was never listed: by listing it, unless it is long and only a few
     /// names are asked for. Nothing is known that could answer instead, so errors are final.
     async fn first_name(&self, dir: Ino, name: &Name) -> Result<()> {
-        if !self.comparisons.is_long(dir) {
-            match self.listings.list_if_short(dir).result().await {
-                Ok(true) => return Ok(()),
-                Ok(false) => {}
-                // Objects that may not be listed may still be read.
-                Err(error) if error.code == Code::PermissionDenied => {}
-                Err(error) => return Err(error),
-            }
-            self.comparisons.set_long(dir);
+        if let Some(listing) = self.list_if_short(dir)
+            && listing.result().await?
+        {
+            return Ok(());
         }
         let (state, key) = (self.context.dir_state(dir)?, self.context.key(dir, name)?);
         self.single(dir, &state, key).await.map(drop)
+    }
+
+    /// Starts the first listing of a directory, which is given up if the directory is long. `None`: that is known.
+    pub(super) fn list_if_short(&self, dir: Ino) -> Option<Flight<bool>> {
+        (!self.comparisons.is_long(dir)).then(|| self.listings.list_if_short(dir))
     }
 
     /// How long an answer about a name may be cached; `None` if the under store must be asked first.

@@ -9,7 +9,7 @@ use crate::{
     error::{Error, Result},
     raft::proposer::Proposer,
 };
-use forebay_meta::{Meta, Placed, SmallDirEntry};
+use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name,
@@ -22,9 +22,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Most entries in a message of a listing.
 pub(crate) const DIR_BATCH: usize = 4_096;
-
-/// Most names that are looked at to find the files after another one.
-const FOLLOWING: usize = 256;
 
 /// Most names of a directory that a lookup returns whole: it costs little more than the single name.
 const SMALL: usize = 64;
@@ -47,7 +44,7 @@ pub(crate) struct SmallDir {
     pub(crate) attr: Attr,
     /// The root is its own parent.
     pub(crate) parent: Ino,
-    pub(crate) entries: Vec<SmallDirEntry>,
+    pub(crate) entries: Vec<DirEntry>,
     /// How long all of it may be cached.
     pub(crate) lease: Duration,
 }
@@ -232,21 +229,8 @@ impl Namespace {
         Ok(Resolved { attr, parent, name })
     }
 
-    /// The known files among the next `count` names after a file in its directory.
-    pub(crate) fn following(&self, ino: Ino, count: usize) -> Result<Vec<FileRef>> {
-        let Some((dir, name)) = self.meta.parent(ino)? else {
-            return Ok(Vec::new());
-        };
-        let next = self.meta.read_dir(dir, Some(&name), count.min(FOLLOWING))?;
-        let files = next.into_iter().filter(|(_, a)| a.kind == FileKind::File);
-        let files = files.filter_map(|(_, attr)| self.meta.file_ref(attr.ino).transpose());
-        let mut files = files.collect::<std::result::Result<Vec<_>, _>>()?;
-        self.sign(&mut files);
-        Ok(files)
-    }
-
     /// Signs references before they leave the master, if the cluster has an access policy.
-    fn sign<'a>(&self, files: impl IntoIterator<Item = &'a mut FileRef>) {
+    pub(super) fn sign<'a>(&self, files: impl IntoIterator<Item = &'a mut FileRef>) {
         let Some(policy) = self.meta.policy() else {
             return;
         };

@@ -13,7 +13,7 @@ use crate::{
     namespace::tree::{Namespace, Resolved, SmallDir},
     raft::proposer::Proposer,
 };
-use forebay_meta::{Command, Reply, SmallDirEntry};
+use forebay_meta::{Command, DirEntry, Reply};
 use forebay_proto::{
     MAX_BATCH,
     convert::{operation_from_wire, refusal},
@@ -350,8 +350,8 @@ fn looked_up(
     }))
 }
 
-fn whole(directory: SmallDir) -> v1::ReadDirResponse {
-    let entry = |SmallDirEntry { name, attr, file }| v1::DirEntry {
+pub(super) fn whole(directory: SmallDir) -> v1::ReadDirResponse {
+    let entry = |DirEntry { name, attr, file }| v1::DirEntry {
         name: name.into_bytes(),
         attr: Some(attr.into()),
         file: file.map(Into::into),

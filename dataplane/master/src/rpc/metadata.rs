@@ -1,6 +1,10 @@
 //! The gRPC service for the namespace: FUSE hosts and the command line use it.
 
-use super::{Answer, calls::Calls, listing::Listing};
+use super::{
+    Answer,
+    calls::{Calls, whole},
+    listing::Listing,
+};
 use crate::{
     access::{
         Authorizer,
@@ -212,16 +216,29 @@ impl Metadata for MetadataService {
     ) -> Result<Response<v1::FollowingResponse>, Status> {
         self.metrics.call("Following");
         let node = node_of(&request);
-        let v1::FollowingRequest { ino, count } = request.into_inner();
+        let asked = request.into_inner();
+        let (ino, count) = (Ino(asked.ino), asked.count as usize);
         let term = self.leadership.confirmed_term().await?;
-        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
-            let path = node.path(Ino(ino))?;
+        let node = self.authorizer.restrict(node.as_deref());
+        if let Some(node) = &node {
+            let path = node.path(ino)?;
             let slash = path.iter().rposition(|byte| *byte == b'/');
             node.admit(Need::Read, &path[..slash.unwrap_or(0)]).await?;
         }
-        let files = term.namespace.following(Ino(ino), count as usize)?;
-        let files = files.into_iter().map(v1::FileRef::from).collect();
-        Ok(Response::new(v1::FollowingResponse { files }))
+        let may_read = |dir| {
+            node.as_ref().is_none_or(|node| {
+                node.path(dir)
+                    .is_ok_and(|path| node.permits(Need::Read, &path))
+            })
+        };
+        let found = term
+            .namespace
+            .following(ino, count, asked.scope(), may_read)
+            .await?;
+        Ok(Response::new(v1::FollowingResponse {
+            files: found.files.into_iter().map(Into::into).collect(),
+            directories: found.directories.into_iter().map(whole).collect(),
+        }))
     }
 
     async fn await_ticket(

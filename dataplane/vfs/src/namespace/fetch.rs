@@ -67,7 +67,7 @@ impl View {
     }
 
     /// Keeps a directory with its files.
-    fn put_whole(
+    pub(super) fn put_whole(
         &self,
         mut whole: v1::ReadDirResponse,
         mark: u64,

@@ -28,7 +28,7 @@ use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::FirstLookup;
 use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
-use forebay_proto::v1;
+use forebay_proto::v1::{self, following_request::Scope};
 use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Op};
 use std::{
     future::pending,
@@ -293,24 +293,32 @@ impl Namespace {
         }
     }
 
-    /// What [`Namespace::following`] would return, if that is cached.
+    /// What [`Namespace::following`] would return within a directory, if that is cached.
     pub(crate) fn known_following(&self, ino: Ino, count: usize) -> Option<Vec<FileRef>> {
         self.view.cache.following(ino, count, Instant::now())
     }
 
-    /// The known files among the next `count` names after a file in its directory. To open them, no master
-    /// has to be asked again.
-    pub(crate) async fn following(&self, ino: Ino, count: usize) -> Result<Vec<FileRef>> {
+    /// Up to `count` files after a file. To open them, no master has to be asked again.
+    pub(crate) async fn following(
+        &self,
+        ino: Ino,
+        count: usize,
+        scope: Scope,
+    ) -> Result<Vec<FileRef>> {
         let (mark, now) = (self.view.cache.mark(), Instant::now());
         let request = v1::FollowingRequest {
             ino: ino.0,
             count: count as u32,
+            scope: scope.into(),
         };
         let found = self.view.master.metadata().following(request).await;
         let address = self.view.master.address();
         let failed = |status| error_of(&address, "following files", &status);
-        let files = found.map_err(failed)?.into_inner().files.into_iter();
-        let files = files.map(|file| {
+        let found = found.map_err(failed)?.into_inner();
+        for directory in found.directories {
+            self.view.put_whole(directory, mark, now);
+        }
+        let files = found.files.into_iter().map(|file| {
             let file = FileRef::try_from(file).map_err(failed)?;
             Ok(self.view.put_file(file, None, mark, now))
         });

@@ -91,7 +91,11 @@ fn a_node_reads_the_metadata_of_its_own_volumes_only() {
             scene
                 .call(async || {
                     m.metadata()
-                        .following(v1::FollowingRequest { ino, count: 9 })
+                        .following(v1::FollowingRequest {
+                            ino,
+                            count: 9,
+                            ..Default::default()
+                        })
                         .await
                 })
                 .map(drop),

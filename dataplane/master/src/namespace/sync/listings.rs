@@ -105,9 +105,14 @@ impl Listings {
                 let begun = Begun {
                     moment: listings.context.begin(mount),
                     started_ns: now_ns(),
-                    pages: match listings.first_pages(dir, &progress).await? {
-                        None => return Ok(false),
-                        pages => pages,
+                    pages: match listings.first_pages(dir, &progress).await {
+                        Ok(Some(pages)) => Some(pages),
+                        // Objects that may not be listed may still be read.
+                        Err(error) if error.code != Code::PermissionDenied => return Err(error),
+                        Ok(None) | Err(_) => {
+                            listings.comparisons.set_long(dir);
+                            return Ok(false);
+                        }
                     },
                 };
                 let listed = listings.finish(dir, begun);

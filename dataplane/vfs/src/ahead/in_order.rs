@@ -1,0 +1,401 @@
+//! Recognizes readers that open the files of a directory or a tree in order, and says which files come next.
+//! Pure.
+//!
+//! A file that had to be fetched may be the first of many: its next neighbours are remembered, and nothing
+//! is loaded. Only when one of them is opened, too, the following files are loaded ahead, and twice as many
+//! with each further one. So readers in random order fetch nothing in vain.
+//!
+//! Read-ahead leaves a directory only after the reader has gone on to the next one by itself. From then on the
+//! window grows by one with each file, so a reader that stops leaves hardly more unread than it has read.
+
+use forebay_proto::v1::following_request::Scope;
+use forebay_types::{FileRef, Ino};
+use std::collections::VecDeque;
+
+/// Neighbours that are remembered of a file that may be the first.
+const FIRST: usize = 4;
+/// Most files that are loaded ahead of a reader in a directory …
+const MAX_FILES: usize = 64;
+/// … in a tree, where the next ones may have to be listed first …
+const MAX_TREE_FILES: usize = 256;
+/// … and most bytes.
+const MAX_BYTES: u64 = 64 << 20;
+/// Larger files are fetched while they are read.
+const SMALL: u64 = 8 << 20;
+/// Readers that are followed; the least recently seen one is replaced.
+const READERS: usize = 16;
+/// Opens that are remembered, and skipped files of each reader.
+const REMEMBERED: usize = 64;
+/// Read-ahead in a tree pauses while the reader has skipped more than one byte for this many that it has opened.
+const OPENED_PER_SKIPPED: u64 = 8;
+
+/// The readers of a node.
+#[derive(Debug, Default)]
+pub(super) struct InOrder {
+    readers: Vec<Reader>,
+    /// Numbers readers and opens.
+    clock: u64,
+    /// Fetched files in a row that belonged to no reader.
+    strangers: u32,
+    /// The latest opens with their numbers: a reader may be faster than the answer about its next files.
+    recent: VecDeque<(u64, Ino)>,
+}
+
+#[derive(Debug)]
+struct Reader {
+    id: u64,
+    /// The furthest file that it has opened.
+    last: Ino,
+    /// The files after that.
+    next: VecDeque<Expected>,
+    /// Files before it that are not opened yet: the threads of a program overtake each other.
+    skipped: VecDeque<Expected>,
+    /// Files that are loaded once the order is proven.
+    withheld: Vec<FileRef>,
+    /// Files to load ahead; 0 until the order is proven.
+    window: usize,
+    /// It was seen to go from one directory to the next.
+    walks_tree: bool,
+    supply: Supply,
+    opened_bytes: u64,
+    skipped_bytes: u64,
+    seen: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Expected {
+    ino: Ino,
+    /// See [`weight`].
+    bytes: u64,
+}
+
+/// What is known of the files after the expected ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Supply {
+    More,
+    Asked,
+    /// The masters have named no more.
+    Ended,
+    /// The same, and they were asked whether this file of another directory follows.
+    Probed(Ino),
+}
+
+/// A request for the files after `after`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Question {
+    reader: u64,
+    /// Earlier opens say nothing about the answer.
+    since: u64,
+    pub(super) after: Ino,
+    pub(super) count: usize,
+    pub(super) scope: Scope,
+}
+
+/// What follows from an open or an answer.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Advice {
+    /// Files to load now.
+    pub(super) load: Vec<FileRef>,
+    pub(super) questions: Vec<Question>,
+}
+
+/// Bytes that are loaded ahead for a file.
+fn weight(file: &FileRef) -> u64 {
+    if file.size() <= SMALL { file.size() } else { 0 }
+}
+
+impl InOrder {
+    /// Records that a file was opened. `fetched`: it was not whole in the cache.
+    pub(super) fn opened(&mut self, ino: Ino, fetched: bool) -> Advice {
+        self.clock += 1;
+        if self.recent.len() == REMEMBERED {
+            self.recent.pop_front();
+        }
+        self.recent.push_back((self.clock, ino));
+        // Readers that expect the same file are one.
+        let same = self.readers.extract_if(.., |reader| reader.expects(ino));
+        let Some(mut reader) =
+            same.max_by_key(|reader| (reader.walks_tree && reader.pays(), reader.window))
+        else {
+            return if fetched {
+                self.stranger(ino)
+            } else {
+                Advice::default()
+            };
+        };
+        self.strangers = 0;
+        reader.seen = self.clock;
+        reader.open(ino);
+        let advice = reader.advise();
+        self.readers.push(reader);
+        advice
+    }
+
+    /// A file that may be the first of many. While that keeps being wrong, it is asked ever more rarely.
+    fn stranger(&mut self, ino: Ino) -> Advice {
+        let mut advice = Advice::default();
+        for reader in &mut self.readers {
+            if reader.supply == Supply::Ended {
+                reader.supply = Supply::Probed(ino);
+                advice
+                    .questions
+                    .push(reader.question(reader.last, FIRST, Scope::Listed));
+            }
+        }
+        self.strangers = self.strangers.saturating_add(1);
+        if self.strangers <= 8 || self.strangers.is_power_of_two() {
+            if self.readers.len() >= READERS {
+                self.readers.remove(0);
+            }
+            let reader = Reader::new(self.clock, ino);
+            advice
+                .questions
+                .push(reader.question(ino, FIRST, Scope::Directory));
+            self.readers.push(reader);
+        }
+        advice
+    }
+
+    /// Takes in the answer to a question.
+    pub(super) fn learn(&mut self, question: Question, files: Vec<FileRef>) -> Advice {
+        let Some(reader) = self.readers.iter_mut().find(|r| r.id == question.reader) else {
+            return Advice::default();
+        };
+        let is_named = |ino| files.iter().any(|file| file.id.ino == ino);
+        reader.supply = match (question.scope, reader.supply) {
+            (Scope::Listed, Supply::Probed(ino)) if is_named(ino) => {
+                reader.enter_tree();
+                Supply::More
+            }
+            (Scope::Listed, _) => return Advice::default(),
+            (Scope::Directory, _) if files.len() < question.count => Supply::Ended,
+            (Scope::Tree, _) if files.is_empty() => Supply::Ended,
+            _ => Supply::More,
+        };
+        reader.expect(files);
+        if reader.walks_tree {
+            for (_, ino) in self.recent.iter().filter(|(at, _)| *at >= question.since) {
+                reader.open(*ino);
+            }
+        }
+        reader.advise()
+    }
+}
+
+impl Reader {
+    fn new(id: u64, last: Ino) -> Reader {
+        Reader {
+            id,
+            last,
+            next: VecDeque::new(),
+            skipped: VecDeque::new(),
+            withheld: Vec::new(),
+            window: 0,
+            walks_tree: false,
+            supply: Supply::Asked,
+            opened_bytes: 0,
+            skipped_bytes: 0,
+            seen: id,
+        }
+    }
+
+    fn expects(&self, ino: Ino) -> bool {
+        self.next
+            .iter()
+            .chain(&self.skipped)
+            .any(|file| file.ino == ino)
+    }
+
+    fn bytes_ahead(&self) -> u64 {
+        self.next.iter().map(|file| file.bytes).sum()
+    }
+
+    fn pays(&self) -> bool {
+        self.skipped_bytes <= self.opened_bytes / OPENED_PER_SKIPPED
+    }
+
+    fn enter_tree(&mut self) {
+        // Subdirectories may come before the files that were expected.
+        self.next.clear();
+        self.withheld.clear();
+        self.window = FIRST;
+        self.walks_tree = true;
+    }
+
+    /// Adds the next files, as far as their bytes fit.
+    fn expect(&mut self, files: Vec<FileRef>) {
+        let mut ahead = self.bytes_ahead();
+        for file in files {
+            let (ino, bytes) = (file.id.ino, weight(&file));
+            ahead += bytes;
+            if ahead > MAX_BYTES {
+                self.supply = Supply::More;
+                break;
+            }
+            self.next.push_back(Expected { ino, bytes });
+            if bytes > 0 {
+                self.withheld.push(file);
+            }
+        }
+    }
+
+    /// Counts the open of a file, if it is expected.
+    fn open(&mut self, ino: Ino) {
+        if let Some(position) = self.next.iter().position(|file| file.ino == ino) {
+            for file in self.next.drain(..=position) {
+                self.withheld.retain(|withheld| withheld.id.ino != file.ino);
+                self.skipped_bytes += file.bytes;
+                self.skipped.push_back(file);
+            }
+            self.last = ino;
+            if let Supply::Probed(_) = self.supply {
+                self.supply = Supply::Ended;
+            }
+            self.window = if self.walks_tree {
+                (self.window + 1).min(MAX_TREE_FILES)
+            } else {
+                (self.window * 2).clamp(2 * FIRST, MAX_FILES)
+            };
+        }
+        let position = self.skipped.iter().rposition(|file| file.ino == ino);
+        if let Some(file) = position.and_then(|position| self.skipped.remove(position)) {
+            self.skipped_bytes -= file.bytes;
+            self.opened_bytes += file.bytes;
+        }
+        self.skipped
+            .drain(..self.skipped.len().saturating_sub(REMEMBERED));
+    }
+
+    fn advise(&mut self) -> Advice {
+        let mut advice = Advice::default();
+        if self.window == 0 || self.walks_tree && !self.pays() {
+            return advice;
+        }
+        advice.load = std::mem::take(&mut self.withheld);
+        if self.supply == Supply::More
+            && self.next.len() <= self.window / 2
+            && self.bytes_ahead() <= MAX_BYTES / 2
+        {
+            self.supply = Supply::Asked;
+            let after = self.next.back().map_or(self.last, |file| file.ino);
+            let scope = if self.walks_tree {
+                Scope::Tree
+            } else {
+                Scope::Directory
+            };
+            advice
+                .questions
+                .push(self.question(after, self.window - self.next.len(), scope));
+        }
+        advice
+    }
+
+    fn question(&self, after: Ino, count: usize, scope: Scope) -> Question {
+        Question {
+            reader: self.id,
+            since: self.seen.saturating_sub(FIRST as u64),
+            after,
+            count,
+            scope,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use forebay_types::{ContentVersion, FileId};
+    use std::collections::BTreeSet;
+
+    /// Reads a tree of the files 1 to 1000, `fan` to a directory, with immediate answers. Returns how many were
+    /// loaded before they were opened, and how many were loaded and never opened.
+    fn read(order: impl Iterator<Item = u64>, fan: u64, size: u64) -> (usize, usize) {
+        let (mut readers, mut unread, mut opened, mut hits) =
+            (InOrder::default(), BTreeSet::new(), BTreeSet::new(), 0);
+        let file = |ino| {
+            FileRef::unlocated(
+                FileId {
+                    ino: Ino(ino),
+                    version: ContentVersion(1),
+                },
+                size,
+            )
+        };
+        for ino in order {
+            let hit = unread.remove(&ino);
+            hits += usize::from(hit);
+            opened.insert(ino);
+            let mut pending = vec![readers.opened(Ino(ino), !hit)];
+            while let Some(Advice { load, questions }) = pending.pop() {
+                unread.extend(
+                    load.iter()
+                        .map(|file| file.id.ino.0)
+                        .filter(|ino| !opened.contains(ino)),
+                );
+                for question in questions {
+                    let end = match question.scope {
+                        Scope::Directory => question.after.0.next_multiple_of(fan),
+                        Scope::Listed | Scope::Tree => 1000,
+                    };
+                    let files = (question.after.0 + 1..=end).take(question.count);
+                    pending.push(readers.learn(question, files.map(file).collect()));
+                }
+            }
+        }
+        (hits, unread.len())
+    }
+
+    #[test]
+    fn files_in_order_are_loaded_after_the_second() {
+        assert_eq!(read(1..=1000, 1000, 100), (998, 0));
+    }
+
+    #[test]
+    fn files_in_random_order_load_nothing_in_vain() {
+        for fan in [1, 5, 1000] {
+            let random = (1..500_u64).map(|n| n * 7919 % 997 + 1);
+            let (_, unread) = read(random, fan, 100);
+            assert!(unread < 20, "{unread} files with {fan} to a directory");
+        }
+    }
+
+    #[test]
+    fn the_bytes_ahead_are_bounded_and_large_files_are_left_out() {
+        for fan in [5, 1000] {
+            let ahead = read(1..=100, fan, SMALL).1 as u64 * SMALL;
+            assert!(ahead > MAX_BYTES / 2 && ahead <= MAX_BYTES, "{ahead} bytes");
+            assert_eq!(read(1..=100, fan, SMALL + 1), (0, 0));
+        }
+    }
+
+    #[test]
+    fn two_readers_in_parallel_are_followed() {
+        let both = (1..=300_u64).flat_map(|n| [n, n + 500]);
+        let (hits, _) = read(both, 1000, 100);
+        assert!(hits > 590, "{hits}");
+    }
+
+    #[test]
+    fn a_tree_is_read_ahead_from_its_second_directory_on() {
+        assert_eq!(read(1..=50, 50, 100), (48, 0));
+        assert_eq!(read(1..=1000, 50, 100), (997, 0));
+        assert_eq!(read(1..=1000, 1, 100), (998, 0));
+        let (_, unread) = read(1..=20, 5, 100);
+        assert!(unread <= 20, "{unread}");
+    }
+
+    #[test]
+    fn threads_that_overtake_each_other_are_one_reader() {
+        let swapped = (0..250_u64).flat_map(|n| [1, 3, 2, 4].map(|k| 4 * n + k));
+        let (hits, _) = read(swapped, 10, 100);
+        assert!(hits > 980, "{hits}");
+    }
+
+    #[test]
+    fn one_file_of_each_directory_does_not_load_the_others() {
+        for fan in [2, 4, 10] {
+            let (_, unread) = read((1..=1000).step_by(fan as usize), fan, 100);
+            assert_eq!(unread, 0, "{fan} to a directory");
+        }
+    }
+}
