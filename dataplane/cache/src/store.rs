@@ -198,6 +198,18 @@ impl Store {
         Ok(stored)
     }
 
+    /// Whether the store knows the file. If not, [`Store::get_or_create`] needs no disk.
+    pub fn contains(&self, id: FileId) -> bool {
+        self.shard(id).lock().contains_key(&id)
+    }
+
+    /// Whether [`Store::writer`] would find room for `bytes` now, without eviction. Reserves nothing.
+    pub fn has_room(&self, mount: MountId, bytes: u64) -> bool {
+        let mut tiers = self.tiers.iter().map(|tier| tier.capacity());
+        tiers.any(|tier| tier.healthy && tier.free >= bytes)
+            && self.admit_bytes(mount, bytes).is_ok()
+    }
+
     pub fn lease(self: &Arc<Self>, file: &Arc<CachedFile>) -> Lease {
         Lease::new(Arc::clone(self), Arc::clone(file))
     }

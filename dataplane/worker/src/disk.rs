@@ -17,13 +17,15 @@ use std::{
 };
 use tokio::{
     runtime::{EnterGuard, Handle, RuntimeFlavor},
-    task::JoinHandle,
+    task::{JoinHandle, yield_now},
 };
 
 /// A call that takes longer than this marks the disk as slow …
 const SLOW: Duration = Duration::from_millis(50);
 /// … and for this long, no call runs inline.
 const PENALTY: Duration = Duration::from_secs(5);
+/// Attempts to run a call inline, with other tasks in between: the call in its way takes microseconds.
+const ATTEMPTS: u32 = 4;
 
 /// Runs disk calls. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -60,8 +62,13 @@ impl Disk {
 
     /// Runs `call` inline if that is safe.
     pub async fn run<T: Send + 'static>(&self, call: impl FnOnce() -> T + Send + 'static) -> T {
-        if let Some(_seat) = self.seat() {
-            return self.inline.time(call);
+        for attempt in 0..ATTEMPTS {
+            if attempt > 0 {
+                yield_now().await;
+            }
+            if let Some(_seat) = self.seat() {
+                return self.inline.time(call);
+            }
         }
         let inline = self.inline.clone();
         self.blocking(move || inline.time(call)).await

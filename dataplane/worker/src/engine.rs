@@ -116,7 +116,7 @@ impl Engine {
     }
 
     /// A lease and a descriptor for the file. Ready at the first poll if the file is complete and
-    /// verified.
+    /// verified. A file of one page is requested at once, so that it is created while its bytes are under way.
     pub(crate) async fn open(
         self: &Arc<Self>,
         owner: u64,
@@ -124,9 +124,15 @@ impl Engine {
     ) -> Result<LocalFile> {
         let original = self.cached_original(file_ref);
         let file_ref = original.as_ref().unwrap_or(file_ref);
+        let is_new = is_single_page(file_ref) && !self.store.contains(file_ref.id);
+        let requested = if is_new {
+            self.request(file_ref.clone(), true).await
+        } else {
+            None
+        };
         let (mut lease, mut descriptor) = self.descriptor(file_ref).await?;
         let file = lease.file();
-        let cached = file.cached_bytes();
+        let cached = if is_new { 0 } else { file.cached_bytes() };
         if file.is_whole() && !file.is_verified() && cached <= VERIFY_AT_OPEN {
             let (store, whole) = (self.store.clone(), file.clone());
             let pages = 0..page_count(file.size());
@@ -144,7 +150,10 @@ impl Engine {
             }
         }
         let file = lease.file();
-        let whole = file.is_whole() && file.is_verified();
+        let whole = !is_new && file.is_whole() && file.is_verified();
+        let fill = requested
+            .map(|(_, fill)| fill)
+            .filter(|fill| Arc::ptr_eq(fill.file(), file));
         self.metrics.opens.count(file.mount(), whole);
         if whole {
             self.metrics.opens_whole.inc();
@@ -161,7 +170,7 @@ impl Engine {
         }
         let lease = self
             .leases
-            .insert(LeasedFile::new(lease, file_ref.clone(), owner));
+            .insert(LeasedFile::new(lease, file_ref.clone(), owner, fill));
         Ok(LocalFile {
             lease,
             file: descriptor,
@@ -275,9 +284,21 @@ impl Engine {
             return Ok(self.store.lease(&file));
         }
         let store = self.store.clone();
-        let made = self.disk.run(move || store.get_or_create(id, mount, size));
-        let file = made.await?;
+        let create = move || store.get_or_create(id, mount, size);
+        let file = if self.store.contains(id) {
+            self.disk.run(create).await?
+        } else {
+            create()?
+        };
         Ok(self.store.lease(&file))
+    }
+
+    /// Starts to fetch a file of one page. `None`: the cache cannot take it.
+    async fn request(&self, file_ref: FileRef, urgent: bool) -> Option<(Lease, FillHandle)> {
+        let lease = self.lease(&file_ref).await.ok()?;
+        let mut fill = self.filler.join(lease.file(), &Arc::new(file_ref));
+        fill.request(urgent);
+        Some((lease, fill))
     }
 
     async fn descriptor(&self, file_ref: &FileRef) -> Result<(Lease, Arc<File>)> {
@@ -329,14 +350,24 @@ impl Engine {
     /// Caches files that will probably be read soon. What readers wait for goes first, and files beyond
     /// the limit are left out.
     pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>) {
-        let _runtime = self.disk.enter();
-        for file in files
+        let files = files
             .into_iter()
-            .filter(|file| self.cached_original(file).is_none())
-        {
-            let Ok(permit) = self.ahead.clone().try_acquire_owned() else {
-                return;
-            };
+            .filter(|file| self.cached_original(file).is_none());
+        let admitted =
+            files.map_while(|file| Some((file, self.ahead.clone().try_acquire_owned().ok()?)));
+        let (small, large): (Vec<_>, Vec<_>) = admitted.partition(|(file, _)| is_single_page(file));
+        let (_runtime, engine) = (self.disk.enter(), self.clone());
+        self.shutdown.spawn(async move {
+            let mut requests = Vec::with_capacity(small.len());
+            for (file, permit) in small {
+                requests.extend(engine.request(file, false).await.zip(Some(permit)));
+            }
+            // Backwards, so that this task is not woken for every file.
+            while let Some(((_lease, fill), _permit)) = requests.pop() {
+                fill.answered().await;
+            }
+        });
+        for (file, permit) in large {
             let engine = self.clone();
             self.shutdown.spawn(async move {
                 let _permit = permit;
@@ -422,6 +453,11 @@ impl Engine {
             engine.verifying.lock().remove(&id);
         });
     }
+}
+
+/// Whether a file can be fetched, and any read needs all of it.
+fn is_single_page(file: &FileRef) -> bool {
+    file.is_located() && (1..=PAGE_SIZE).contains(&file.size())
 }
 
 /// The error that readers see when the cache cannot take a file; they then bypass it.

@@ -32,12 +32,17 @@ pub(crate) struct LeasedFile {
 }
 
 impl LeasedFile {
-    pub(crate) fn new(lease: Lease, file_ref: FileRef, owner: u64) -> LeasedFile {
+    pub(crate) fn new(
+        lease: Lease,
+        file_ref: FileRef,
+        owner: u64,
+        fill: Option<FillHandle>,
+    ) -> LeasedFile {
         LeasedFile {
             lease,
             file_ref: Arc::new(file_ref),
             owner,
-            fill: OnceLock::new(),
+            fill: fill.map(OnceLock::from).unwrap_or_default(),
         }
     }
 

@@ -19,7 +19,10 @@ use forebay_types::{
     Code, FileId, FileRef, MountId, PAGE_SIZE,
     page::{bytes_of, pages_of},
 };
-use futures::future::BoxFuture;
+use futures::{
+    FutureExt, TryFutureExt,
+    future::{BoxFuture, try_join},
+};
 use page_fill::{FillOutcome, PageFill, plan_fills};
 use parking_lot::Mutex;
 use prefetch::{Advice, MAX_PIECE, MAX_WINDOW, Streams};
@@ -123,6 +126,8 @@ pub struct FillHandle {
     filler: Arc<Filler>,
     /// `None` only during drop.
     file_fill: Option<Arc<FileFill>>,
+    /// The page fill that [`FillHandle::request`] has started.
+    requested: Option<Arc<PageFill>>,
 }
 
 impl FillHandle {
@@ -136,6 +141,7 @@ impl Clone for FillHandle {
         FillHandle {
             filler: self.filler.clone(),
             file_fill: self.file_fill.clone(),
+            requested: None,
         }
     }
 }
@@ -202,6 +208,7 @@ impl Filler {
         FillHandle {
             filler: self.clone(),
             file_fill: Some(file_fill),
+            requested: None,
         }
     }
 
@@ -222,14 +229,9 @@ impl Filler {
         let mut fetch = self
             .sources
             .fetch(file_ref, range, reach, fill.urgency.clone());
-        // Space is reserved only once the request may be sent, and the request is sent only once
-        // there is space.
-        let written = match fetch.admit().await {
-            Ok(()) => match self.writer(file_fill, fill).await {
-                Ok(writer) => self.transfer(&mut fetch, writer, fill).await,
-                Err(error) => Err(FillError::Cache(error)),
-            },
-            Err(error) => Err(FillError::Source(error)),
+        let written = match self.begin(&mut fetch, file_fill, fill).await {
+            Ok(writer) => self.transfer(&mut fetch, writer, fill).await,
+            Err(error) => Err(error),
         };
         match written {
             Ok(()) => FillOutcome::Done,
@@ -241,6 +243,24 @@ impl Filler {
                 FillOutcome::Failed(self.source_failed(&file_fill.file_ref, error).await)
             }
         }
+    }
+
+    /// Space is reserved only once the request may be sent, and the request is sent only if there is space.
+    /// A small file is created while its request is under way.
+    async fn begin(
+        &self,
+        fetch: &mut Fetch,
+        file_fill: &FileFill,
+        fill: &PageFill,
+    ) -> std::result::Result<PageWriter, FillError> {
+        fetch.admit().await.map_err(FillError::Source)?;
+        let writer = self.writer(file_fill, fill).map_err(FillError::Cache);
+        let (mount, size) = (file_fill.file.mount(), file_fill.file.size());
+        if size > PAGE_SIZE || !self.store.has_room(mount, size) {
+            return writer.await;
+        }
+        let ((), writer) = try_join(fetch.open().map_err(FillError::Source), writer).await?;
+        Ok(writer)
     }
 
     /// Passes on an error of a source. That a file has changed is reported to the master first.
@@ -300,7 +320,7 @@ impl Filler {
             while !bytes.is_empty() {
                 let piece = bytes.split_to(bytes.len().min(WRITE));
                 writer = self.write(writer, piece).await.map_err(FillError::Cache)?;
-                if fill.advance(writer.position()) {
+                if fill.advance(writer.position()) && writer.position() < fill.bytes.end {
                     // Let the reader run first: its task may be queued on this thread.
                     yield_now().await;
                 }
@@ -367,6 +387,28 @@ impl Drop for RunningFill {
 impl FillHandle {
     pub fn file(&self) -> &Arc<CachedFile> {
         &self.file_fill().file
+    }
+
+    /// Starts to fetch a file of one page, unless it is there or on its way.
+    pub(crate) fn request(&mut self, urgent: bool) {
+        let access = Access {
+            urgent,
+            ..Access::LOCAL
+        };
+        // An error shows when the bytes are needed.
+        let fills = self
+            .plan(&(0..self.file().size()), access)
+            .unwrap_or_default();
+        self.requested = fills
+            .into_iter()
+            .find_map(|(fill, own)| own.then_some(fill));
+    }
+
+    /// Waits until the fetch of [`FillHandle::request`] has succeeded or failed.
+    pub(crate) async fn answered(&self) {
+        if let Some(fill) = &self.requested {
+            fill.reached(u64::MAX).await;
+        }
     }
 
     /// Waits until the bytes of `range` are in the file. Ready at the first poll if they are.
@@ -436,7 +478,7 @@ impl FillHandle {
             .is_ok()
     }
 
-    /// The page fills to wait for, and whether this call started them.
+    /// The page fills to wait for, and whether this reader started them.
     fn plan(&self, range: &Range<u64>, access: Access) -> Result<Vec<(Arc<PageFill>, bool)>> {
         let file_fill = self.file_fill();
         let size = file_fill.file.size();
@@ -485,18 +527,25 @@ impl FillHandle {
         let overlaps = |f: &PageFill| f.pages.start < wanted.end && wanted.start < f.pages.end;
         let others = state.fills.len() - started.len();
         let fills = state.fills.iter().enumerate().filter(|(_, f)| overlaps(f));
-        let awaited: Vec<_> = fills.map(|(n, f)| (f.clone(), n >= others)).collect();
+        let is_requested = |fill| {
+            self.requested
+                .as_ref()
+                .is_some_and(|own| Arc::ptr_eq(own, fill))
+        };
+        let awaited: Vec<_> = fills
+            .map(|(n, f)| (f.clone(), n >= others || is_requested(f)))
+            .collect();
         drop(state);
         if access.urgent && awaited.iter().filter(|(f, _)| f.urgency.raise()).count() > 0 {
             self.filler.sources.reprioritize();
         }
         for fill in started {
-            self.start(fill, access.reach);
+            self.start(fill, access);
         }
         Ok(awaited)
     }
 
-    fn start(&self, fill: Arc<PageFill>, reach: Reach) {
+    fn start(&self, fill: Arc<PageFill>, access: Access) {
         let running = RunningFill {
             handle: self.clone(),
             fill,
@@ -504,7 +553,12 @@ impl FillHandle {
         };
         // The caller may poll outside of the runtime.
         let _runtime = self.filler.disk.enter();
-        self.filler.shutdown.spawn(running.run(reach));
+        let mut running = Box::pin(running.run(access.reach));
+        // The first poll sends the request: a reader of a small file need not wait for another thread.
+        let is_hurried = access.urgent && self.file().size() <= PAGE_SIZE;
+        if !is_hurried || (&mut running).now_or_never().is_none() {
+            self.filler.shutdown.spawn(running);
+        }
     }
 }
 

@@ -347,7 +347,8 @@ impl Fetch {
         Ok(None)
     }
 
-    async fn open(&mut self) -> Result<()> {
+    /// Asks the next source, and waits for the head of its answer. [`Fetch::next`] does so when it has to.
+    pub(crate) async fn open(&mut self) -> Result<()> {
         if self.steps.is_empty() {
             let none = || Error::new(Code::Unavailable, "no source has the file");
             return Err(self.failed.take().unwrap_or_else(none));
