@@ -408,6 +408,15 @@ impl Meta {
         Ok(row.map(|row| row.mtime.0))
     }
 
+    /// Whether a client has changed a name after an index of the journal at which a running comparison began.
+    pub fn is_changed_after(&self, dir: Ino, name: &Name, index: u64) -> Result<bool> {
+        let row = self
+            .kv
+            .get(&schema::changed(self.inner(dir), name.as_bytes()))?;
+        let changed = row.map(|bytes| schema::decode::<u64>(&bytes, "change"));
+        Ok(changed.transpose()?.is_some_and(|changed| changed > index))
+    }
+
     /// Whether a request would take effect: its session is known, and it was not answered before.
     pub fn is_first(&self, request: &RequestId) -> Result<bool> {
         let now = self.kv.snapshot();

@@ -1,17 +1,20 @@
 //! What the first access asks of the under store.
 
 use crate::world::World;
-use forebay_testkit::s3::{Effect, Fault};
-use std::{collections::BTreeSet, fs, time::Duration};
+use forebay_testkit::s3::{Effect, Fault, Op};
+use std::{collections::BTreeSet, fs, thread, time::Duration};
 use walkdir::WalkDir;
 
+const WRITABLE: &[&str] = &["--option", "write=through"];
+const PATIENCE: Duration = Duration::from_secs(30);
+
 /// Puts the keys into the bucket, checks that a walk finds exactly them, and returns its number of LIST requests.
-fn walk(keys: &BTreeSet<String>) -> u64 {
+fn walk(keys: &BTreeSet<String>, options: &[&str]) -> u64 {
     let world = World::new();
     for key in keys {
         world.put_bytes(key, b"x");
     }
-    let _local = world.local("1GiB", &[]);
+    let _local = world.local("1GiB", options);
     let _far = world
         .server
         .inject(Fault::new(Effect::Delay(Duration::from_millis(50))));
@@ -27,14 +30,16 @@ fn walk(keys: &BTreeSet<String>) -> u64 {
 #[test]
 fn a_walk_is_answered_from_a_recursive_listing() {
     let keys = (0..3_000).map(|n| format!("{}/{}/{}/{n}", n % 10, n / 10 % 10, n / 100 % 10));
-    let lists = walk(&keys.collect());
-    assert!(lists < 300, "{lists} requests for 1,111 directories");
+    for options in [&[], WRITABLE] {
+        let lists = walk(&keys.clone().collect(), options);
+        assert!(lists < 300, "{lists} requests for 1,111 directories");
+    }
 }
 
 #[test]
 fn a_tree_that_is_too_large_for_one_listing_is_walked_in_parts() {
     let keys = (0..6_000).map(|n| format!("{}/{}/{n}", n % 4, n / 4 % 250));
-    let lists = walk(&keys.collect());
+    let lists = walk(&keys.collect(), &[]);
     assert!(lists < 300, "{lists} requests for 1,005 directories");
 }
 
@@ -56,4 +61,35 @@ fn known_paths_cost_few_requests_and_only_their_own_bytes() {
         fs::read(world.at(&key(n * 1_919 % 5_000))).unwrap();
     }
     assert_eq!(world.server.stats().bytes, 200 * 100);
+}
+
+#[test]
+fn a_recursive_listing_does_not_undo_what_was_changed_meanwhile() {
+    let world = World::new();
+    for key in ["a/file", "b/file", "b/replaced/old", "c/new"] {
+        world.put_bytes(key, b"x");
+    }
+    let _local = world.local("1GiB", WRITABLE);
+    let names = |dir| {
+        let entries = fs::read_dir(world.at(dir)).unwrap();
+        entries
+            .map(|entry| entry.unwrap().file_name())
+            .collect::<Vec<_>>()
+    };
+    // After that, the first lookup in a neighbor lists its tree.
+    world.fs(&["stat"], "a/file");
+    let late = world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::List).below("b/").times(1));
+    thread::scope(|scope| {
+        // Past the kernel, which would lock the directory.
+        let lookup = scope.spawn(|| world.fs_at_master(&["stat", "/b/file"]).output().unwrap());
+        assert!(late.wait_for_hits(1, PATIENCE));
+        assert_eq!(names("b"), ["file", "replaced"]);
+        fs::remove_dir_all(world.at("b/replaced")).unwrap();
+        fs::rename(world.at("c"), world.at("b/replaced")).unwrap();
+        assert!(!lookup.is_finished());
+        late.lift();
+    });
+    assert_eq!(names("b/replaced"), ["new"]);
 }

@@ -103,6 +103,17 @@ impl World {
         Local::start(command, &self.mount_point(), uris).unwrap()
     }
 
+    /// `forebay fs …` with the master of the mount, for paths of the cluster's tree.
+    pub(crate) fn fs_at_master(&self, args: &[&str]) -> Forebay {
+        let mut master = [0; 4096];
+        let length =
+            rustix::fs::getxattr(self.mount_point(), "user.forebay.master", &mut master).unwrap();
+        Forebay::new("fs")
+            .unwrap()
+            .args(["--master", str::from_utf8(&master[..length]).unwrap()])
+            .args(args)
+    }
+
     /// `forebay fs …` on a path of the mount.
     pub(crate) fn fs(&self, args: &[&str], path: &str) -> String {
         let command = Forebay::new("fs").unwrap().args(args).arg(self.at(path));

@@ -9,9 +9,9 @@ use std::{collections::BTreeMap, sync::Arc};
 #[derive(Default)]
 pub(crate) struct Moments(Mutex<BTreeMap<u64, usize>>);
 
-/// When a comparison has begun; it is under way until this is dropped.
+/// When a comparison has begun; it is under way until the last clone is dropped.
 pub(crate) struct Moment {
-    index: u64,
+    pub(crate) index: u64,
     moments: Arc<Moments>,
 }
 
@@ -32,6 +32,16 @@ impl Moments {
         let running = self.0.lock();
         let first = running.first_key_value().map(|(index, _)| *index);
         first.unwrap_or_else(|| meta.applied())
+    }
+}
+
+impl Clone for Moment {
+    fn clone(&self) -> Moment {
+        *self.moments.0.lock().entry(self.index).or_default() += 1;
+        Moment {
+            index: self.index,
+            moments: self.moments.clone(),
+        }
     }
 }
 

@@ -230,7 +230,6 @@ impl S3 for Service {
     ) -> S3Result<S3Response<ListObjectsV2Output>> {
         let input = req.input;
         let prefix = input.prefix.unwrap_or_default();
-        self.admit(Op::List, &prefix).await?;
         let after = match &input.continuation_token {
             Some(token) => {
                 let after = After::from_token(token).ok_or_else(|| {
@@ -249,9 +248,10 @@ impl S3 for Service {
             limit: max_keys as usize,
         };
         let bucket = input.bucket.clone();
-        let listing = self
-            .ask(move |backend| backend.list(&bucket, &query))
-            .await?;
+        let listing = self.ask(move |backend| backend.list(&bucket, &query)).await;
+        // In this order, a listing that is delayed describes the past.
+        self.admit(Op::List, &prefix).await?;
+        let listing = listing?;
         let url = input
             .encoding_type
             .as_ref()

@@ -14,7 +14,7 @@ use super::{
     failures::DirectoryFailures,
     find::find,
     naming::name_page,
-    trees::{Tree, Trees},
+    trees::Trees,
 };
 use crate::{
     error::{Error, Result, blocking},
@@ -25,16 +25,17 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use forebay_meta::{Command, DirState, Meta, UfsEntry, UfsKind};
+use forebay_meta::{Command, Meta, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileKind, Ino, Name};
 use forebay_ufs::{Depth, ListPage, UnderStore};
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
-    future::BoxFuture,
-    stream::{self, BoxStream, FuturesUnordered},
+    stream::{self, BoxStream},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
+
+mod recursive;
 
 /// Entries of one command.
 const BATCH: usize = 2_000;
@@ -44,9 +45,6 @@ const SHORT: usize = 1_000;
 
 /// Names that are looked for at once.
 const LOOKED_FOR: usize = 16;
-
-/// Directories of a recursive listing that are applied at once.
-const APPLIED: usize = 32;
 
 /// Entries read from the metadata at once.
 const SCAN: usize = 4_096;
@@ -96,9 +94,8 @@ impl Listings {
         let listings = self.clone();
         self.attempts.join(dir, Join::Any, move |progress| {
             async move {
-                let started_ns = now_ns();
-                if let Some(tree) = listings.tree(dir).await? {
-                    listings.list_tree(dir, tree, started_ns, &progress).await?;
+                if let Some((tree, begun)) = listings.tree(dir).await? {
+                    listings.list_tree(dir, tree, begun, &progress).await?;
                     return Ok(true);
                 }
                 let mount = listings.context.dir_state(dir)?.mount;
@@ -136,125 +133,6 @@ impl Listings {
             }
             .boxed()
         })
-    }
-
-    /// Everything below a directory that was never listed, if that is likely to be of use and fits in a page.
-    async fn tree(&self, dir: Ino) -> Result<Option<Tree>> {
-        let placed = self.context.meta.attr_within(dir)?;
-        let Some((parent, _)) = placed.and_then(|placed| placed.dir) else {
-            return Ok(None);
-        };
-        let state = self.context.dir_state(dir)?;
-        if !self.has_trees(&state) || !self.trees.pays(parent) {
-            return Ok(None);
-        }
-        let tree = self.fetch_tree(&state, 1).await?;
-        self.trees.tried(parent, tree.is_some());
-        Ok(tree)
-    }
-
-    /// Whether one listing may serve several directories: what clients change meanwhile is only told apart for one.
-    fn has_trees(&self, state: &DirState) -> bool {
-        let mounts = &self.context.mounts;
-        mounts.policy(state.mount).is_some() && !mounts.is_writable(state.mount)
-    }
-
-    /// Everything below a directory, if it fits in `pages`.
-    async fn fetch_tree(&self, state: &DirState, pages: usize) -> Result<Option<Tree>> {
-        let Some(mount) = state.mount.filter(|_| self.has_trees(state)) else {
-            return Ok(None);
-        };
-        match self
-            .context
-            .mounts
-            .store(mount)?
-            .tree(&state.prefix, pages)
-            .await
-        {
-            Err(error) if error.code.is_transient() => Err(error.into()),
-            // Listings may be allowed only up to the next `/`.
-            Err(_) => Ok(None),
-            Ok(objects) => Ok(objects.map(|objects| Tree::new(&state.prefix, objects))),
-        }
-    }
-
-    /// Loads all directories below `dir` from one recursive listing, in the order of a walk. Returns `false` if that
-    /// does not fit in `pages`.
-    pub(super) async fn list_recursively(&self, dir: Ino, pages: usize) -> Result<bool> {
-        let started_ns = now_ns();
-        let Some(tree) = self
-            .fetch_tree(&self.context.dir_state(dir)?, pages)
-            .await?
-        else {
-            return Ok(false);
-        };
-        let apply = |dir, tree: Tree| async move {
-            let (page, below) = tree.split();
-            self.finish(dir, Begun::of_tree(page, started_ns))
-                .result()
-                .await?;
-            Ok::<_, Error>((dir, below))
-        };
-        let (mut waiting, mut running) = (vec![(dir, tree)], FuturesUnordered::new());
-        loop {
-            while running.len() < APPLIED
-                && let Some((dir, tree)) = waiting.pop()
-            {
-                running.push(apply(dir, tree));
-            }
-            let Some((dir, below)) = running.try_next().await? else {
-                return Ok(true);
-            };
-            for (prefix, tree) in below.into_iter().rev() {
-                waiting.extend(self.subdirectory(dir, &prefix)?.map(|child| (child, tree)));
-            }
-        }
-    }
-
-    /// Applies the listing of a directory, and starts to apply those of the directories below.
-    fn list_tree<'a>(
-        &'a self,
-        dir: Ino,
-        tree: Tree,
-        started_ns: i64,
-        progress: &'a Progress,
-    ) -> BoxFuture<'a, Result<()>> {
-        async move {
-            let (page, below) = tree.split();
-            let listed = self.finish(dir, Begun::of_tree(page, started_ns));
-            progress.while_waiting_for(listed.result()).await?;
-            for (prefix, tree) in below {
-                let Some(child) = self.subdirectory(dir, &prefix)? else {
-                    continue;
-                };
-                let listings = self.clone();
-                drop(self.attempts.join(child, Join::Any, move |progress| {
-                    async move {
-                        let listed = listings.list_tree(child, tree, started_ns, &progress);
-                        listed.await.map(|()| true)
-                    }
-                    .boxed()
-                }));
-            }
-            Ok(())
-        }
-        .boxed()
-    }
-
-    /// The subdirectory with a key prefix.
-    fn subdirectory(&self, dir: Ino, prefix: &Bytes) -> Result<Option<Ino>> {
-        let above = self.context.dir_state(dir)?;
-        let Ok(name) = Name::new(prefix.slice(above.prefix.len()..prefix.len() - 1)) else {
-            return Ok(None);
-        };
-        let found = self.context.meta.lookup(dir, &name)?;
-        let Some(child) = found.filter(|attr| attr.kind == FileKind::Directory) else {
-            return Ok(None);
-        };
-        let state = self.context.dir_state(child.ino)?;
-        // Another mount may be there.
-        let same = state.mount == above.mount && state.prefix == *prefix;
-        Ok(same.then_some(child.ino))
     }
 
     /// The whole listing of a short directory.
@@ -521,17 +399,6 @@ struct Begun {
     started_ns: i64,
     /// All of it, if the under store has already sent it.
     pages: Option<Vec<ListPage>>,
-}
-
-impl Begun {
-    /// The part of a recursive listing that concerns one directory.
-    fn of_tree(page: ListPage, started_ns: i64) -> Begun {
-        Begun {
-            moment: None,
-            started_ns,
-            pages: Some(vec![page]),
-        }
-    }
 }
 
 struct Listing<'a> {
