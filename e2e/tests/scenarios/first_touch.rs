@@ -1,6 +1,6 @@
 //! What the first access asks of the under store.
 
-use crate::world::World;
+use crate::world::{World, assert_same};
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 use walkdir::WalkDir;
@@ -92,4 +92,39 @@ fn a_recursive_listing_does_not_undo_what_was_changed_meanwhile() {
         late.lift();
     });
     assert_eq!(names("b/replaced"), ["new"]);
+}
+
+/// A tree with three files to a directory, in the order of a walk.
+fn nested(n: u64) -> String {
+    format!("{:02}/{}/{}", n / 12, n / 3 % 4, n % 3)
+}
+
+#[test]
+fn a_tree_in_order_is_fetched_ahead_of_its_reader_and_once() {
+    let world = World::new();
+    let contents: Vec<_> = (0..600).map(|n| world.put(&nested(n), n, 100)).collect();
+    let _local = world.local("1GiB", &[]);
+    let delay = || Fault::new(Effect::Delay(Duration::from_millis(20)));
+    let _far = world.server.inject(delay());
+    let unvisited = world.server.inject(delay().on(Op::Get).below("26/"));
+    for (n, content) in (0..).zip(&contents) {
+        if nested(n) == "25/0/0" {
+            assert!(unvisited.wait_for_hits(12, PATIENCE));
+        }
+        assert_same(&world.at(&nested(n)), content);
+    }
+    assert_eq!(world.server.stats().bytes, 600 * 100);
+}
+
+#[test]
+fn a_tree_in_random_order_costs_only_the_bytes_that_are_read() {
+    let world = World::new();
+    for n in 0..1_200 {
+        world.put(&nested(n), n, 100);
+    }
+    let _local = world.local("1GiB", &[]);
+    for n in 0..200 {
+        fs::read(world.at(&nested(n * 457 % 1_200))).unwrap();
+    }
+    assert_eq!(world.server.stats().bytes, 200 * 100);
 }

@@ -23,20 +23,40 @@ const MANY: u64 = 200_000;
 /// Directories of the walk, with a file in each.
 const DIRECTORIES: u64 = 1_000;
 const READERS: usize = 16;
+/// Files to a directory of the tree that is read.
+const FAN: u64 = 5;
 
-/// How long the store takes, with the names of the rows: path, walk, in order, at random.
-const STORES: [(Duration, [&str; 4]); 3] = [
+/// How long the store takes, with the names of the rows: path, walk, in order, at random, tree.
+const STORES: [(Duration, [&str; 5]); 3] = [
     (
         Duration::ZERO,
-        ["path-0ms", "walk-0ms", "order-0ms", "random-0ms"],
+        [
+            "path-0ms",
+            "walk-0ms",
+            "order-0ms",
+            "random-0ms",
+            "tree-0ms",
+        ],
     ),
     (
         Duration::from_millis(20),
-        ["path-20ms", "walk-20ms", "order-20ms", "random-20ms"],
+        [
+            "path-20ms",
+            "walk-20ms",
+            "order-20ms",
+            "random-20ms",
+            "tree-20ms",
+        ],
     ),
     (
         Duration::from_millis(50),
-        ["path-50ms", "walk-50ms", "order-50ms", "random-50ms"],
+        [
+            "path-50ms",
+            "walk-50ms",
+            "order-50ms",
+            "random-50ms",
+            "tree-50ms",
+        ],
     ),
 ];
 
@@ -51,7 +71,7 @@ pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>>
     Ok(rows)
 }
 
-fn measure(scale: &Scale, latency: Duration, names: [&'static str; 4]) -> anyhow::Result<Vec<Row>> {
+fn measure(scale: &Scale, latency: Duration, names: [&'static str; 5]) -> anyhow::Result<Vec<Row>> {
     let files = scale.files.min(2_000);
     let many = MANY * scale.files / Scale::full().files;
     let mut stage = Stage::new(room(scale, 0, 1))?;
@@ -60,6 +80,7 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 4]) -> anyhow
     for directory in ["order/", "random/"] {
         stage.server.fill(BUCKET, directory, files, 0, SIZE)?;
     }
+    stage.server.fill(BUCKET, "tree/", files, FAN, SIZE)?;
     stage.server.delay(latency)?;
     stage.mount(room(scale, 0, 1), None)?;
     let mount = stage.mount_point();
@@ -123,6 +144,21 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 4]) -> anyhow
     })?;
     random.round(together, files as f64 / begun.elapsed().as_secs_f64());
     rows.push(random);
+
+    let what = at(&format!(
+        "a tree with {FAN} such files to a directory, read by one walker; bare: one GET after the other"
+    ));
+    let mut tree = Row::ratio(names[4], &what, Unit::FilesPerS, 1.0);
+    let (begun, mut bytes) = (Instant::now(), 0);
+    for entry in walkdir::WalkDir::new(mount.join("tree")) {
+        let entry = entry?;
+        if entry.file_type().is_file() {
+            bytes += std::fs::read(entry.path())?.len() as u64;
+        }
+    }
+    ensure!(bytes == files * SIZE, "a walk misses bytes");
+    tree.round(alone, files as f64 / begun.elapsed().as_secs_f64());
+    rows.push(tree);
     stage.finish()?;
     Ok(rows)
 }

@@ -24,6 +24,9 @@ struct Args {
     /// Rounds of each side [default: 5; quick: 3]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: Option<u8>,
+    /// Keys of the walk whose memory is measured [default: 100000; quick: 5000]
+    #[arg(long)]
+    keys: Option<u64>,
     /// Where the figures go [default: bench.json in the target directory]
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -58,6 +61,7 @@ fn run() -> anyhow::Result<ExitCode> {
     if let Some(rounds) = args.rounds {
         scale.rounds = rounds.into();
     }
+    scale.scan_files = args.keys.unwrap_or(scale.scan_files);
     let json = match args.json {
         Some(path) => path,
         None => target_directory()?.join("bench.json"),

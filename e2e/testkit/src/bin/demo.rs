@@ -110,7 +110,7 @@ fn run() -> anyhow::Result<ExitCode> {
             large: file,
             small: mib,
             files,
-            asked: server.stats()? - before,
+            asked: settled(&mut server)? - before,
         });
     }
     print_speeds(&passes);
@@ -119,6 +119,17 @@ fn run() -> anyhow::Result<ExitCode> {
     let status = local.stop()?;
     anyhow::ensure!(status.success(), "forebay local ended with {status}");
     Ok(ExitCode::SUCCESS)
+}
+
+/// The requests to the server, once those that a pass has made ahead have ended.
+fn settled(server: &mut S3Child) -> anyhow::Result<Stats> {
+    loop {
+        let stats = server.stats()?;
+        thread::sleep(Duration::from_millis(100));
+        if server.stats()?.requests() == stats.requests() {
+            return Ok(stats);
+        }
+    }
 }
 
 /// The sources of the cargo registry.

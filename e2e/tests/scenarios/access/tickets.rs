@@ -168,6 +168,40 @@ fn a_node_reads_the_metadata_of_its_own_volumes_only() {
 }
 
 #[test]
+fn read_ahead_ends_with_the_volume_and_with_the_mount() {
+    let mut scene = Scene::new();
+    for key in ["data/a/1/file", "data/a/2/file", "data/b/file", "more/file"] {
+        scene.world.put_bytes(&format!("ml/{key}"), b"x");
+    }
+    for mount in ["/ml/data", "/ml/more"] {
+        scene.mount(mount, &[]).unwrap();
+    }
+    for (node, volume, expected) in [
+        ("narrow", "/ml/data/a", &["a/2/file"][..]),
+        ("wide", "/ml", &["a/2/file", "b/file"]),
+    ] {
+        let caller = scene.grant(node, volume, false);
+        let mut request = v1::FollowingRequest {
+            ino: scene.resolve(&caller, "/ml/data/a/1/file").unwrap(),
+            count: 1,
+            scope: v1::following_request::Scope::Tree.into(),
+        };
+        let mut keys = Vec::new();
+        while let Some(file) = scene
+            .call(async || caller.metadata().following(request).await)
+            .unwrap()
+            .into_inner()
+            .files
+            .pop()
+        {
+            request.ino = file.ino;
+            keys.push(file.key);
+        }
+        assert_eq!(keys, expected);
+    }
+}
+
+#[test]
 fn a_node_changes_its_own_writable_volumes_only() {
     let (mut scene, thief, victim) = Scene::with_two_volumes();
     let top = scene.resolve(&thief, "/ml/data").unwrap();
