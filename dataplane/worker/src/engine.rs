@@ -267,16 +267,6 @@ impl Engine {
         self.leases.recall(files);
     }
 
-    /// Checks the files that readers on this node have open for failed reads of the kernel, and
-    /// drops those. Blocks on disks.
-    pub(crate) fn check_reads(&self) {
-        for file in self.leases.files().into_values() {
-            if let Err(error) = self.store.check_reads(&file) {
-                tracing::debug!(%error, "cannot check for failed reads");
-            }
-        }
-    }
-
     /// A lease on the file, which is created if the cache does not have it.
     async fn lease(&self, file_ref: &FileRef) -> std::result::Result<Lease, forebay_cache::Error> {
         let (id, mount, size) = (file_ref.id, file_ref.mount, file_ref.size());

@@ -18,6 +18,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// After checking for failed reads, pause this many times as long as the check took.
 const REST: u32 = 100;
+/// Files between two such pauses.
+const CHECKED_AT_ONCE: usize = 256;
 
 pub fn start(engine: Arc<Engine>, shutdown: &Shutdown) {
     shutdown.spawn(find_damage(engine.clone()));
@@ -42,11 +44,25 @@ pub fn start(engine: Arc<Engine>, shutdown: &Shutdown) {
     });
 }
 
+/// Checks the files that readers on this node have open for failed reads of the kernel, and drops those.
 async fn find_damage(engine: Arc<Engine>) {
     loop {
-        let begun = Instant::now();
-        let looking = engine.clone();
-        engine.disk.blocking(move || looking.check_reads()).await;
-        sleep(ROUND.max(begun.elapsed() * REST)).await;
+        let next_round = sleep(ROUND);
+        let files: Vec<_> = engine.leases.files().into_values().collect();
+        for files in files.chunks(CHECKED_AT_ONCE) {
+            let (store, files) = (engine.store.clone(), files.to_vec());
+            let check = move || {
+                let begun = Instant::now();
+                for error in files
+                    .iter()
+                    .filter_map(|file| store.check_reads(file).err())
+                {
+                    tracing::debug!(%error, "cannot check for failed reads");
+                }
+                begun.elapsed()
+            };
+            sleep(engine.disk.blocking(check).await * REST).await;
+        }
+        next_round.await;
     }
 }
