@@ -208,7 +208,7 @@ impl Vfs {
         let (file, size) = (handle.file(), handle.file().size());
         if handle.is_stale() {
             // Another reader still has it open. The master may not have got the report, or not have reached the store then.
-            if let Err(error) = self.namespace.report_stale(file).await {
+            if let Err(error) = Box::pin(self.namespace.report_stale(file)).await {
                 tracing::debug!(%error, file = %file.id, "cannot report changed content");
             }
             return Err(self.stale(file));
@@ -242,7 +242,7 @@ impl Vfs {
             }
             _ => {}
         }
-        match self.namespace.is_current(file).await {
+        match Box::pin(self.namespace.is_current(file)).await {
             Ok(false) => Err(self.stale_handle(handle)),
             Err(error) if error.code == Code::Unconfirmed => Err(error),
             Ok(true) => Ok(()),

@@ -163,8 +163,9 @@ impl<B: Backing> Inodes<B> {
         if let Some(inode) = cell.get() {
             return Ok(inode.clone());
         }
+        // Boxed, so that opens of known inodes do not move its large future around.
         let inode = cell.get_or_try_init(|| async {
-            let inode = Arc::new(decide().await?);
+            let inode = Arc::new(Box::pin(decide()).await?);
             if let Some(lease) = inode.lease() {
                 self.table.lock().leases.insert(lease, ino);
             }

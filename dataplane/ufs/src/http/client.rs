@@ -91,7 +91,7 @@ impl Client {
             .expect("never closed");
         let (mut link, used) = match self.idle_link() {
             Some(link) => (link, true),
-            None => (Box::new(self.connect().await?), false),
+            None => (Box::new(Box::pin(self.connect()).await?), false),
         };
         let limit = self.limits.response * patience;
         let (head, incoming) = match timeout(limit, link.exchange(request)).await {

@@ -91,9 +91,8 @@ impl Reading {
             self.attempts.next(&self.bucket.policy, failure).await?;
             self.bucket.counter.retried();
             let (bucket, attempts) = (&self.bucket, &mut self.attempts);
-            self.body = bucket
-                .read(&self.key, &self.left, &self.expected, attempts)
-                .await?;
+            self.body =
+                Box::pin(bucket.read(&self.key, &self.left, &self.expected, attempts)).await?;
         }
         Ok(None)
     }

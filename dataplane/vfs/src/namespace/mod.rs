@@ -155,7 +155,7 @@ impl Namespace {
     /// when cached.
     pub async fn lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
         let known = |trust| self.view.cache.lookup(parent, name, trust);
-        let ask = self.ask_lookup(parent, name);
+        let ask = || self.ask_lookup(parent, name);
         self.view.known_or(known, ask).await
     }
 
@@ -197,7 +197,7 @@ impl Namespace {
     /// Attributes. Ready at the first poll when cached.
     pub async fn attr(&self, ino: Ino) -> Result<Leased<Attr>> {
         let view = &self.view;
-        let ask = async {
+        let ask = || async {
             let mark = view.cache.mark();
             let fetch = || view.clone().fetch_attr(ino, mark);
             self.questions.attrs.join(ino, mark, fetch).await
@@ -209,7 +209,7 @@ impl Namespace {
     /// A directory, whole. Ready at the first poll when cached.
     pub async fn read_dir(&self, dir: Ino) -> Result<Leased<Arc<Listing>>> {
         let view = &self.view;
-        let ask = async {
+        let ask = || async {
             let mark = view.cache.mark();
             let fetch = || view.clone().fetch_listing(dir, mark);
             self.questions.listings.join(dir, mark, fetch).await
@@ -232,7 +232,7 @@ impl Namespace {
     /// former content for a reader that has it open already. Ready at the first poll when cached.
     pub async fn file_ref(&self, ino: Ino, already_open: bool) -> Result<FileRef> {
         let view = &self.view;
-        let ask = async {
+        let ask = || async {
             let mark = view.cache.mark();
             let fetch = || view.clone().fetch_file(ino, already_open, mark);
             let key = (ino, already_open);

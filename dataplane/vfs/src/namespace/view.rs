@@ -51,15 +51,16 @@ impl View {
     }
 
     /// The answer that is cached under a lease, else the one of `ask`; the last known answer while no master can be
-    /// reached.
-    pub(super) async fn known_or<T>(
+    /// reached. The question is boxed: it is large, and most calls do not need it.
+    pub(super) async fn known_or<T, F: Future<Output = Result<T>>>(
         &self,
         known: impl Fn(Trust) -> Option<T>,
-        ask: impl Future<Output = Result<T>>,
+        ask: impl FnOnce() -> F,
     ) -> Result<T> {
         if let Some(hit) = known(Trust::Leased(Instant::now())) {
             return Ok(hit);
         }
+        let ask = Box::pin(ask());
         let Some(last) = known(Trust::Known) else {
             return ask.await;
         };

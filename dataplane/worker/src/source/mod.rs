@@ -212,7 +212,7 @@ impl Sources {
         let known = self.view.borrow().mounts.get(&mount).cloned();
         match known {
             Some(mounted) => Ok(mounted),
-            None => self.wait_for(mount).await,
+            None => Box::pin(self.wait_for(mount)).await,
         }
     }
 
@@ -361,7 +361,7 @@ impl Fetch {
             permit.ask();
         }
         let opened = match &step {
-            Step::Peer(_, address) => self.ask_peer(address).await,
+            Step::Peer(_, address) => Box::pin(self.ask_peer(address)).await,
             Step::Origin => self.ask_origin().await,
         };
         match opened {
