@@ -23,6 +23,7 @@ mod programs;
 mod quorum;
 mod quota;
 mod reading;
+mod store;
 mod store_faults;
 mod streaming;
 mod world;

@@ -1,6 +1,6 @@
 //! Real programs write through the mount: the scripts in `e2e/programs`, by `make programs`.
 
-use crate::writing::Store;
+use crate::store::Store;
 use std::{fs, path::Path, process::Command};
 use walkdir::WalkDir;
 

@@ -1,8 +1,9 @@
 //! Quotas of mounts and directories.
 
 use crate::{
+    store::Store,
     world::{BUCKET, World, eventually},
-    writing::{PATIENCE, Store, THROUGH},
+    writing::{PATIENCE, THROUGH},
 };
 use forebay_testkit::s3::Backend;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};

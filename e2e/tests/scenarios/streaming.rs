@@ -1,8 +1,9 @@
 //! Large files are uploaded while they are written.
 
 use crate::{
+    store::Store,
     world::eventually,
-    writing::{PATIENCE, Store, THROUGH, noise},
+    writing::{PATIENCE, THROUGH, noise},
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use rustix::fs::{FallocateFlags, fallocate};

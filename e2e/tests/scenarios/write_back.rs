@@ -1,8 +1,9 @@
 //! With `write=back`, `close` does not wait for the under store, which gets everything all the same.
 
 use crate::{
+    store::Store,
     world::{BUCKET, eventually},
-    writing::{BACK, PATIENCE, Store, noise},
+    writing::{BACK, PATIENCE, noise},
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::{

@@ -1,10 +1,7 @@
 //! Programs write to mounts with `write=through` and `write=back`, while the under store is compared every 100 ms.
 
-use crate::world::{BUCKET, World, eventually};
-use forebay_testkit::{
-    process::Local,
-    s3::{Backend, Effect, Fault, Op},
-};
+use crate::{store::Store, world::eventually};
+use forebay_testkit::s3::{Effect, Fault, Op};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use rustix::fs::{RenameFlags, renameat_with};
 use std::{
@@ -13,7 +10,6 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{ErrorKind, Write},
     os::unix::fs::{FileExt, MetadataExt, PermissionsExt},
-    path::PathBuf,
     process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
@@ -24,84 +20,6 @@ pub(crate) const THROUGH: [&str; 4] = ["--option", "write=through", "--option", 
 pub(crate) const BACK: [&str; 4] = ["--option", "write=back", "--option", "sync=100ms"];
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 const ESTALE: i32 = 116;
-
-/// An under store, as those see it who do not use Forebay.
-pub(crate) struct Store {
-    pub(crate) world: World,
-    /// Otherwise a bucket.
-    is_directory: bool,
-    options: [&'static str; 4],
-}
-
-impl Store {
-    /// Both, in both modes.
-    pub(crate) fn all() -> impl Iterator<Item = Store> {
-        let modes = [THROUGH, BACK].into_iter();
-        modes.flat_map(Store::both)
-    }
-
-    pub(crate) fn both(options: [&'static str; 4]) -> [Store; 2] {
-        [false, true].map(|is_directory| {
-            let world = World::new();
-            fs::create_dir(world.dir.path().join("store")).unwrap();
-            Store {
-                world,
-                is_directory,
-                options,
-            }
-        })
-    }
-
-    pub(crate) fn path(&self, key: &str) -> PathBuf {
-        self.world.dir.path().join("store").join(key)
-    }
-
-    pub(crate) fn mount(&self) -> Local {
-        self.mount_with(&[])
-    }
-
-    /// With further arguments.
-    pub(crate) fn mount_with(&self, more: &[&str]) -> Local {
-        let options = [&self.options, more].concat();
-        if self.is_directory {
-            let uri = format!("file://{}", self.path("").display());
-            self.world.local_of_files("1GiB", &options, &[&uri])
-        } else {
-            self.world.local("1GiB", &options)
-        }
-    }
-
-    pub(crate) fn get(&self, key: &str) -> Option<Vec<u8>> {
-        if self.is_directory {
-            return fs::read(self.path(key)).ok();
-        }
-        let found = self.world.store.open(BUCKET, key).ok()?;
-        Some(found.content.bytes(0..found.meta.size).unwrap())
-    }
-
-    pub(crate) fn put(&self, key: &str, bytes: &[u8]) {
-        if self.is_directory {
-            fs::write(self.path(key), bytes).unwrap();
-        } else {
-            let content = bytes.to_vec();
-            let content = bytes::Bytes::from(content).into();
-            self.world.store.put(BUCKET, key, content).unwrap();
-        }
-    }
-
-    /// At once, or soon with `write=back`.
-    #[track_caller]
-    pub(crate) fn assert_has(&self, key: &str, bytes: impl AsRef<[u8]>) {
-        let bytes = bytes.as_ref();
-        if self.options == BACK {
-            let what = format!("the store has {key}");
-            eventually(&what, PATIENCE, || self.get(key).as_deref() == Some(bytes));
-        }
-        let found = self.get(key);
-        let found = found.unwrap_or_else(|| panic!("the store does not have {key}"));
-        assert!(found == bytes, "{key} has {} other bytes", found.len());
-    }
-}
 
 pub(crate) fn noise(seed: u64, size: usize) -> Vec<u8> {
     let mut bytes = vec![0; size];
@@ -161,6 +79,28 @@ fn the_store_has_a_file_when_close_returns() {
         assert!(fs::read(at("large")).unwrap()[..large.len()] == large);
         assert_eq!((store.world.server.stats() - before).get, 0);
         assert!(local.stop().unwrap().success());
+    }
+}
+
+#[test]
+fn a_rename_sees_targets_that_the_store_does_not_have_yet() {
+    for store in Store::all() {
+        let local = store.mount();
+        let at = |path: &str| store.world.at(path);
+        for dir in ["empty", "used"] {
+            fs::create_dir(at(dir)).unwrap();
+        }
+        let mut open = File::create(at("used/file")).unwrap();
+        let refused = fs::rename(at("empty"), at("used")).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::DirectoryNotEmpty);
+
+        std::os::unix::fs::symlink("target", at("link")).unwrap();
+        fs::rename(at("link"), at("used/file")).unwrap();
+        open.write_all(b"replaced").unwrap();
+        drop(open);
+        assert!(at("used/file").is_symlink());
+        assert!(local.stop().unwrap().success());
+        assert_eq!(store.get("used/file"), None);
     }
 }
 

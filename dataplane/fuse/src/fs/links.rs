@@ -102,11 +102,17 @@ impl<B: Backing> Fs<B> {
         Ok(self.vfs.read_start(master_ino(ino), TARGET).await?)
     }
 
+    /// Whether the masters have a name, or a file is written under it.
+    async fn exists(&self, dir: Ino, name: &Name) -> Result<bool> {
+        Ok(
+            self.drafts.at(dir, name).is_some()
+                || self.vfs.lookup(dir, name).await?.value.is_some(),
+        )
+    }
+
     /// What the masters call what a program calls `name`, and whether it is a link.
     pub(super) async fn stored_name(&self, dir: Ino, name: &Name) -> Result<(Name, bool)> {
-        let is_file = self.drafts.at(dir, name).is_some()
-            || self.vfs.lookup(dir, name).await?.value.is_some();
-        if !is_file
+        if !self.exists(dir, name).await?
             && let Some(stored) = stored(name)
             && self.link(dir, name).await?.value.is_some()
         {
@@ -124,9 +130,9 @@ impl<B: Backing> Fs<B> {
             stored(name)
         };
         if let Some(other) = other
-            && self.vfs.lookup(dir, &other).await?.value.is_some()
+            && self.exists(dir, &other).await?
         {
-            self.vfs.remove(dir, &other, None).await?;
+            self.remove(dir, &other).await?;
         }
         Ok(())
     }

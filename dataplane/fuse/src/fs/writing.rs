@@ -406,13 +406,19 @@ impl<B: Backing> Fs<B> {
     /// Removes an empty directory.
     pub async fn rmdir(&self, parent: Ino, name: &[u8]) -> Result<()> {
         let (parent, name) = self.place(parent, name).await?;
-        let found = self.vfs.lookup(parent, &name).await?.value;
+        self.check_unwritten(parent, &name).await?;
+        let remove = Op::RemoveDir { parent, name };
+        self.namespace().apply(remove).await?;
+        Ok(())
+    }
+
+    /// Fails if a name leads to a directory with files that the masters may not know yet.
+    async fn check_unwritten(&self, parent: Ino, name: &Name) -> Result<()> {
+        let found = self.vfs.lookup(parent, name).await?.value;
         if found.is_some_and(|dir| self.drafts.any_in(dir.ino)) {
             let text = format!("a file is written in directory '{name}'");
             return Err(Failure::of(Code::NotEmpty, text));
         }
-        let remove = Op::RemoveDir { parent, name };
-        self.namespace().apply(remove).await?;
         Ok(())
     }
 
@@ -420,9 +426,14 @@ impl<B: Backing> Fs<B> {
     pub async fn unlink(&self, parent: Ino, name: &[u8]) -> Result<()> {
         let (parent, name) = self.place(parent, name).await?;
         let (name, _) = self.stored_name(parent, &name).await?;
-        self.keep_named(parent, &name).await?;
-        let (ino, draft) = self.drafts.at(parent, &name).unzip();
-        let removed = self.vfs.remove(parent, &name, draft.as_ref()).await;
+        self.remove(parent, &name).await
+    }
+
+    /// The same by the masters' names.
+    pub(super) async fn remove(&self, parent: Ino, name: &Name) -> Result<()> {
+        self.keep_named(parent, name).await?;
+        let (ino, draft) = self.drafts.at(parent, name).unzip();
+        let removed = self.vfs.remove(parent, name, draft.as_ref()).await;
         self.record_all([ino]).await;
         Ok(removed?)
     }
@@ -451,6 +462,7 @@ impl<B: Backing> Fs<B> {
         self.keep_named(to.0, to.1).await?;
         let found = self.vfs.lookup(from.0, from.1).await?.value;
         if let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) {
+            self.check_unwritten(to.0, to.1).await?;
             let rename = Op::Rename {
                 parent: from.0,
                 name: from.1.clone(),
