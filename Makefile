@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx model programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -111,6 +111,11 @@ fsx: build $(CACHE)/tools/bin/fsx
 
 $(CACHE)/tools/bin/fsx:
 	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.3.2 fsx
+
+# Random calls on a mount and on a local directory, which must agree: make model RUNS=1000. make test runs a sample.
+RUNS ?= 200
+model: build
+	PROPTEST_CASES=$(RUNS) $(CARGO) test $(PROFILE) --workspace --test scenarios -- model::
 
 # Damaged inputs for all that reads foreign bytes, SECONDS in total: make fuzz SECONDS=120. make test runs a sample.
 fuzz: build

@@ -13,6 +13,7 @@ mod command_line;
 mod first_touch;
 mod full_disk;
 mod killed;
+mod model;
 mod node;
 mod odd_keys;
 mod outage;
