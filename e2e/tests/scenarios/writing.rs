@@ -105,6 +105,25 @@ fn a_rename_sees_targets_that_the_store_does_not_have_yet() {
 }
 
 #[test]
+fn a_file_can_be_changed_right_after_it_was_renamed() {
+    for store in Store::all() {
+        for n in 0..20 {
+            store.put(&format!("old{n}"), b"x");
+        }
+        let _local = store.mount();
+        for n in 0..20 {
+            let new = store.world.at(&format!("new{n}"));
+            fs::rename(store.world.at(&format!("old{n}")), &new).unwrap();
+            if n % 2 == 0 {
+                fs::set_permissions(new, PermissionsExt::from_mode(0o600)).unwrap();
+            } else {
+                OpenOptions::new().append(true).open(new).unwrap();
+            }
+        }
+    }
+}
+
+#[test]
 fn names_and_directories_change_in_the_store_too() {
     for store in Store::all() {
         let _local = store.mount();

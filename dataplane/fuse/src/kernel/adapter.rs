@@ -18,7 +18,7 @@ use crate::{
     metrics::Op,
     mounter::Mounter,
 };
-use forebay_types::{Attr, Code, FileKind, Ino, Name, SetAttr};
+use forebay_types::{Code, FileKind, Ino, Name, SetAttr};
 use forebay_vfs::Leased;
 use fuser::{
     AccessFlags, BsdFileFlags, Errno, FileHandle, Filesystem, FopenFlags, Generation, INodeNo,
@@ -120,10 +120,10 @@ fn kernel_lease(valid: Duration) -> Duration {
     valid.saturating_sub(Duration::from_millis(20))
 }
 
-/// The same for an entry of a directory. A renamed directory gets another inode, but the kernel moves its old entry with
-/// the lease: where directories can be renamed, they have none.
-fn entry_lease(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> Duration {
-    if fs.is_writable() && attr.kind == FileKind::Directory {
+/// The same for a name. What is renamed gets another inode, but the kernel moves the old one to the new name with its
+/// lease, and no invalidation can overtake the next call of the program: where names can change, they have none.
+fn entry_lease(fs: &Fs<BackingFile>, valid: Duration) -> Duration {
+    if fs.is_writable() {
         return Duration::ZERO;
     }
     kernel_lease(valid)
@@ -248,8 +248,12 @@ impl Filesystem for Adapter {
                     value: Some(attr),
                     valid,
                 }) => {
-                    let valid = entry_lease(&fs, &attr, valid);
-                    reply.entry(&valid, &stat(&attr, owner), GENERATION);
+                    reply.entry_with_ttls(
+                        &kernel_lease(valid),
+                        &entry_lease(&fs, valid),
+                        &stat(&attr, owner),
+                        GENERATION,
+                    );
                 }
                 Ok(Leased { value: None, valid }) => match kernel_lease(valid) {
                     Duration::ZERO => reply.error(Errno::ENOENT),
@@ -414,14 +418,11 @@ impl Filesystem for Adapter {
         self.serve(Op::ReadDir, req, async move {
             match fs.snapshot(Ino(ino.0), fh.0).await {
                 Ok((listing, valid)) => {
+                    let valid = entry_lease(&fs, valid);
                     for row in rows(&listing, fs.root().ino(), offset) {
                         // The kernel takes only the number and the kind of `.` and `..`.
                         let mut attr = stat(row.attr.unwrap_or(&listing.directory), owner);
                         let ino = INodeNo(fs.inodes().number(row.ino).0);
-                        let mut valid = match row.attr {
-                            Some(attr) => entry_lease(&fs, attr, valid),
-                            None => kernel_lease(valid),
-                        };
                         if row.attr.is_some() {
                             attr.ino = ino;
                         }
@@ -430,7 +431,7 @@ impl Filesystem for Adapter {
                             && let Some(written) =
                                 fs.written(listing.directory.ino, &name, row.attr.copied())
                         {
-                            (attr, valid) = (stat(&written, owner), Duration::ZERO);
+                            attr = stat(&written, owner);
                         }
                         let name = OsStr::from_bytes(row.name);
                         if reply.add(ino, row.next, name, &valid, &attr, GENERATION) {
