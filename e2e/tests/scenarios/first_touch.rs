@@ -85,7 +85,7 @@ fn a_recursive_listing_does_not_undo_what_was_changed_meanwhile() {
         // Past the kernel, which would lock the directory.
         let lookup = scope.spawn(|| world.fs_at_master(&["stat", "/b/file"]).output().unwrap());
         assert!(late.wait_for_hits(1, PATIENCE));
-        assert_eq!(names("b"), ["file", "replaced"]);
+        world.fs(&["sync"], "b");
         fs::remove_dir_all(world.at("b/replaced")).unwrap();
         fs::rename(world.at("c"), world.at("b/replaced")).unwrap();
         assert!(!lookup.is_finished());

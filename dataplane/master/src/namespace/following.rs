@@ -6,7 +6,7 @@ use crate::error::{Result, blocking};
 use forebay_meta::DirEntry;
 use forebay_proto::v1::following_request::Scope;
 use forebay_types::{Attr, FileKind, FileRef, Ino, MountId, Name};
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 
 /// Most files of an answer.
 const MAX_FILES: usize = 256;
@@ -16,6 +16,8 @@ const PORTION: usize = 128;
 const MAX_ENTRIES: usize = 4_096;
 /// Most directories that are listed ahead of a walk.
 const MAX_AHEAD: usize = 32;
+/// Most listings that one request causes.
+const MAX_LISTINGS: usize = 64;
 
 /// The next files, and the small directories on the way to them.
 #[derive(Default)]
@@ -32,6 +34,9 @@ struct Cursor {
     levels: Vec<Level>,
     /// Entries read so far.
     read: usize,
+    /// Directories whose listings it has asked for.
+    started: HashSet<Ino>,
+    scope: Scope,
     found: Following,
 }
 
@@ -61,6 +66,8 @@ impl Namespace {
             mount: file.mount,
             levels: Vec::new(),
             read: 0,
+            started: HashSet::new(),
+            scope,
             found: Following::default(),
         };
         for (dir, name) in ancestors {
@@ -99,10 +106,12 @@ impl Namespace {
             .await?;
             match unlisted? {
                 // Files that were found do not wait for the under store.
-                Some(dir) if ahead > 0 && cursor.found.files.is_empty() && listed != Some(dir) => {
-                    if let Some(listing) = self.sync().list_if_short(dir) {
-                        listing.result().await?;
-                    }
+                Some(dir)
+                    if cursor.started.contains(&dir)
+                        && cursor.found.files.is_empty()
+                        && listed != Some(dir) =>
+                {
+                    self.sync().list_ahead(dir).await?;
                     listed = Some(dir);
                 }
                 _ => return Ok(cursor.finish()),
@@ -175,7 +184,8 @@ impl Cursor {
             return Ok(());
         };
         self.read += entries.len();
-        if let Some(lease) = lease.filter(|_| entries.len() < PORTION) {
+        if let Some(lease) = lease.filter(|_| self.scope == Scope::Tree && entries.len() < PORTION)
+        {
             let without_file = |entry: &DirEntry| DirEntry {
                 name: entry.name.clone(),
                 attr: entry.attr,
@@ -202,8 +212,12 @@ impl Cursor {
             }
             self.refill(level, names)?;
             for DirEntry { attr, .. } in self.levels[level].entries.iter().take(names) {
-                if attr.kind == FileKind::Directory && self.is_listed(attr.ino)? == Some(false) {
-                    drop(self.namespace.sync().list_if_short(attr.ino));
+                if attr.kind == FileKind::Directory
+                    && self.is_listed(attr.ino)? == Some(false)
+                    && self.started.len() < MAX_LISTINGS
+                    && self.started.insert(attr.ino)
+                {
+                    drop(self.namespace.sync().list_ahead(attr.ino));
                 }
                 names -= 1;
             }

@@ -190,6 +190,14 @@ where
         }
     }
 
+    /// The work on `key`, if it is running.
+    pub(crate) fn current(&self, key: &K) -> Option<Flight<T>> {
+        self.running
+            .lock()
+            .get(key)
+            .map(|slot| slot.flight(&slot.current))
+    }
+
     fn start(self: &Arc<Self>, key: K, first: Task<T>) {
         let mut guard = CancelGuard {
             flights: Some(self.clone()),

@@ -139,7 +139,7 @@ impl Sync {
         match self.freshness(dir, &state)? {
             Freshness::Fresh(lease) => return Ok(lease),
             Freshness::Unloaded => {
-                self.load(dir).await?;
+                self.listings.load(dir).await?;
                 self.walks.waited(dir);
             }
             Freshness::Due => {
@@ -201,8 +201,28 @@ impl Sync {
     }
 
     /// Starts the first listing of a directory, which is given up if the directory is long. `None`: that is known.
-    pub(super) fn list_if_short(&self, dir: Ino) -> Option<Flight<bool>> {
+    fn list_if_short(&self, dir: Ino) -> Option<Flight<bool>> {
         (!self.comparisons.is_long(dir)).then(|| self.listings.list_if_short(dir))
+    }
+
+    /// The same before anybody needs the directory, unless it is being listed or known to fail. The returned future
+    /// only waits.
+    pub(super) fn list_ahead(&self, dir: Ino) -> impl Future<Output = Result<()>> + use<> {
+        let running = self.listings.current(dir);
+        let may_succeed = self
+            .context
+            .dir_state(dir)
+            .is_ok_and(|state| self.known_failure(dir, &state).is_none());
+        let attempt = (running.is_none() && may_succeed)
+            .then(|| self.list_if_short(dir))
+            .flatten();
+        async move {
+            match (running, attempt) {
+                (Some(running), _) => running.result().await.map(drop),
+                (None, Some(attempt)) => attempt.result().await.map(drop),
+                (None, None) => Ok(()),
+            }
+        }
     }
 
     /// How long an answer about a name may be cached; `None` if the under store must be asked first.
@@ -480,11 +500,6 @@ impl Sync {
     async fn is_shorter(&self, dir: Ino, length: usize) -> Result<bool> {
         let meta = self.context.meta.clone();
         Ok(blocking(move || meta.is_shorter(dir, length)).await??)
-    }
-
-    /// Lists the directory for the first time.
-    async fn load(&self, dir: Ino) -> Result<EntryChanges> {
-        self.listings.list(dir, Join::Any).result().await
     }
 
     /// Records that the under store of a mount is unreachable: until a probe succeeds, nobody waits for it.

@@ -57,6 +57,7 @@ struct Reader {
     /// It was seen to go from one directory to the next.
     walks_tree: bool,
     supply: Supply,
+    opened_files: usize,
     opened_bytes: u64,
     skipped_bytes: u64,
     seen: u64,
@@ -115,7 +116,7 @@ impl InOrder {
         // Readers that expect the same file are one.
         let same = self.readers.extract_if(.., |reader| reader.expects(ino));
         let Some(mut reader) =
-            same.max_by_key(|reader| (reader.walks_tree && reader.pays(), reader.window))
+            same.max_by_key(|reader| (!reader.is_paused(), reader.walks_tree, reader.window))
         else {
             return if fetched {
                 self.stranger(ino)
@@ -135,7 +136,7 @@ impl InOrder {
     fn stranger(&mut self, ino: Ino) -> Advice {
         let mut advice = Advice::default();
         for reader in &mut self.readers {
-            if reader.supply == Supply::Ended {
+            if reader.supply == Supply::Ended && reader.pays() {
                 reader.supply = Supply::Probed(ino);
                 advice
                     .questions
@@ -193,6 +194,7 @@ impl Reader {
             window: 0,
             walks_tree: false,
             supply: Supply::Asked,
+            opened_files: 0,
             opened_bytes: 0,
             skipped_bytes: 0,
             seen: id,
@@ -214,11 +216,15 @@ impl Reader {
         self.skipped_bytes <= self.opened_bytes / OPENED_PER_SKIPPED
     }
 
+    fn is_paused(&self) -> bool {
+        self.walks_tree && !self.pays()
+    }
+
     fn enter_tree(&mut self) {
         // Subdirectories may come before the files that were expected.
         self.next.clear();
         self.withheld.clear();
-        self.window = FIRST;
+        self.window = self.window.min(self.opened_files).max(FIRST);
         self.walks_tree = true;
     }
 
@@ -260,6 +266,7 @@ impl Reader {
         let position = self.skipped.iter().rposition(|file| file.ino == ino);
         if let Some(file) = position.and_then(|position| self.skipped.remove(position)) {
             self.skipped_bytes -= file.bytes;
+            self.opened_files += 1;
             self.opened_bytes += file.bytes;
         }
         self.skipped
@@ -268,7 +275,7 @@ impl Reader {
 
     fn advise(&mut self) -> Advice {
         let mut advice = Advice::default();
-        if self.window == 0 || self.walks_tree && !self.pays() {
+        if self.window == 0 || self.is_paused() {
             return advice;
         }
         advice.load = std::mem::take(&mut self.withheld);
@@ -389,6 +396,11 @@ mod tests {
         let swapped = (0..250_u64).flat_map(|n| [1, 3, 2, 4].map(|k| 4 * n + k));
         let (hits, _) = read(swapped, 10, 100);
         assert!(hits > 980, "{hits}");
+    }
+
+    #[test]
+    fn a_reader_of_every_second_file_is_followed_within_each_directory() {
+        assert_eq!(read((1..=1000).step_by(2), 10, 100).0, 300);
     }
 
     #[test]

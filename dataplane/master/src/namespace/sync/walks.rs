@@ -10,7 +10,6 @@
 
 use super::{context::Context, listings::Listings};
 use crate::error::{Result, blocking};
-use crate::namespace::single_flight::Join;
 use forebay_service::Shutdown;
 use forebay_types::{FileKind, Ino};
 use parking_lot::Mutex;
@@ -162,7 +161,7 @@ impl Walks {
         if pages == 1 {
             if is_unlisted(&self.context, dir) {
                 // Failures are logged and remembered there.
-                let _ = self.listings.list(dir, Join::Any).result().await;
+                let _ = self.listings.load(dir).await;
             }
             self.descend(dir, true).await;
         } else if !matches!(

@@ -88,6 +88,21 @@ impl Listings {
         })
     }
 
+    /// The listing of a directory that is under way.
+    pub(super) fn current(&self, dir: Ino) -> Option<Flight<EntryChanges>> {
+        self.running.current(&dir)
+    }
+
+    /// Lists a directory for the first time, unless an attempt that is under way does.
+    pub(super) async fn load(&self, dir: Ino) -> Result<()> {
+        if let Some(attempt) = self.attempts.current(&dir)
+            && attempt.result().await?
+        {
+            return Ok(());
+        }
+        self.list(dir, Join::Any).result().await.map(drop)
+    }
+
     /// Lists a directory for the first time unless it has more names than fit in a page. Returns whether it is
     /// listed.
     pub(super) fn list_if_short(&self, dir: Ino) -> Flight<bool> {
