@@ -419,6 +419,14 @@ pub(crate) enum FsCommand {
     Sync(SyncArgs),
     /// List keys of under stores that cannot be represented as files
     Problems(ProblemsArgs),
+    /// Upload a local file to a writable mount; needs --master
+    Put(PutArgs),
+    /// Create a directory in a writable mount; needs --master
+    Mkdir(MkdirArgs),
+    /// Rename a file or directory within a writable mount; needs --master
+    Mv(MvArgs),
+    /// Delete a file or directory, in the under store too; needs --master
+    Rm(RmArgs),
     /// List the mount table of the cluster
     Mounts(PathArgs),
     /// Mount an under store in the cluster's tree, or replace the one at PATH; needs --master
@@ -444,6 +452,40 @@ pub(crate) struct FsMountArgs {
     /// Option such as region=eu-central-1. Repeatable
     #[arg(long = "option", short = 'o', value_name = "KEY=VALUE")]
     pub(crate) options: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct PutArgs {
+    /// Local file, or - for standard input
+    pub(crate) source: PathBuf,
+    /// Path in the cluster's tree: a file to create or replace, or a directory to put it into
+    pub(crate) target: OsString,
+}
+
+#[derive(Args)]
+pub(crate) struct MkdirArgs {
+    /// Path in the cluster's tree
+    pub(crate) path: OsString,
+    /// Create missing directories above it, and accept one that exists
+    #[arg(long, short)]
+    pub(crate) parents: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct MvArgs {
+    /// Path in the cluster's tree
+    pub(crate) source: OsString,
+    /// The new path, or a directory to move it into
+    pub(crate) target: OsString,
+}
+
+#[derive(Args)]
+pub(crate) struct RmArgs {
+    /// Path in the cluster's tree
+    pub(crate) path: OsString,
+    /// Delete everything below a directory, too
+    #[arg(long, short)]
+    pub(crate) recursive: bool,
 }
 
 #[derive(Args)]

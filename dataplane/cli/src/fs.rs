@@ -3,15 +3,20 @@
 mod ahead;
 mod cat;
 mod du;
+mod editor;
 mod find;
 mod free;
 mod load;
 mod location;
 mod ls;
+mod mkdir;
 mod mount;
 mod mounts;
+mod mv;
 mod pin;
 mod problems;
+mod put;
+mod rm;
 mod stat;
 mod sync;
 
@@ -20,6 +25,7 @@ use crate::{
     cluster::Target,
     failure::Failure,
 };
+use editor::Editor;
 use forebay_rpc::Dialer;
 use std::ffi::OsStr;
 
@@ -27,6 +33,7 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
     let master = args.cluster.master.as_ref();
     let json = args.cluster.json;
     let at = |path: &OsStr| Target::find(dialer, master, path);
+    let editor = || Editor::open(dialer, &args.cluster);
     match &args.command {
         FsCommand::Ls(a) => ls::run(&at(&a.path)?, json).await,
         FsCommand::Stat(a) => stat::run(&at(&a.path)?, json).await,
@@ -37,6 +44,10 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Mounts(a) => mounts::run(&at(&a.path)?, json).await,
         FsCommand::Mount(a) => mount::mount(dialer, &args.cluster, a).await,
         FsCommand::Unmount(a) => mount::unmount(dialer, &args.cluster, a).await,
+        FsCommand::Put(a) => put::run(dialer, &editor().await?, a).await,
+        FsCommand::Mkdir(a) => mkdir::run(&editor().await?, a).await,
+        FsCommand::Mv(a) => mv::run(&editor().await?, a).await,
+        FsCommand::Rm(a) => rm::run(&editor().await?, a).await,
         FsCommand::Load(a) => load::run(&at(&a.path)?, a, json).await,
         FsCommand::Ahead(a) => ahead::run(a),
         FsCommand::Free(a) => free::run(&at(&a.path)?, json).await,

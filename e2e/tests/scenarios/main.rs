@@ -10,6 +10,7 @@ mod access;
 mod backup;
 mod bad_input;
 mod command_line;
+mod editing;
 mod first_touch;
 mod full_disk;
 mod killed;

@@ -179,7 +179,7 @@ fn compare(store: &Store, disk: PathBuf, steps: &[Step]) -> TestCaseResult {
             match call {
                 Call::Rename => write!(history, " {number} {call:?} {path} {other};")?,
                 Call::WriteOpen | Call::Sync | Call::Close | Call::Walk => {
-                    write!(history, " {number} {call:?};")?
+                    write!(history, " {number} {call:?};")?;
                 }
                 _ => write!(history, " {number} {call:?} {path};")?,
             }

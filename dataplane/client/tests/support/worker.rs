@@ -133,6 +133,13 @@ impl WorkerData for Service {
         Err(status(Code::Unsupported, "not needed"))
     }
 
+    async fn put(
+        &self,
+        _: Request<Streaming<v1::PutRequest>>,
+    ) -> Result<Response<v1::Fingerprint>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn alias(
         &self,
         _: Request<v1::FilesRequest>,

@@ -233,6 +233,13 @@ impl WorkerData for Worker {
         Ok(Response::new(v1::FilesResponse::default()))
     }
 
+    async fn put(
+        &self,
+        _: Request<Streaming<v1::PutRequest>>,
+    ) -> Result<Response<v1::Fingerprint>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn alias(
         &self,
         _: Request<v1::FilesRequest>,

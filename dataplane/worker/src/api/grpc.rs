@@ -1,13 +1,13 @@
 //! The gRPC service `WorkerData`, for other nodes and the master.
 
-use super::{read_stream::ReadStream, verifier::Verifier};
+use super::{put::put, read_stream::ReadStream, verifier::Verifier};
 use crate::{bandwidth::BandwidthLimiter, engine::Engine, source::Reach};
 use forebay_client::Error;
 use forebay_proto::{
     convert::status,
     v1::{
-        FilesRequest, FilesResponse, LoadFile, LoadFileResult, ReadRequest, ReadResponse,
-        StatResponse, stat_response, worker_data_server::WorkerData,
+        FilesRequest, FilesResponse, Fingerprint, LoadFile, LoadFileResult, PutRequest,
+        ReadRequest, ReadResponse, StatResponse, stat_response, worker_data_server::WorkerData,
     },
 };
 use forebay_rpc::{Transport, caller};
@@ -146,6 +146,18 @@ impl WorkerData for WorkerService {
         request: Request<FilesRequest>,
     ) -> Result<Response<FilesResponse>, Status> {
         self.pin(request, false).await
+    }
+
+    async fn put(
+        &self,
+        request: Request<Streaming<PutRequest>>,
+    ) -> Result<Response<Fingerprint>, Status> {
+        let stored = put(&self.engine, request.into_inner()).await;
+        Ok(Response::new(
+            stored
+                .map_err(|error| status(error.code, error.message))?
+                .into(),
+        ))
     }
 
     async fn alias(

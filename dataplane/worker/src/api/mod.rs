@@ -3,6 +3,7 @@
 
 pub mod grpc;
 pub mod local;
+mod put;
 mod read_stream;
 pub mod socket;
 mod verifier;

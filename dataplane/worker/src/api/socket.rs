@@ -263,7 +263,7 @@ impl Connection {
     }
 }
 
-fn upload_of(upload: LocalUpload) -> Upload {
+pub(super) fn upload_of(upload: LocalUpload) -> Upload {
     Upload {
         mount: MountId(upload.mount),
         key: upload.key,

@@ -1,0 +1,46 @@
+//! Receives a file over the network and stores it in an under store.
+
+use super::socket::upload_of;
+use crate::engine::Engine;
+use forebay_client::{Error, Result};
+use forebay_proto::v1::PutRequest;
+use forebay_types::{Code, Fingerprint};
+use std::{io::Write, sync::Arc};
+use tonic::Streaming;
+
+/// The content waits in a draft until it is complete, so that failed parts can be sent again.
+pub(super) async fn put(engine: &Engine, mut pieces: Streaming<PutRequest>) -> Result<Fingerprint> {
+    let incomplete = || {
+        Error::new(
+            Code::InvalidArgument,
+            "the file is incomplete, and was not stored",
+        )
+    };
+    let mut piece = pieces
+        .message()
+        .await
+        .ok()
+        .flatten()
+        .ok_or_else(incomplete)?;
+    let to = upload_of(piece.to.take().ok_or_else(incomplete)?);
+    let content = Arc::new(engine.create_draft(to.mount).await?);
+    loop {
+        let mut draft = content.clone();
+        let written = engine.disk.run(move || draft.write_all(&piece.data)).await;
+        written.map_err(|error| {
+            Error::new(
+                Code::NoSpace,
+                format!("the disk of the worker cannot take the file: {error}"),
+            )
+        })?;
+        if piece.is_last {
+            return engine.upload(content, to).await;
+        }
+        piece = pieces
+            .message()
+            .await
+            .ok()
+            .flatten()
+            .ok_or_else(incomplete)?;
+    }
+}

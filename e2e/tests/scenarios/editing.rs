@@ -1,0 +1,96 @@
+//! `forebay fs put`, `mkdir`, `mv` and `rm`.
+
+use crate::{
+    store::Store,
+    world::World,
+    writing::{BACK, THROUGH, noise},
+};
+use forebay_testkit::s3::{Effect, Fault, Op};
+use std::fs;
+
+/// The one line of a command that fails.
+fn refusal(world: &World, args: &[&str]) -> String {
+    let output = world.fs_at_master(args).run().unwrap();
+    let line = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        !output.status.success() && line.lines().count() == 1,
+        "{args:?}: {line}"
+    );
+    line
+}
+
+#[test]
+fn commands_change_the_tree_and_the_store() {
+    for store in Store::both(THROUGH) {
+        for n in 0..100 {
+            store.put(&format!("a/many/{n}"), b"x");
+        }
+        let _local = store.mount();
+        let run = |args: &[&str]| store.world.fs_at_master(args).output().unwrap();
+        let (source, bytes) = (store.world.dir.path().join("weights"), noise(1, 17 << 20));
+        fs::write(&source, &bytes).unwrap();
+        run(&["mkdir", "-p", "/a/b/c"]);
+        run(&["put", source.to_str().unwrap(), "/a/b/c"]);
+        store.assert_has("a/b/c/weights", &bytes);
+        run(&["mv", "/a/b", "/moved"]);
+        run(&["mv", "/moved/c/weights", "/"]);
+        assert!(fs::read(store.world.at("weights")).unwrap() == bytes);
+
+        store.put("weights", b"changed by somebody else");
+        run(&["put", "/dev/null", "/weights"]);
+        store.assert_has("weights", "");
+        run(&["rm", "-r", "/a"]);
+        run(&["rm", "/moved/c"]);
+        run(&["rm", "/weights"]);
+        assert_eq!(store.keys(), ["moved/"]);
+    }
+}
+
+#[test]
+fn refused_commands_say_why_and_change_nothing() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("dir/file", b"kept");
+    let world = &store.world;
+    let local = world.local_of("1GiB", &THROUGH, &["/top/w=s3://data"]);
+    for (args, reason) in [
+        (&["rm", "-r", "/"][..], "end with a name"),
+        (&["rm", "-r", "/top"], "/top/w is a mount point"),
+        (&["rm", "-r", "//top/./w/"], "/top/w is a mount point"),
+        (&["rm", "-r", "/top/w/../w"], "invalid path"),
+        (&["rm", "/top/w/dir"], "not empty"),
+        (&["rm", "/top/w/none"], "no such file"),
+        (&["mkdir", "/top/w/dir"], "exists"),
+        (&["mkdir", "/top/w/a/b"], "no such file"),
+        (&["mv", "/top/w/dir/file", "/top/w/none/"], "no such file"),
+        (&["put", "-", "/top/w/dir"], "add the name"),
+        (
+            &["put", "/proc/self/mem", "/top/w/dir/file"],
+            "Input/output error",
+        ),
+    ] {
+        let line = refusal(world, args);
+        assert!(line.contains(reason), "{args:?}: {line}");
+    }
+    local.stop().unwrap();
+    let _local = world.local("1GiB", &[]);
+    for args in [["put", "/dev/null", "/dir/file"], ["rm", "-r", "/dir"]] {
+        let line = refusal(world, &args);
+        assert!(line.contains("mount it with write=through"), "{line}");
+    }
+    assert_eq!(store.keys(), ["dir/file"]);
+    store.assert_has("dir/file", "kept");
+}
+
+#[test]
+fn a_directory_with_dirty_files_is_not_removed() {
+    let [store, _] = Store::both(BACK);
+    store.put("dir/stored", b"x");
+    let (_local, world) = (store.mount(), &store.world);
+    let _refusing = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    fs::write(world.at("dir/dirty"), "x").unwrap();
+    let line = refusal(world, &["rm", "-r", "/dir"]);
+    assert!(line.contains("waiting for the under store"), "{line}");
+    assert_eq!(store.keys(), ["dir/stored"]);
+}
