@@ -124,6 +124,31 @@ fn a_file_can_be_changed_right_after_it_was_renamed() {
 }
 
 #[test]
+fn a_comparison_during_the_rename_of_a_directory_does_not_reset_modes() {
+    let [store, _] = Store::both(THROUGH);
+    for key in ["old/private", "old/slow"] {
+        store.put(key, b"x");
+    }
+    let (_local, world) = (store.mount(), &store.world);
+    fs::set_permissions(world.at("old/private"), PermissionsExt::from_mode(0o600)).unwrap();
+    let slow = world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Delete).below("old/slow"));
+    thread::scope(|scope| {
+        scope.spawn(|| fs::rename(world.at("old"), world.at("new")).unwrap());
+        eventually("one file has moved", PATIENCE, || {
+            store.get("old/private").is_none()
+        });
+        world.fs_at_master(&["sync", "/old"]).output().unwrap();
+        slow.lift();
+    });
+    assert_eq!(
+        fs::metadata(world.at("new/private")).unwrap().mode() & 0o777,
+        0o600
+    );
+}
+
+#[test]
 fn names_and_directories_change_in_the_store_too() {
     for store in Store::all() {
         let _local = store.mount();

@@ -9,6 +9,7 @@ use self::{
     freshness::{AUTO, Freshness, LEASE_MAX, adapted, freshness, lease, tolerance},
     listings::Listings,
     names::Names,
+    renames::Renaming,
     walks::Walks,
 };
 use super::{
@@ -41,6 +42,7 @@ mod freshness;
 mod listings;
 mod names;
 mod naming;
+pub(super) mod renames;
 mod trees;
 mod walks;
 
@@ -86,6 +88,7 @@ impl Sync {
             mounts,
             metrics,
             moments: Arc::default(),
+            renames: Arc::default(),
         };
         let comparisons = Arc::<Comparisons>::default();
         let failures = Arc::<DirectoryFailures>::default();
@@ -343,6 +346,11 @@ impl Sync {
     pub(crate) async fn compare_name(&self, dir: Ino, name: &Name) -> Result<EntryChanges> {
         let key = self.context.key(dir, name)?;
         self.names.compare(key, Join::fresh()).result().await
+    }
+
+    /// Keeps comparisons from removing a directory and what is below, as long as the result lives.
+    pub(super) fn begin_rename(&self, dir: &DirState) -> Arc<Renaming> {
+        self.context.renames.begin(dir)
     }
 
     /// The last command of the journal that had been applied when every comparison began that is under way.

@@ -5,7 +5,7 @@ use super::{
     attributes::carry_over,
     mounts::Mounts,
     single_flight::{Join, SingleFlight},
-    sync::Sync,
+    sync::{Sync, renames::Renaming},
 };
 use crate::{
     error::{Error, Result},
@@ -26,8 +26,8 @@ const ATTEMPTS: usize = 4;
 struct Change {
     /// For a rename of a file: the inode that was moved, and what the under store has under the new name.
     moved: Option<(Ino, Fingerprint)>,
-    /// For a rename of a directory: its old inode.
-    directory: Option<Ino>,
+    /// For a rename of a directory: its old inode, and what keeps the names below.
+    directory: Option<(Ino, Arc<Renaming>)>,
 }
 
 /// Cheap to clone.
@@ -99,7 +99,7 @@ impl WriteThrough {
         } else {
             None
         };
-        let directory = made.as_ref().and_then(|change| change.directory);
+        let directory = made.as_ref().and_then(|change| change.directory.clone());
         let command = if let Some(Change { moved, .. }) = made {
             Command::Made { op, moved }
         } else {
@@ -115,7 +115,7 @@ impl WriteThrough {
         let replies = self.proposer.propose_all([(Some(request), command)]);
         let lost = || Error::new(Code::Internal, "an operation without an outcome");
         let reply = replies.await?.pop().ok_or_else(lost)?;
-        if let (Some(old), Reply::Attr(new)) = (directory, &reply)
+        if let (Some((old, _renaming)), Reply::Attr(new)) = (directory, &reply)
             && let Err(error) =
                 carry_over(&self.meta, &self.sync, &self.proposer, (old, new.ino)).await
         {
@@ -298,11 +298,12 @@ impl WriteThrough {
             }
         }
         self.keep_directory(parent).await?;
+        let renaming = self.sync.begin_rename(&state);
         let renamed = rename_directory(&*store, &state.prefix, &prefix).await;
         renamed.map_err(cannot_rename)?;
         Ok(Some(Change {
             moved: None,
-            directory: Some(dir),
+            directory: Some((dir, renaming)),
         }))
     }
 

@@ -1,6 +1,6 @@
 //! What all parts of the synchronization share.
 
-use super::comparisons::Key;
+use super::{comparisons::Key, renames::Renames};
 use crate::{
     error::{Error, Result},
     metrics::Metrics,
@@ -10,7 +10,7 @@ use crate::{
         proposer::Proposer,
     },
 };
-use forebay_meta::{DirState, Meta};
+use forebay_meta::{Command, DirState, Meta};
 use forebay_types::{Code, Ino, MountId, Name};
 use std::{sync::Arc, time::Duration};
 
@@ -21,6 +21,7 @@ pub(super) struct Context {
     pub(super) mounts: Arc<Mounts>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) moments: Arc<Moments>,
+    pub(super) renames: Arc<Renames>,
 }
 
 impl Context {
@@ -41,6 +42,13 @@ impl Context {
     pub(super) fn begin(&self, mount: Option<MountId>) -> Option<Moment> {
         let changes = self.mounts.is_writable(mount);
         changes.then(|| Moments::now(&self.moments, &self.meta))
+    }
+
+    /// The command that removes names which the under store lacks, except those that it is just renaming.
+    pub(super) fn removal(&self, parent: Ino, mut names: Vec<Name>) -> Result<Command> {
+        let state = self.dir_state(parent)?;
+        names.retain(|name| !self.renames.covers(&state, name));
+        Ok(Command::RemoveEntries { parent, names })
     }
 
     pub(super) fn key(&self, dir: Ino, name: &Name) -> Result<Key> {

@@ -116,7 +116,7 @@ impl Names {
             Some(kind) => self.upsert(moment, parent, name, kind).await,
             None => {
                 let names = vec![name];
-                self.propose(moment, Command::RemoveEntries { parent, names })
+                self.propose(moment, self.context.removal(parent, names)?)
                     .await
             }
         }

@@ -361,9 +361,7 @@ impl Listings {
         while let Some(mut names) = self.names_after(dir, &mut after).await? {
             names.retain(|name| is_gone(diffs, name));
             if !names.is_empty() {
-                pipeline
-                    .push(Command::RemoveEntries { parent: dir, names })
-                    .await?;
+                pipeline.push(self.context.removal(dir, names)?).await?;
             }
         }
         Ok(())
@@ -390,9 +388,7 @@ impl Listings {
                 .try_collect()
                 .await?;
             if !names.is_empty() {
-                pipeline
-                    .push(Command::RemoveEntries { parent: dir, names })
-                    .await?;
+                pipeline.push(self.context.removal(dir, names)?).await?;
             }
         }
         Ok(())

@@ -1,0 +1,44 @@
+//! Directories that their under stores are renaming. Comparisons miss the names below, which must stay until the tree
+//! has moved: only their inodes know the modes and owners.
+
+use bytes::Bytes;
+use forebay_meta::DirState;
+use forebay_types::{MountId, Name};
+use parking_lot::Mutex;
+use std::sync::{Arc, Weak};
+
+#[derive(Default)]
+pub(super) struct Renames(Mutex<Vec<Weak<Renaming>>>);
+
+/// A rename, which is under way until this is dropped.
+pub(crate) struct Renaming {
+    mount: Option<MountId>,
+    prefix: Bytes,
+}
+
+impl Renames {
+    pub(super) fn begin(&self, dir: &DirState) -> Arc<Renaming> {
+        let renaming = Arc::new(Renaming {
+            mount: dir.mount,
+            prefix: dir.prefix.clone(),
+        });
+        let mut all = self.0.lock();
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&renaming));
+        renaming
+    }
+
+    /// Whether a name is such a directory, or below one.
+    pub(super) fn covers(&self, dir: &DirState, name: &Name) -> bool {
+        self.0
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .any(|renaming| {
+                renaming.mount == dir.mount
+                    && [&dir.prefix, name.as_bytes(), b"/"]
+                        .concat()
+                        .starts_with(&renaming.prefix)
+            })
+    }
+}
