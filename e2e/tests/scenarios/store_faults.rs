@@ -1,6 +1,9 @@
 //! The store fails, stalls and comes back under the reader.
 
-use crate::world::{World, assert_same, eventually, read_range};
+use crate::{
+    store::Store,
+    world::{World, assert_same, eventually, read_range},
+};
 use forebay_client::Master;
 use forebay_proto::v1::PathRequest;
 use forebay_rpc::Dialer;
@@ -293,4 +296,22 @@ fn a_cache_directory_that_vanishes_costs_time_and_no_error() {
         world.at("other").exists()
     });
     assert_same(&world.at("other"), &other);
+}
+
+#[test]
+fn a_gateway_that_answers_404_causes_no_conflict_and_fakes_no_deletion() {
+    let [store, _] = Store::both(["--option", "write=through", "--option", "sync=never"]);
+    store.put("file", b"old");
+    let (_local, world) = (store.mount(), &store.world);
+    let gateway = || Fault::new(Effect::NoSuchBucket).on(Op::Head);
+    let file = fs::File::create(world.at("file")).unwrap();
+    let once = world.server.inject(gateway().times(1));
+    file.sync_all().unwrap();
+    assert_eq!((once.hits(), store.keys()), (1, vec!["file".to_owned()]));
+    store.assert_has("file", "");
+    drop(file);
+
+    let _twice = world.server.inject(gateway().times(2));
+    fs::remove_file(world.at("file")).unwrap();
+    assert_eq!(store.get("file"), None);
 }

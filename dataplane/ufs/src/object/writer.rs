@@ -15,6 +15,7 @@ use crate::{
     error::{Error, Result},
     location::Location,
     retry::{Attempts, Failure, Retry},
+    under_store::Object,
     writer::{Part, Precondition, StoreWriter, Upload},
 };
 use async_trait::async_trait;
@@ -45,6 +46,22 @@ struct Refused {
 }
 
 impl Bucket {
+    /// The head of an object that should exist. `None` only if a listing confirms that it does not: a gateway without
+    /// its backend answers HEAD with 404, too.
+    async fn present(&self, key: &Bytes) -> Result<Option<(Object, HeaderMap)>> {
+        match self.head(key).await {
+            Err(error) if error.code == Code::NotFound => {}
+            found => return found.map(Some),
+        }
+        if self.listed(key).await?.is_none() {
+            return Ok(None);
+        }
+        self.head(key)
+            .await
+            .map(Some)
+            .map_err(Error::into_unavailable)
+    }
+
     /// Sends a change until the store has made or refused it. `None`: the service needs no request for it.
     async fn write(&self, key: &Bytes, change: &Change<'_>) -> Result<Option<Written>, Refused> {
         let mut attempts = Attempts::default();
@@ -127,14 +144,13 @@ impl ObjectStore {
         if route.writes().compares(purpose, condition) {
             return Ok(Expected::Unchecked(condition));
         }
-        let present = match self.bucket.head(key).await {
-            Ok(found) => Some(found),
-            Err(error) if error.code == Code::NotFound => None,
-            Err(error) => return Err(error),
-        };
-        let expected = match condition {
-            Precondition::Absent => None,
-            Precondition::Version(expected) => Some(expected),
+        let (expected, present) = match condition {
+            Precondition::Version(expected) => (Some(expected), self.bucket.present(key).await?),
+            // No listing for each new file: a gateway that is down refuses the change, too.
+            Precondition::Absent => match self.bucket.head(key).await {
+                Err(error) if error.code == Code::NotFound => (None, None),
+                found => (None, Some(found?)),
+            },
         };
         if present.as_ref().map(|(object, _)| &object.fingerprint) == expected {
             return Ok(Expected::Checked(present.map(|(_, headers)| headers)));
@@ -145,15 +161,11 @@ impl ObjectStore {
 
     /// The fingerprint of an object, if this upload has made it.
     async fn made_by(&self, key: &Bytes, mark: &str) -> Result<Option<Fingerprint>> {
-        match self.bucket.head(key).await {
-            Ok((object, headers)) => {
-                let found = headers.get(self.bucket.route().writes().mark());
-                let is_marked = found.is_some_and(|found| found == mark);
-                Ok(is_marked.then_some(object.fingerprint))
-            }
-            Err(error) if error.code == Code::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        let header = self.bucket.route().writes().mark();
+        let present = self.bucket.present(key).await?;
+        let marked =
+            present.filter(|(_, headers)| headers.get(header).is_some_and(|found| found == mark));
+        Ok(marked.map(|(object, _)| object.fingerprint))
     }
 
     /// The fingerprint of the object that an earlier attempt has made, else the error of the last one.
@@ -387,11 +399,11 @@ impl StoreWriter for ObjectStore {
         };
         match deleted {
             // An object that was deleted has changed, too.
-            Err(error) if error.code == Code::Stale => match self.bucket.stat(&key).await {
-                Err(missing) if missing.code == Code::NotFound => Ok(()),
-                _ => Err(error),
+            Err(error) if error.code == Code::Stale => match self.bucket.present(&key).await? {
+                None => Ok(()),
+                Some(_) => Err(error),
             },
-            deleted => deleted,
+            deleted => deleted.map_err(Error::into_unavailable),
         }
     }
 
@@ -406,9 +418,13 @@ impl StoreWriter for ObjectStore {
         let key = self.bucket.absolute(prefix);
         let delete = Change::Delete { version: None };
         match self.bucket.write(&key, &delete).await {
-            Err(Refused { error, .. }) if !matches!(error.code, Code::NotFound | Code::Stale) => {
-                Err(error)
+            Err(Refused { error, .. }) if error.code == Code::NotFound => {
+                match self.bucket.present(&key).await? {
+                    None => Ok(()),
+                    Some(_) => Err(error.into_unavailable()),
+                }
             }
+            Err(Refused { error, .. }) if error.code != Code::Stale => Err(error),
             _ => Ok(()),
         }
     }
