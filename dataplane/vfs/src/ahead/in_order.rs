@@ -3,7 +3,8 @@
 //!
 //! A file that had to be fetched may be the first of many: its next neighbours are remembered, and nothing
 //! is loaded. Only when one of them is opened, too, the following files are loaded ahead, and twice as many
-//! with each further one. So readers in random order fetch nothing in vain.
+//! with each further one. Among many unrelated opens one such hit may be chance, so there it takes several in
+//! close succession.
 //!
 //! Read-ahead leaves a directory only after the reader has gone on to the next one by itself. From then on the
 //! window grows by one with each file, so a reader that stops leaves hardly more unread than it has read.
@@ -14,6 +15,10 @@ use std::collections::VecDeque;
 
 /// Neighbours that are remembered of a file that may be the first.
 const FIRST: usize = 4;
+/// Hits that prove an order among unrelated opens.
+const PROOF: usize = 3;
+/// After this many unrelated opens at the latest, another one is taken for the first of many.
+const MAX_BACKOFF: u32 = 256;
 /// Most files that are loaded ahead of a reader in a directory …
 const MAX_FILES: usize = 64;
 /// … in a tree, where the next ones may have to be listed first …
@@ -113,8 +118,13 @@ impl InOrder {
             self.recent.pop_front();
         }
         self.recent.push_back((self.clock, ino));
+        self.readers
+            .retain(|reader| reader.window > 0 || self.clock - reader.seen <= REMEMBERED as u64);
+        let is_noisy = self.strangers as usize > FIRST;
         // Readers that expect the same file are one.
-        let same = self.readers.extract_if(.., |reader| reader.expects(ino));
+        let same = self
+            .readers
+            .extract_if(.., |reader| reader.expects(ino, is_noisy));
         let Some(mut reader) =
             same.max_by_key(|reader| (!reader.is_paused(), reader.walks_tree, reader.window))
         else {
@@ -124,7 +134,11 @@ impl InOrder {
                 Advice::default()
             };
         };
-        self.strangers = 0;
+        let is_prompt = !is_noisy && self.clock - reader.seen <= FIRST as u64;
+        if reader.window > 0 || is_prompt || reader.opened_files + 1 >= PROOF {
+            reader.window = reader.window.max(FIRST);
+            self.strangers = 0;
+        }
         reader.seen = self.clock;
         reader.open(ino);
         let advice = reader.advise();
@@ -143,8 +157,11 @@ impl InOrder {
                     .push(reader.question(reader.last, FIRST, Scope::Listed));
             }
         }
-        self.strangers = self.strangers.saturating_add(1);
-        if self.strangers <= 8 || self.strangers.is_power_of_two() {
+        self.strangers = self.strangers.wrapping_add(1);
+        if self.strangers <= 8
+            || self.strangers.is_power_of_two()
+            || self.strangers.is_multiple_of(MAX_BACKOFF)
+        {
             if self.readers.len() >= READERS {
                 self.readers.remove(0);
             }
@@ -201,11 +218,15 @@ impl Reader {
         }
     }
 
-    fn expects(&self, ino: Ino) -> bool {
-        self.next
+    /// Among unrelated opens only the nearest files count, or each chance hit would make the next one more likely.
+    fn expects(&self, ino: Ino, is_noisy: bool) -> bool {
+        let reach = if is_noisy { FIRST } else { usize::MAX };
+        let mut files = self
+            .next
             .iter()
-            .chain(&self.skipped)
-            .any(|file| file.ino == ino)
+            .take(reach)
+            .chain(self.skipped.iter().rev().take(reach));
+        files.any(|file| file.ino == ino)
     }
 
     fn bytes_ahead(&self) -> u64 {
@@ -260,7 +281,7 @@ impl Reader {
             self.window = if self.walks_tree {
                 (self.window + 1).min(MAX_TREE_FILES)
             } else {
-                (self.window * 2).clamp(2 * FIRST, MAX_FILES)
+                (self.window * 2).min(MAX_FILES)
             };
         }
         let position = self.skipped.iter().rposition(|file| file.ino == ino);
@@ -275,10 +296,12 @@ impl Reader {
 
     fn advise(&mut self) -> Advice {
         let mut advice = Advice::default();
-        if self.window == 0 || self.is_paused() {
+        if self.is_paused() {
             return advice;
         }
-        advice.load = std::mem::take(&mut self.withheld);
+        if self.window > 0 {
+            advice.load = std::mem::take(&mut self.withheld);
+        }
         if self.supply == Supply::More
             && self.next.len() <= self.window / 2
             && self.bytes_ahead() <= MAX_BYTES / 2
@@ -290,9 +313,11 @@ impl Reader {
             } else {
                 Scope::Directory
             };
-            advice
-                .questions
-                .push(self.question(after, self.window - self.next.len(), scope));
+            advice.questions.push(self.question(
+                after,
+                self.window.max(FIRST) - self.next.len(),
+                scope,
+            ));
         }
         advice
     }
@@ -312,7 +337,10 @@ impl Reader {
 mod tests {
     use super::*;
     use forebay_types::{ContentVersion, FileId};
-    use std::collections::BTreeSet;
+    use std::{
+        collections::BTreeSet,
+        hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    };
 
     /// Reads a tree of the files 1 to 1000, `fan` to a directory, with immediate answers. Returns how many were
     /// loaded before they were opened, and how many were loaded and never opened.
@@ -358,11 +386,20 @@ mod tests {
     }
 
     #[test]
-    fn files_in_random_order_load_nothing_in_vain() {
+    fn files_in_random_order_load_hardly_anything_in_vain() {
         for fan in [1, 5, 1000] {
-            let random = (1..500_u64).map(|n| n * 7919 % 997 + 1);
-            let (_, unread) = read(random, fan, 100);
-            assert!(unread < 20, "{unread} files with {fan} to a directory");
+            let unread = |seed: u64| {
+                let mut files: Vec<u64> = (1..=1000).collect();
+                files.sort_by_key(|file| {
+                    BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, file))
+                });
+                read(files.into_iter().take(200), fan, 100).1
+            };
+            let unread: usize = (0..50).map(unread).sum();
+            assert!(
+                unread < 200,
+                "{unread} for 10,000 files with {fan} to a directory"
+            );
         }
     }
 
@@ -376,10 +413,13 @@ mod tests {
     }
 
     #[test]
-    fn two_readers_in_parallel_are_followed() {
+    fn readers_in_parallel_are_followed() {
         let both = (1..=300_u64).flat_map(|n| [n, n + 500]);
         let (hits, _) = read(both, 1000, 100);
         assert!(hits > 590, "{hits}");
+        let ten = (1..=100_u64).flat_map(|n| (0..10).map(move |k| 100 * k + n));
+        let (hits, _) = read(ten, 100, 100);
+        assert!(hits > 940, "{hits}");
     }
 
     #[test]
