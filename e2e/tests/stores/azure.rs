@@ -2,9 +2,9 @@
 
 use super::{
     open,
-    proxy::LossyProxy,
+    proxy::{Fault, Proxy},
     server::{Server, escape, send},
-    suite,
+    suite, upload_intact,
 };
 use forebay_ufs::conformance::{self, Keys, Put};
 use std::{env, sync::Arc};
@@ -56,7 +56,9 @@ async fn azure_is_an_under_store() {
         let store = suite(&format!("az://{container}"), &options, put, Keys::Text).await;
         assert_eq!(store.writer().is_some(), container == "signed");
     }
-    let proxy = LossyProxy::start(&emulator.address).await.unwrap();
+    let proxy = Proxy::start(&emulator.address, Fault::LostResponse)
+        .await
+        .unwrap();
     let endpoint = format!("http://{}/{ACCOUNT}", proxy.address);
     let options = [
         ("endpoint", &*endpoint),
@@ -64,4 +66,17 @@ async fn azure_is_an_under_store() {
         ("retry_budget", "10000"),
     ];
     conformance::writes(&*open("az://signed/lossy", &options)).await;
+
+    let proxy = Proxy::start(&emulator.address, Fault::FlippedBit)
+        .await
+        .unwrap();
+    let endpoint = format!("http://{}/{ACCOUNT}", proxy.address);
+    let store = open(
+        "az://signed",
+        &[("endpoint", &endpoint), ("account", ACCOUNT)],
+    );
+    // Azurite has another error code than Azure, so the request is not repeated.
+    for refused in upload_intact(&*store).await {
+        assert!(refused.unwrap_err().message.contains("MD5"));
+    }
 }

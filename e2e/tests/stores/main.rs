@@ -4,9 +4,10 @@
 
 use bytes::Bytes;
 use forebay_ufs::{
-    UnderStore,
+    Error, Precondition, UnderStore,
     conformance::{self, Keys, Put},
 };
+use futures::TryStreamExt as _;
 use std::{collections::BTreeMap, sync::Arc};
 
 mod azure;
@@ -35,6 +36,40 @@ async fn reads(uri: &str, options: &[(&str, &str)], put: Put, keys: Keys) -> Arc
     let below: Put = Arc::new(move |key, bytes| put(&format!("a/b/{key}"), bytes));
     conformance::reads(store.clone(), below, keys).await;
     store
+}
+
+/// Uploads one object as a whole and one in parts. What the store accepts must be intact.
+async fn upload_intact(store: &dyn UnderStore) -> [Result<(), Error>; 2] {
+    let (writer, content) = (
+        store.writer().expect("it is writable"),
+        Bytes::from("content"),
+    );
+    let check = async |key: &[u8], stored| {
+        let body = store.read(key, 0..content.len() as u64, &stored).await?;
+        assert_eq!(body.bytes.try_collect::<Vec<_>>().await?.concat(), content);
+        Ok(())
+    };
+    let whole = async {
+        check(
+            b"whole",
+            writer
+                .put(b"whole", content.clone(), &Precondition::Absent)
+                .await?,
+        )
+        .await
+    };
+    let parts = async {
+        let upload = writer.create_upload(b"parts").await?;
+        let parts = [writer.upload_part(&upload, 0, content.clone()).await?];
+        check(
+            b"parts",
+            writer
+                .complete_upload(&upload, &parts, &Precondition::Absent)
+                .await?,
+        )
+        .await
+    };
+    [whole.await, parts.await]
 }
 
 fn open(uri: &str, options: &[(&str, &str)]) -> Arc<dyn UnderStore> {

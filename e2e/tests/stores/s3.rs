@@ -3,9 +3,9 @@
 use super::{
     ceph::Cluster,
     open,
-    proxy::LossyProxy,
+    proxy::{Fault, Proxy},
     server::{Server, escape, run, send},
-    suite,
+    suite, upload_intact,
 };
 use bytes::Bytes;
 use forebay_testkit::{
@@ -34,7 +34,7 @@ async fn s3_is_an_under_store() {
 async fn changes_take_effect_although_responses_are_lost() {
     let server = S3Server::start(Arc::new(Memory::new(&["bucket"])), None).unwrap();
     let (_, address) = server.endpoint.split_once("://").unwrap();
-    let proxy = LossyProxy::start(address).await.unwrap();
+    let proxy = Proxy::start(address, Fault::LostResponse).await.unwrap();
     let endpoint = format!("http://{}", proxy.address);
     let options = [
         ("endpoint", &*endpoint),
@@ -199,6 +199,18 @@ impl Bucket {
         });
         let store = suite("s3://bucket", &options, put, keys).await;
         conformance::pieces_are_bounded(&*store).await;
+
+        let proxy = Proxy::start(&self.server.address, Fault::FlippedBit)
+            .await
+            .expect("a port is free");
+        let endpoint = format!("http://{}", proxy.address);
+        let store = open(
+            "s3://bucket",
+            &[("endpoint", &endpoint), ("region", self.region)],
+        );
+        for stored in upload_intact(&*store).await {
+            stored.expect("a damaged request is repeated");
+        }
     }
 
     /// Sends a request about a key, signed with version 4 of Amazon's algorithm.

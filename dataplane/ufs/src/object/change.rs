@@ -98,6 +98,11 @@ pub(crate) trait WriteProtocol: Send + Sync {
     /// Whether the store compares versions when it makes the change. Otherwise they are compared before.
     fn compares(&self, purpose: Purpose, condition: &Precondition) -> bool;
 
+    /// Whether the signature of a request covers its body. Otherwise the store gets a checksum to verify.
+    fn signs_body(&self) -> bool {
+        false
+    }
+
     /// The request that makes a change; `None`: the service does not need one.
     fn request(
         &self,

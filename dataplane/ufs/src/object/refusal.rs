@@ -82,6 +82,13 @@ impl Refusal<'_> {
         let said = || self.server_message();
         match (self.status.as_u16(), self.code()) {
             (408, _) => (Code::Timeout, Retry::Backoff, said()),
+            (400, "BadDigest" | "InvalidDigest" | "Md5Mismatch" | "XAmzContentSHA256Mismatch") => {
+                let why = format!(
+                    "{}: the data was damaged on its way: check the network and proxies",
+                    said()
+                );
+                (Code::Unavailable, Retry::Backoff, why)
+            }
             (401 | 403, _) if self.operation == Operation::Write => {
                 let why = format!("{}: the credentials need {permissions}", said());
                 (Code::PermissionDenied, Retry::Never, why)

@@ -8,6 +8,7 @@ use crate::{
     },
     writer::Precondition,
 };
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use forebay_types::Code;
 use http::{
@@ -15,6 +16,7 @@ use http::{
     header::{CONTENT_LENGTH, HOST, HeaderName, IF_MATCH, IF_NONE_MATCH, RANGE, USER_AGENT},
 };
 use http_body_util::Full;
+use md5::{Digest as _, Md5};
 use std::ops::Range;
 
 /// A request that can still be changed.
@@ -107,6 +109,18 @@ impl Draft {
         self.patience = 1 + (body.len() >> 20) as u32;
         self.body = body;
         self
+    }
+
+    /// Adds `Content-MD5` (RFC 1864), the one checksum of a body that all services verify. Takes 2 ms for each MiB.
+    pub(crate) async fn with_checksum(self) -> Result<Draft> {
+        let body = self.body.clone();
+        let digest = tokio::task::spawn_blocking(move || Md5::digest(body)).await;
+        let digest =
+            digest.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?;
+        self.with_header(
+            HeaderName::from_static("content-md5"),
+            &STANDARD.encode(digest),
+        )
     }
 
     /// Adds a header.

@@ -88,9 +88,12 @@ impl Bucket {
         let route = self.route();
         let request = route.writes();
         let request = request.request(route.client.endpoint(), key, change);
-        let Some(request) = request.map_err(Failure::permanent)? else {
+        let Some(mut request) = request.map_err(Failure::permanent)? else {
             return Ok(None);
         };
+        if !request.body.is_empty() && !route.writes().signs_body() {
+            request = request.with_checksum().await.map_err(Failure::permanent)?;
+        }
         self.counter.write();
         let response = self.send(&route, request).await?;
         if !response.head.status.is_success() {

@@ -39,6 +39,10 @@ impl WriteProtocol for S3 {
         self.service.url.is_none() && purpose != Purpose::Delete
     }
 
+    fn signs_body(&self) -> bool {
+        self.service.keys.is_some()
+    }
+
     fn request(
         &self,
         endpoint: &Endpoint,
