@@ -17,7 +17,14 @@ use forebay_service::Shutdown;
 use forebay_types::{Code, FileId, FileRef, PAGE_SIZE, error::chain, page::page_count};
 use parking_lot::Mutex;
 use quick_cache::{UnitWeighter, sync::Cache};
-use std::{collections::HashSet, fmt, fs::File, ops::Range, sync::Arc};
+use std::{
+    collections::HashSet,
+    fmt,
+    fs::File,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Files with at most this many unverified bytes are verified during open; larger ones in the
@@ -48,6 +55,8 @@ pub struct Engine {
     pub(crate) metrics: Metrics,
     pub(crate) shutdown: Shutdown,
     pub(crate) streams: Streams,
+    /// The directory with a record of each multipart upload.
+    pub(crate) upload_records: PathBuf,
     /// For files of cloned volumes, a cached file with the same bytes.
     aliases: Cache<FileId, FileId>,
     verifying: Mutex<HashSet<FileId>>,
@@ -84,6 +93,7 @@ impl Engine {
         store: Arc<Store>,
         sources: Arc<Sources>,
         metrics: Metrics,
+        data_dir: &Path,
         on_stale: OnStale,
         shutdown: &Shutdown,
     ) -> Arc<Engine> {
@@ -105,6 +115,7 @@ impl Engine {
             metrics,
             shutdown: shutdown.clone(),
             streams: Streams::default(),
+            upload_records: data_dir.join("uploads"),
             aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),

@@ -102,7 +102,14 @@ impl Worker {
             let sources = Arc::new(sources);
             let stale = master.clone();
             let on_stale: fill::OnStale = Arc::new(move |file| report_stale(stale.clone(), file));
-            let engine = Engine::new(store.clone(), sources, metrics.clone(), on_stale, shutdown);
+            let engine = Engine::new(
+                store.clone(),
+                sources,
+                metrics.clone(),
+                data_dir.path(),
+                on_stale,
+                shutdown,
+            );
             engine.load_pending().await?;
             registry.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
             maintenance::start(engine.clone(), shutdown);
@@ -153,6 +160,7 @@ impl Worker {
                 is_embedded: config.socket.is_none(),
             };
             recovery.start(shutdown);
+            shutdown.spawn(engine.clone().abort_abandoned_uploads());
             ready.store(true, Ordering::Release);
             Ok(Worker {
                 local: Arc::new(LocalSession::new(engine.clone())),

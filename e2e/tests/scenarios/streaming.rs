@@ -89,3 +89,20 @@ fn a_failed_part_is_no_error_for_the_writer() {
     file.sync_all().unwrap();
     store.assert_has("model", bytes);
 }
+
+#[test]
+fn the_next_start_aborts_the_upload_of_a_killed_process() {
+    let [store, _] = Store::both(THROUGH);
+    let mut local = store.mount();
+    let bytes = noise(1, SIZE);
+    start(&store, "complete", &bytes).sync_all().unwrap();
+    let file = start(&store, "killed", &bytes);
+    local.process.kill();
+    drop((file, local));
+    assert_eq!(store.world.server.incomplete_uploads(), 1);
+    let _local = store.mount();
+    eventually("it is aborted", PATIENCE, || {
+        store.world.server.incomplete_uploads() == 0
+    });
+    assert_eq!(store.keys(), ["complete"]);
+}

@@ -95,7 +95,7 @@ pub(crate) struct Table {
     pub(super) is_draining: bool,
 }
 
-pub(super) fn random_id() -> u64 {
+pub(crate) fn random_id() -> u64 {
     RandomState::new().hash_one(0)
 }
 

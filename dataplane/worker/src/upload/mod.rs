@@ -1,5 +1,6 @@
 //! Files that are written on this node, and their way to the under stores.
 
+mod incomplete;
 pub(crate) mod streaming;
 
 use crate::{
@@ -11,6 +12,7 @@ use forebay_client::{Error, Result, Upload};
 use forebay_types::{Code, FileRef, Fingerprint, MountId, Name, error::chain};
 use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use incomplete::Incomplete;
 use std::{
     fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::PathBuf, sync::Arc, time::Duration,
 };
@@ -35,7 +37,7 @@ pub(crate) fn room(memory: u64) -> Semaphore {
 
 /// A multipart upload, and its first parts.
 struct Multipart {
-    upload: forebay_ufs::Upload,
+    started: Incomplete,
     parts: Vec<Part>,
 }
 
@@ -189,16 +191,13 @@ impl Engine {
             }
         }
         if size > PART_SIZE {
-            let upload = writer.create_upload(&to.key).await;
-            let (upload, parts) = (upload.map_err(|error| from_ufs(&error))?, Vec::new());
+            let started = self.start_upload(writer, to.mount, &to.key).await?;
+            let empty = Multipart {
+                started,
+                parts: Vec::new(),
+            };
             return self
-                .complete(
-                    writer,
-                    Multipart { upload, parts },
-                    content,
-                    size,
-                    &condition,
-                )
+                .complete(writer, empty, content, size, &condition)
                 .await;
         }
         let _room = self.upload_room(size).await;
@@ -211,23 +210,31 @@ impl Engine {
     async fn complete(
         &self,
         writer: &dyn StoreWriter,
-        Multipart { upload, mut parts }: Multipart,
+        Multipart { started, mut parts }: Multipart,
         content: &Arc<File>,
         size: u64,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let starts = (0..size).step_by(PART_SIZE as usize).skip(parts.len());
         let rest = stream::iter(starts).map(|start| {
-            self.upload_part(writer, &upload, content, start..size.min(start + PART_SIZE))
+            self.upload_part(
+                writer,
+                &started.upload,
+                content,
+                start..size.min(start + PART_SIZE),
+            )
         });
         let stored = async {
             parts.append(&mut rest.buffered(PARTS).try_collect().await?);
-            let completed = writer.complete_upload(&upload, &parts, condition).await;
+            let completed = writer
+                .complete_upload(&started.upload, &parts, condition)
+                .await;
             completed.map_err(|error| from_ufs(&error))
         };
         let stored = stored.await;
-        if stored.is_err() {
-            abort(writer, &upload).await;
+        match stored {
+            Ok(_) => self.end_upload(started).await,
+            Err(_) => self.abort_upload(writer, started).await,
         }
         stored
     }
@@ -266,12 +273,6 @@ impl Engine {
 fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let read_only = || Error::new(Code::ReadOnly, "the under store can only be read");
     store.writer().ok_or_else(read_only)
-}
-
-async fn abort(writer: &dyn StoreWriter, upload: &forebay_ufs::Upload) {
-    if let Err(error) = writer.abort_upload(upload).await {
-        tracing::warn!(%error, key = %upload.key.escape_ascii(), "parts of a failed upload remain in the under store");
-    }
 }
 
 pub(crate) fn size(content: &File) -> Result<u64> {

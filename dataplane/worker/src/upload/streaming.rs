@@ -3,8 +3,8 @@
 //! The FUSE host announces bytes that it expects to stay as they are, and says at the end whether they
 //! did. This only saves time: after any failure, the file is uploaded as a whole when it is closed.
 
-use super::{Multipart, PARTS, abort, writer_of};
-use crate::{engine::Engine, source::from_ufs};
+use super::{Multipart, PARTS, writer_of};
+use crate::engine::Engine;
 use bytes::Bytes;
 use forebay_cache::ContentId;
 use forebay_client::{Error, Result, StreamEvent, Upload};
@@ -104,32 +104,36 @@ impl Engine {
                 return Ok(None);
             }
             let store = mounted.store().await?;
-            let upload = writer_of(&*store)?.create_upload(key).await;
-            upload
-                .map(|upload| Some((store, upload)))
-                .map_err(|error| from_ufs(&error))
+            let started = self.start_upload(writer_of(&*store)?, mount, key).await;
+            started.map(|started| Some((store, started)))
         };
-        let Some((store, upload)) = stop.run_until_cancelled(start).await.unwrap_or(Ok(None))?
+        let Some((store, started)) = stop.run_until_cancelled(start).await.unwrap_or(Ok(None))?
         else {
             return Ok(());
         };
         let writer = writer_of(&*store)?;
-        let parts = complete_parts(written)
-            .map_ok(|start| self.upload_part(writer, &upload, content, start..start + PART_SIZE));
+        let parts = complete_parts(written).map_ok(|start| {
+            self.upload_part(writer, &started.upload, content, start..start + PART_SIZE)
+        });
         let parts = tokio::select! {
             biased;
             () = done.closed() => Ok(None),
             () = stop.cancelled() => Ok(None),
             parts = parts.try_buffered(PARTS).try_collect() => parts.map(Some),
         };
-        let is_taken = parts.map(|parts| {
-            let upload = upload.clone();
-            parts.is_some_and(|parts| done.send(Multipart { upload, parts }).is_ok())
-        });
-        if !matches!(is_taken, Ok(true)) {
-            let _late = timeout(ABORT_TIMEOUT, abort(writer, &upload)).await;
-        }
-        is_taken.map(drop)
+        let (unwanted, result) = match parts {
+            Ok(Some(parts)) => match done.send(Multipart { started, parts }) {
+                Ok(()) => return Ok(()),
+                Err(unwanted) => (unwanted.started, Ok(())),
+            },
+            ended => {
+                // The file need not wait for the abort.
+                drop(done);
+                (started, ended.map(drop))
+            }
+        };
+        let _late = timeout(ABORT_TIMEOUT, self.abort_upload(writer, unwanted)).await;
+        result
     }
 }
 

@@ -87,7 +87,14 @@ impl Rig {
         });
         let shutdown = Shutdown::new();
         let told = sources.clone();
-        let engine = Engine::new(store.clone(), told, metrics.clone(), on_stale, &shutdown);
+        let engine = Engine::new(
+            store.clone(),
+            told,
+            metrics.clone(),
+            dir.path(),
+            on_stale,
+            &shutdown,
+        );
         forebay_worker::maintenance::start(engine.clone(), &shutdown);
         let local = Arc::new(LocalSession::new(engine.clone()));
         Rig {

@@ -56,6 +56,7 @@ pub struct S3Server {
     address: SocketAddr,
     faults: Arc<Faults>,
     counters: Arc<Counters>,
+    uploads: Arc<Uploads>,
     /// Each connection has a clone.
     connections: Arc<()>,
     stop: Option<oneshot::Sender<()>>,
@@ -80,11 +81,12 @@ impl S3Server {
     ) -> io::Result<S3Server> {
         let faults = Arc::new(Faults::default());
         let counters = Arc::new(Counters::default());
+        let uploads = Arc::new(Uploads::default());
         let mut service = S3ServiceBuilder::new(Service {
             backend,
             faults: Arc::clone(&faults),
             counters: Arc::clone(&counters),
-            uploads: Uploads::default(),
+            uploads: Arc::clone(&uploads),
         });
         if let Some(Credentials {
             access_key,
@@ -142,6 +144,7 @@ impl S3Server {
             address,
             faults,
             counters,
+            uploads,
             connections,
             stop: Some(stop),
             thread: Some(thread),
@@ -156,6 +159,11 @@ impl S3Server {
     /// What it was asked for so far.
     pub fn stats(&self) -> Stats {
         self.counters.stats()
+    }
+
+    /// Multipart uploads that were neither completed nor aborted.
+    pub fn incomplete_uploads(&self) -> usize {
+        self.uploads.incomplete()
     }
 
     /// Whether no client is connected, so that no request is under way.

@@ -29,7 +29,7 @@ pub(super) struct Service {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) faults: Arc<Faults>,
     pub(super) counters: Arc<Counters>,
-    pub(super) uploads: Uploads,
+    pub(super) uploads: Arc<Uploads>,
 }
 
 impl Service {

@@ -43,6 +43,10 @@ impl Uploads {
             .is_some()
     }
 
+    pub(super) fn incomplete(&self) -> usize {
+        self.started.lock().len()
+    }
+
     /// Ends an upload.
     pub(super) fn take(&self, id: &str) -> Option<Upload> {
         self.started.lock().remove(id)

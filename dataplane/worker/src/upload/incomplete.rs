@@ -1,0 +1,161 @@
+//! Aborts the multipart uploads that nobody will complete, because stores keep and bill their parts.
+//!
+//! Each upload has a record in the data directory before its first part is sent. Whoever works on the upload holds
+//! a lock on that file. An unlocked record was left by a killed process, a cancelled call or a failed abort.
+
+use super::writer_of;
+use crate::{engine::Engine, pending::table::random_id, source::from_ufs};
+use forebay_client::Result;
+use forebay_proto::v1::UploadRecord;
+use forebay_types::MountId;
+use forebay_ufs::{StoreWriter, Upload};
+use prost::Message as _;
+use std::{
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::sleep;
+
+/// How often unlocked records are looked for.
+const INTERVAL: Duration = Duration::from_mins(5);
+/// How long an abort is retried.
+const MAX_AGE: Duration = Duration::from_hours(7 * 24);
+
+/// An upload under way. If it is dropped before [`Engine::end_upload`], it is aborted later.
+pub(super) struct Incomplete {
+    pub(super) upload: Upload,
+    /// `None`: the disk did not take it.
+    record: Option<(PathBuf, File)>,
+}
+
+fn write_record(dir: &Path, record: &UploadRecord) -> io::Result<(PathBuf, File)> {
+    fs::create_dir_all(dir)?;
+    let path = dir.join(format!("{:016x}", random_id()));
+    let mut file = File::create_new(&path)?;
+    file.lock()?;
+    file.write_all(&record.encode_to_vec())?;
+    Ok((path, file))
+}
+
+/// The record in a file that nobody has locked. Deletes one that is too old.
+fn abandoned(path: &Path) -> Option<UploadRecord> {
+    let file = File::open(path).ok()?;
+    file.try_lock().ok()?;
+    let age = file.metadata().ok()?.modified().ok()?.elapsed();
+    let record = UploadRecord::decode(&fs::read(path).ok()?[..]);
+    if age.is_ok_and(|age| age > MAX_AGE) {
+        fs::remove_file(path).ok()?;
+    }
+    // An empty one is about to be locked.
+    record.ok().filter(|record| !record.id.is_empty())
+}
+
+impl Engine {
+    pub(super) async fn start_upload(
+        &self,
+        writer: &dyn StoreWriter,
+        mount: MountId,
+        key: &[u8],
+    ) -> Result<Incomplete> {
+        let uri = self.written(mount).await?.spec().uri.clone();
+        let upload = writer
+            .create_upload(key)
+            .await
+            .map_err(|error| from_ufs(&error))?;
+        let record = UploadRecord {
+            mount: mount.0,
+            uri,
+            key: upload.key.clone(),
+            id: upload.id.clone(),
+        };
+        let dir = self.upload_records.clone();
+        let written = self.disk.run(move || write_record(&dir, &record)).await;
+        // On a full disk, uploads are what frees space.
+        let record = written
+            .inspect_err(|error| tracing::warn!(%error, "cannot record an upload"))
+            .ok();
+        Ok(Incomplete { upload, record })
+    }
+
+    /// To be called when the store has completed or aborted the upload.
+    pub(super) async fn end_upload(&self, ended: Incomplete) {
+        if let Some((path, _lock)) = ended.record {
+            self.remove_record(path).await;
+        }
+    }
+
+    pub(super) async fn abort_upload(&self, writer: &dyn StoreWriter, failed: Incomplete) {
+        match writer.abort_upload(&failed.upload).await {
+            Ok(()) => self.end_upload(failed).await,
+            Err(error) => {
+                tracing::warn!(%error, key = %failed.upload.key.escape_ascii(), "cannot abort a failed upload; retrying later");
+            }
+        }
+    }
+
+    async fn remove_record(&self, path: PathBuf) {
+        // One that stays causes a needless abort.
+        let _ = self.disk.run(move || fs::remove_file(path)).await;
+    }
+
+    /// Never ends. To be called once the topology is known.
+    pub(crate) async fn abort_abandoned_uploads(self: Arc<Self>) {
+        loop {
+            let dir = self.upload_records.clone();
+            let find = move || -> Vec<_> {
+                let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+                entries
+                    .filter_map(|entry| Some((entry.path(), abandoned(&entry.path())?)))
+                    .collect()
+            };
+            for (path, record) in self.disk.blocking(find).await {
+                let Some((mount, _)) = self.mounted_again(&record.uri, MountId(record.mount))
+                else {
+                    continue;
+                };
+                let upload = Upload {
+                    key: record.key,
+                    id: record.id,
+                    mark: String::new(),
+                };
+                let abort = async {
+                    let store = self.written(mount).await?.store().await?;
+                    writer_of(&*store)?
+                        .abort_upload(&upload)
+                        .await
+                        .map_err(|error| from_ufs(&error))
+                };
+                match abort.await {
+                    Ok(()) => self.remove_record(path).await,
+                    Err(error) => {
+                        tracing::warn!(%error, key = %upload.key.escape_ascii(), "cannot abort an abandoned upload; retrying later");
+                    }
+                }
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upload_is_abandoned_only_when_its_owner_is_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let record = UploadRecord {
+            id: "1".to_owned(),
+            ..UploadRecord::default()
+        };
+        let (path, owner) = write_record(dir.path(), &record).unwrap();
+        owner.set_modified(std::time::UNIX_EPOCH).unwrap();
+        assert_eq!(abandoned(&path), None);
+        drop(owner);
+        assert_eq!(abandoned(&path), Some(record));
+        assert!(!path.exists(), "an old one is tried for the last time");
+    }
+}
