@@ -3,14 +3,16 @@
 use crate::{args::ClusterArgs, failure::Failure};
 use bytes::Bytes;
 use forebay_client::Master;
+use forebay_fuse::fs::{MASTER_XATTR, ROOT_XATTR};
 use forebay_rpc::Dialer;
+use forebay_service::mount_table::MountTable;
 use forebay_types::{Addresses, Code};
 use forebay_vfs::{Namespace, Resolved};
 use rustix::{fs::getxattr, io::Errno};
 use std::{
     ffi::OsStr,
-    fmt::Write,
-    os::unix::{ffi::OsStrExt, fs::MetadataExt},
+    fmt::{Display, Write},
+    os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
 };
 
@@ -59,13 +61,20 @@ impl Target {
     }
 
     fn through_mount(dialer: &Dialer, local: &Path) -> Result<Target, Failure> {
-        let addresses = xattr(local, forebay_fuse::fs::MASTER_XATTR)?;
+        // What is missing is reported by the command, unless that is about files which the mount does not show.
+        let path = full(local);
+        let local = path
+            .ancestors()
+            .find(|above| !matches!(above.try_exists(), Ok(false)))
+            .unwrap_or(&path);
+        let missing = path.strip_prefix(local).unwrap_or(Path::new(""));
+        let addresses = xattr(local, MASTER_XATTR).or_else(|_| xattr(&path, MASTER_XATTR))?;
         let addresses: Addresses = String::from_utf8_lossy(&addresses)
             .parse()
             .map_err(|why| Failure::run(format!("{}: {why}", local.display())))?;
         Ok(Target {
             master: Master::new(dialer, addresses),
-            path: below_mount(local)?,
+            path: join_path(cluster_path(local)?, missing),
         })
     }
 
@@ -90,19 +99,19 @@ impl Target {
     }
 }
 
-/// The path of `local` within its mount: what remains below the highest directory on the same
-/// device.
-fn below_mount(local: &Path) -> Result<Bytes, Failure> {
-    let fail = |error| Failure::run(format!("{}: {error}", full(local).display()));
-    let real = local.canonicalize().map_err(fail)?;
-    let device = real.metadata().map_err(fail)?.dev();
-    let root = real
-        .ancestors()
-        .take_while(|dir| dir.metadata().is_ok_and(|meta| meta.dev() == device))
-        .last()
-        .unwrap_or(&real);
-    let below = real.strip_prefix(root).unwrap_or(&real);
-    Ok(join(b"/", below.as_os_str().as_bytes()))
+/// The path of `local` in the cluster's tree. A mount may show a part of the tree, and a bind mount a part of that.
+fn cluster_path(local: &Path) -> Result<Bytes, Failure> {
+    let fail = |why: &dyn Display| Failure::run(format!("{}: {why}", local.display()));
+    let real = local.canonicalize().map_err(|error| fail(&error))?;
+    let below = MountTable::read()?.path_on_device(&real);
+    let below =
+        below.ok_or_else(|| fail(&"its mount is not in the mount table: use --master ADDRESS"))?;
+    Ok(join_path(xattr(local, ROOT_XATTR)?.into(), &below))
+}
+
+fn join_path(parent: Bytes, below: &Path) -> Bytes {
+    let names = below.iter().filter(|name| *name != "/");
+    names.fold(parent, |path, name| join(&path, name.as_bytes()))
 }
 
 fn xattr(path: &Path, name: &str) -> Result<Vec<u8>, Failure> {

@@ -52,6 +52,8 @@ const IDLE_BACKINGS: usize = 16_384;
 /// The extended attribute of every inode that names the masters, so that a program finds the cluster
 /// through a mount.
 pub const MASTER_XATTR: &str = "user.forebay.master";
+/// The same for the directory of the cluster's tree that the mount shows.
+pub const ROOT_XATTR: &str = "user.forebay.root";
 
 /// The file system. `B` is what keeps a backing file registered with the kernel.
 pub struct Fs<B> {
@@ -396,6 +398,9 @@ impl<B: Backing> Fs<B> {
     pub fn getxattr(&self, name: &[u8]) -> Result<String> {
         if name == MASTER_XATTR.as_bytes() {
             return Ok(self.namespace().masters().to_string());
+        }
+        if name == ROOT_XATTR.as_bytes() {
+            return Ok(self.root.to_string());
         }
         Err(Failure::new(Failure::NO_DATA, "no such attribute"))
     }

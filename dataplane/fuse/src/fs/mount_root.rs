@@ -48,7 +48,7 @@ impl fmt::Display for MountRoot {
             return f.write_str("/");
         }
         let mut names = self.path.iter();
-        names.try_for_each(|name| write!(f, "/{}", name.as_bytes().escape_ascii()))
+        names.try_for_each(|name| write!(f, "/{}", String::from_utf8_lossy(name.as_bytes())))
     }
 }
 

@@ -379,3 +379,12 @@ fn opening_with_o_trunc_sets_the_time() {
     program.run("while os.stat('stamp').st_ino >> 63: pass");
     program.run("write('stamp', b''); assert os.stat('stamp').st_mtime > 1");
 }
+
+#[test]
+fn a_command_finds_its_path_through_a_volume() {
+    let node = Node::start();
+    let at = writable_volume(&node, "through");
+    Program::start(&at).run("write('file', b'content')");
+    let cat = Forebay::new("fs").unwrap().arg("cat").arg(at.join("file"));
+    assert_eq!(cat.output().unwrap(), "content");
+}
