@@ -7,6 +7,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "worker",
         "host",
         "write_back",
+        "unsent",
         "certificates",
     ]
     .map(|n| format!("proto/forebay/v1/{n}.proto"));

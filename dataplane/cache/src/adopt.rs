@@ -7,13 +7,12 @@ use crate::{
     tier::{Tier, device},
 };
 use forebay_kv::Batch;
-use forebay_types::{FileId, MountId, Name, PAGE_SIZE, page::page_count};
+use forebay_types::{FileId, MountId, PAGE_SIZE, page::page_count};
 use std::{
     collections::hash_map::Entry,
     fs::File,
     io,
     os::unix::fs::{FileExt as _, MetadataExt as _},
-    path::PathBuf,
     sync::Arc,
 };
 
@@ -68,15 +67,6 @@ impl Store {
             self.clean_up(file.retire().as_slice());
         }
         adopted
-    }
-
-    /// Keeps content of [`Store::create_draft`] that no under store would take for a week, under a name; returns its path.
-    pub fn rescue(&self, content: &File, name: &Name) -> Result<PathBuf, Error> {
-        let mut tiers = self.tiers.iter();
-        let tier = tiers.find(|tier| tier.device().is_beside(content));
-        let tier = tier.ok_or(Error::NoSpace(0))?;
-        let kept = tier.device().rescue(content, name.as_bytes());
-        kept.map_err(|error| tier.fail(error, 0))
     }
 
     fn complete(

@@ -26,6 +26,7 @@ mod status;
 mod store;
 mod tenant;
 mod tier;
+mod unsent;
 
 pub use account::{HomeRule, MountBytes};
 pub use config::{PolicyKind, StoreConfig, TierConfig};
@@ -35,3 +36,4 @@ pub use pending::{ContentId, Pending};
 pub use status::{Counters, TierStatus};
 pub use store::Store;
 pub use tenant::{ReachedLimits, TenantConfig};
+pub use unsent::Unsent;

@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// The tiers on the file system of `content`.
-    fn beside(&self, content: &File) -> impl Iterator<Item = &Arc<Tier>> {
+    pub(crate) fn beside(&self, content: &File) -> impl Iterator<Item = &Arc<Tier>> {
         let tiers = self.tiers.iter();
         tiers.filter(|tier| tier.device().is_beside(content))
     }

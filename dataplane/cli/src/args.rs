@@ -417,8 +417,12 @@ pub(crate) enum FsCommand {
     Unpin(PathArgs),
     /// Synchronize metadata with the under store now
     Sync(SyncArgs),
-    /// List keys of under stores that cannot be represented as files
+    /// List files that could not be uploaded, and keys that cannot be represented as files
     Problems(ProblemsArgs),
+    /// Upload the unsent files at or below a path (see 'problems')
+    Retry(PathArgs),
+    /// Delete unsent files for good (see 'problems')
+    Discard(DiscardArgs),
     /// Upload a local file to a writable mount; needs --master
     Put(PutArgs),
     /// Create a directory in a writable mount; needs --master
@@ -556,7 +560,16 @@ pub(crate) struct ProblemsArgs {
     /// Any path inside a mount of the cluster
     #[arg(default_value = ".")]
     pub(crate) path: OsString,
-    /// Maximum number of keys to print
+    /// Maximum number of files, and of keys, to print
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub(crate) limit: u64,
+}
+
+#[derive(Args)]
+pub(crate) struct DiscardArgs {
+    /// Path inside a mount, or path in the cluster's tree with --master
+    pub(crate) path: OsString,
+    /// Also delete the unsent files below the path
+    #[arg(short, long)]
+    pub(crate) recursive: bool,
 }

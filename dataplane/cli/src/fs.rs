@@ -2,6 +2,7 @@
 
 mod ahead;
 mod cat;
+mod discard;
 mod du;
 mod editor;
 mod find;
@@ -16,9 +17,11 @@ mod mv;
 mod pin;
 mod problems;
 mod put;
+mod retry;
 mod rm;
 mod stat;
 mod sync;
+mod unsent;
 
 use crate::{
     args::{FsArgs, FsCommand},
@@ -54,6 +57,8 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Pin(a) => pin::run(&at(&a.path)?, true, json).await,
         FsCommand::Unpin(a) => pin::run(&at(&a.path)?, false, json).await,
         FsCommand::Sync(a) => sync::run(&at(&a.path)?, a.recursive, json).await,
-        FsCommand::Problems(a) => problems::run(&at(&a.path)?, a.limit, json).await,
+        FsCommand::Problems(a) => problems::run(dialer, &at(&a.path)?, a.limit, json).await,
+        FsCommand::Retry(a) => retry::run(dialer, &at(&a.path)?, json).await,
+        FsCommand::Discard(a) => discard::run(dialer, &at(&a.path)?, a.recursive, json).await,
     }
 }

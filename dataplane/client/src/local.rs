@@ -3,7 +3,7 @@
 use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, FileRef, Fingerprint, MountId, Name};
+use forebay_types::{Code, FileRef, Fingerprint, MountId};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
 
@@ -159,7 +159,12 @@ pub trait LocalWorker: Send + Sync + 'static {
     }
 
     /// Keeps content that the under store would not take on this node for a week, and returns its path.
-    async fn rescue(&self, _content: Arc<File>, _name: Name) -> Result<PathBuf> {
+    async fn rescue(
+        &self,
+        _content: Arc<File>,
+        _record: DraftRecord,
+        _reason: String,
+    ) -> Result<PathBuf> {
         Err(cannot_write())
     }
 

@@ -5,8 +5,8 @@
 //! is reopened.
 
 use crate::{
-    Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader, Result,
-    StreamEvent, Upload,
+    DraftRecord, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader,
+    Result, StreamEvent, Upload,
     call::backoff,
     seqpacket::{MAX_PACKET, Packet, Socket},
 };
@@ -14,10 +14,10 @@ use async_trait::async_trait;
 use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
-    LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalRequest, LocalResponse,
-    LocalStream, LocalUpload, local_request::Call,
+    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalRequest, LocalRescue,
+    LocalResponse, LocalStream, LocalUpload, local_request::Call,
 };
-use forebay_types::{Code, FileRef, Fingerprint, MountId, Name};
+use forebay_types::{Code, FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
@@ -438,9 +438,25 @@ impl LocalWorker for SocketWorker {
         self.call(call, Some(&content)).await.map(drop)
     }
 
-    async fn rescue(&self, content: Arc<File>, name: Name) -> Result<PathBuf> {
-        let call = Call::Rescue(Bytes::copy_from_slice(name.as_bytes()));
-        let (response, _) = self.call_again(call, Some(&content)).await?;
+    async fn rescue(
+        &self,
+        content: Arc<File>,
+        record: DraftRecord,
+        reason: String,
+    ) -> Result<PathBuf> {
+        let file = DraftRow::from(record);
+        let by_name = Call::RescueName(file.name.clone().unwrap_or_default());
+        let call = Call::Rescue(LocalRescue {
+            file: Some(file),
+            reason,
+        });
+        let (response, _) = match self.call_again(call, Some(&content)).await {
+            // The worker is upgraded later.
+            Err(error) if error.code == Code::Unsupported => {
+                self.call_again(by_name, Some(&content)).await
+            }
+            answer => answer,
+        }?;
         Ok(OsString::from_vec(response.path.into()).into())
     }
 

@@ -1,5 +1,6 @@
 use forebay_proto::v1::{
-    replication_client::ReplicationClient, worker_data_client::WorkerDataClient,
+    replication_client::ReplicationClient, unsent_client::UnsentClient,
+    worker_data_client::WorkerDataClient,
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_types::Address;
@@ -32,6 +33,11 @@ impl WorkerPool {
     /// The same for replicas of dirty files.
     pub fn replication(&self, address: &Address) -> ReplicationClient<Channel> {
         ReplicationClient::new(self.channel(address))
+    }
+
+    /// The same for files that could not be uploaded.
+    pub fn unsent(&self, address: &Address) -> UnsentClient<Channel> {
+        UnsentClient::new(self.channel(address))
     }
 
     fn channel(&self, address: &Address) -> Channel {

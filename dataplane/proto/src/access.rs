@@ -21,7 +21,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
     match caller {
         // People act through a master: with `kubectl exec`.
         Principal::Master { .. } => match service {
-            "Raft" | "Admin" | "Metadata" | "WorkerData" => true,
+            "Raft" | "Admin" | "Metadata" | "WorkerData" | "Unsent" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             _ => false,
@@ -56,7 +56,7 @@ mod tests {
 
     /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
     /// hosts, O: the operator, -: everybody.
-    const TABLE: [(&str, &str); 18] = [
+    const TABLE: [(&str, &str); 19] = [
         ("/Admin/", "M O"),
         ("/Certificates/", "-"),
         ("/FuseHost/", ""),
@@ -69,6 +69,7 @@ mod tests {
         ("/Registry/Register", "W"),
         ("/Registry/Topology", "M W N"),
         ("/Replication/", "W"),
+        ("/Unsent/", "M"),
         ("/WriteBack/Dirty", "M N"),
         ("/WriteBack/Publish", "W"),
         ("/WorkerData/Read", "M W N"),

@@ -37,6 +37,14 @@ pub fn caller<T>(request: &Request<T>) -> Option<&Principal> {
     }
 }
 
+/// The caller, for the audit log.
+pub fn caller_name<T>(request: &Request<T>) -> String {
+    caller(request).map_or(
+        "somebody without a certificate".to_owned(),
+        ToString::to_string,
+    )
+}
+
 #[derive(Debug)]
 pub(crate) struct Connection {
     stream: Stream,

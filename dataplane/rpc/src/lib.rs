@@ -17,7 +17,7 @@ mod server;
 mod transport;
 pub mod unix;
 
-pub use connection::caller;
+pub use connection::{caller, caller_name};
 pub use dialer::Dialer;
 pub use guard::Rule;
 pub use identity::{Certificate, CertificateError, Identity};

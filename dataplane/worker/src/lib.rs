@@ -20,7 +20,10 @@ use forebay_kv::Error as KvError;
 use forebay_kv_rocksdb::RocksKv;
 use forebay_proto::{
     access::may_call,
-    v1::{replication_server::ReplicationServer, worker_data_server::WorkerDataServer},
+    v1::{
+        replication_server::ReplicationServer, unsent_server::UnsentServer,
+        worker_data_server::WorkerDataServer,
+    },
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE, Server};
 use forebay_service::{Shutdown, data_dir::DataDir, http};
@@ -28,7 +31,7 @@ use forebay_types::Address;
 use forebay_ufs::UnderStores;
 use futures::{FutureExt as _, future::BoxFuture};
 use metrics::{Metrics, dirty::DirtyGauges};
-use pending::{holder::ReplicationService, recovery::Recovery};
+use pending::{holder::ReplicationService, recovery::Recovery, unsent::UnsentService};
 use prometheus_client::registry::Registry;
 use registration::{
     Registration,
@@ -134,7 +137,11 @@ impl Worker {
                 dialer.transport().clone(),
             ));
             let routes = Routes::new(service.max_decoding_message_size(MAX_MESSAGE))
-                .add_service(ReplicationServer::new(ReplicationService(engine.clone())));
+                .add_service(ReplicationServer::new(ReplicationService(engine.clone())))
+                .add_service(UnsentServer::new(UnsentService {
+                    engine: engine.clone(),
+                    master: master.clone(),
+                }));
             server
                 .guarded(may_call)
                 .serve(routes, LAST_STREAMS, shutdown);

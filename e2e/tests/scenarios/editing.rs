@@ -9,7 +9,7 @@ use forebay_testkit::s3::{Effect, Fault, Op};
 use std::fs;
 
 /// The one line of a command that fails.
-fn refusal(world: &World, args: &[&str]) -> String {
+pub(crate) fn refusal(world: &World, args: &[&str]) -> String {
     let output = world.fs_at_master(args).run().unwrap();
     let line = String::from_utf8(output.stderr).unwrap();
     assert!(

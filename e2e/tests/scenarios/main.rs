@@ -30,4 +30,5 @@ mod store_faults;
 mod streaming;
 mod world;
 mod write_back;
+mod write_faults;
 mod writing;

@@ -491,7 +491,7 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     let kept = || {
         let unsent = fs::read_dir(store.world.dir.path().join("cache/unsent"));
         let dirs = unsent.into_iter().flatten().map(|dir| dir.unwrap().path());
-        let files = dirs.flat_map(|dir| fs::read_dir(dir).unwrap());
+        let files = dirs.flat_map(fs::read_dir).flatten();
         let files = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
         let mut files: Vec<_> = files.collect();
         files.sort();

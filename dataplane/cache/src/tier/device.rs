@@ -3,7 +3,7 @@
 //! Layout: `tier.id` (the identity, locked while a store uses the tier), `files/<2
 //! hex>/<inode>.<version>`, spread over 256 directories by the low byte of the inode,
 //! `pending/<number>` and `pending/<number>.record` for what an under store does not have yet, and
-//! `unsent/<random>/<name>` for what no under store would take.
+//! `unsent/` for what no under store would take.
 
 use crate::{
     pending::Pending,
@@ -16,25 +16,17 @@ use rustix::{
     path::Arg,
 };
 use std::{
-    ffi::OsStr,
     fs::File,
-    io::{self, Read, Seek as _, Write},
+    io::{self, Read, Write},
     os::fd::{AsFd, AsRawFd, OwnedFd},
-    os::unix::{
-        ffi::OsStrExt as _,
-        fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
-    },
+    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    time::{Duration, SystemTime},
 };
 
 const IDENTITY: &str = "tier.id";
 const PENDING: &str = "pending";
-const UNSENT: &str = "unsent";
 /// Extension of the record beside a pending file.
 const RECORD: &str = "record";
-/// How long content stays that no under store would take.
-const UNSENT_FOR: Duration = Duration::from_hours(7 * 24);
 
 /// An open tier directory.
 #[derive(Debug)]
@@ -88,7 +80,7 @@ fn parse_name(name: &str) -> Option<FileId> {
     (format!("{}.{}", id.ino, id.version) == name).then_some(id)
 }
 
-fn make_dir(dir: &Path, recursive: bool) -> io::Result<()> {
+pub(crate) fn make_dir(dir: &Path, recursive: bool) -> io::Result<()> {
     match std::fs::DirBuilder::new()
         .mode(0o700)
         .recursive(recursive)
@@ -99,7 +91,7 @@ fn make_dir(dir: &Path, recursive: bool) -> io::Result<()> {
     }
 }
 
-fn random() -> io::Result<u64> {
+pub(crate) fn random() -> io::Result<u64> {
     let mut bytes = [0; 8];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     Ok(u64::from_ne_bytes(bytes))
@@ -245,29 +237,6 @@ impl Device {
     /// Gives a file of [`Device::create_unnamed`] a name. Fails if there is one already.
     pub(crate) fn link(&self, file: &File, id: FileId) -> io::Result<()> {
         Ok(give_name(file, &self.files, name(id))?)
-    }
-
-    /// Gives a file of [`Device::create_unnamed`] a name for people to find, and returns its path. Deletes those whose
-    /// time is over.
-    pub(crate) fn rescue(&self, mut file: &File, name: &[u8]) -> io::Result<PathBuf> {
-        let unsent = self.dir.join(UNSENT);
-        make_dir(&unsent, false)?;
-        let dir = unsent.join(format!("{:016x}", random()?));
-        make_dir(&dir, false)?;
-        let now = std::fs::metadata(&dir)?.modified()?;
-        if let Err(error) = delete_before(&unsent, now - UNSENT_FOR) {
-            tracing::warn!(%error, dir = %unsent.display(), "old files cannot be deleted");
-        }
-        let path = dir.join(OsStr::from_bytes(name));
-        match give_name(file, fs::CWD, &path) {
-            Err(Errno::NOENT) => {
-                file.rewind()?;
-                io::copy(&mut file, &mut File::create_new(&path)?)?;
-            }
-            linked => linked?,
-        }
-        File::open(&path)?.sync_all()?;
-        Ok(path)
     }
 
     /// Gives a file of [`Device::create_unnamed`] a name, unless it has one, and replaces the record beside it.
@@ -423,23 +392,12 @@ impl Device {
 
 /// Gives a file of [`Device::create_unnamed`] a name. `NOENT`: it cannot get one. It had one, on a file system that cannot
 /// create files without; or a former worker has created it, whose pod had a mount of its own.
-fn give_name(file: &File, dir: impl AsFd, path: impl Arg) -> Result<(), Errno> {
+pub(crate) fn give_name(file: &File, dir: impl AsFd, path: impl Arg) -> Result<(), Errno> {
     let descriptor = format!("/proc/self/fd/{}", file.as_raw_fd());
     match fs::linkat(fs::CWD, descriptor, dir, path, AtFlags::SYMLINK_FOLLOW) {
         Err(Errno::XDEV) => Err(Errno::NOENT),
         linked => linked,
     }
-}
-
-/// Deletes the directories in `dir` that were made before a time.
-fn delete_before(dir: &Path, time: SystemTime) -> io::Result<()> {
-    for entry in std::fs::read_dir(dir)? {
-        let entry = entry?;
-        if entry.metadata()?.modified()? < time {
-            std::fs::remove_dir_all(entry.path())?;
-        }
-    }
-    Ok(())
 }
 
 /// Copies a range to the same place of another file, in the kernel if possible.
@@ -529,33 +487,6 @@ mod tests {
         std::fs::rename(dir.path().join("away"), &path).unwrap();
         assert!(device.is_in_place());
         assert_eq!(device.reopen().unwrap().identity, device.identity);
-    }
-
-    #[test]
-    fn what_could_not_be_sent_is_found_again() {
-        let dir = tempfile::tempdir().unwrap();
-        let device = Device::open(&dir.path().join("tier")).unwrap();
-        let named = dir.path().join("named");
-        let unlinked = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&named)
-            .unwrap();
-        std::fs::remove_file(named).unwrap();
-        for mut file in [device.create_unnamed().unwrap(), unlinked] {
-            file.write_all(b"content").unwrap();
-            let path = device.rescue(&file, b"name").unwrap();
-            assert_eq!(path.file_name(), Some(OsStr::new("name")));
-            assert_eq!(std::fs::read(path).unwrap(), b"content");
-        }
-        let unsent = dir.path().join("tier").join(UNSENT);
-        let count = || std::fs::read_dir(&unsent).unwrap().count();
-        let now = std::fs::metadata(&unsent).unwrap().modified().unwrap();
-        delete_before(&unsent, now - UNSENT_FOR).unwrap();
-        assert_eq!(count(), 2);
-        delete_before(&unsent, now + UNSENT_FOR).unwrap();
-        assert_eq!(count(), 0);
     }
 
     #[test]

@@ -19,7 +19,7 @@ use forebay_proto::{
     convert::{mount_to_wire, refusal, requested_mount},
     v1::{self, admin_server::Admin, problems_response::Problem},
 };
-use forebay_rpc::{Dialer, caller};
+use forebay_rpc::{Dialer, caller_name};
 use forebay_service::audit::Entry;
 use forebay_types::{Address, Code};
 use futures::StreamExt;
@@ -241,7 +241,7 @@ impl Admin for AdminService {
         request: Request<Streaming<v1::BackupRequest>>,
     ) -> std::result::Result<Response<Self::BackupStream>, Status> {
         self.metrics.call("Backup");
-        let who = who(&request);
+        let who = caller_name(&request);
         let term = self.leadership.confirmed_term().await?;
         let cluster = term.cluster.clone();
         let asked = request.into_inner();
@@ -257,7 +257,7 @@ impl Admin for AdminService {
         request: Request<v1::AddMasterRequest>,
     ) -> std::result::Result<Response<v1::AddMasterResponse>, Status> {
         self.metrics.call("AddMaster");
-        let who = who(&request);
+        let who = caller_name(&request);
         let term = self.leadership.term().await?;
         let address = request.into_inner().address;
         let address =
@@ -274,7 +274,7 @@ impl Admin for AdminService {
         request: Request<v1::RemoveMasterRequest>,
     ) -> std::result::Result<Response<v1::RemoveMasterResponse>, Status> {
         self.metrics.call("RemoveMaster");
-        let who = who(&request);
+        let who = caller_name(&request);
         self.leadership.term().await?;
         let id = request.into_inner().id;
         let entry = Entry::new(who, "remove master", id);
@@ -299,7 +299,7 @@ impl Admin for AdminService {
         request: Request<v1::MountRequest>,
     ) -> std::result::Result<Response<v1::MountResponse>, Status> {
         self.metrics.call("Mount");
-        let who = who(&request);
+        let who = caller_name(&request);
         let spec = requested_mount(request.into_inner())?;
         let term = self.leadership.term().await?;
         if let Some((_, old)) = term.mounts.at(&spec.path)
@@ -320,7 +320,7 @@ impl Admin for AdminService {
         request: Request<v1::UnmountRequest>,
     ) -> std::result::Result<Response<v1::UnmountResponse>, Status> {
         self.metrics.call("Unmount");
-        let who = who(&request);
+        let who = caller_name(&request);
         let v1::UnmountRequest { path, force } = request.into_inner();
         let term = self.leadership.term().await?;
         if !force {
@@ -350,7 +350,7 @@ impl Admin for AdminService {
         request: Request<v1::AccessPolicy>,
     ) -> std::result::Result<Response<v1::SetAccessPolicyResponse>, Status> {
         self.metrics.call("SetAccessPolicy");
-        let who = who(&request);
+        let who = caller_name(&request);
         let _turn = self.policy_turn.lock().await;
         let term = self.leadership.confirmed_term().await?;
         let meta = term.namespace.meta();
@@ -367,7 +367,7 @@ impl Admin for AdminService {
         let term = self.leadership.confirmed_term().await?;
         let done = term
             .volume_jobs
-            .run(&term, who(&request), request.into_inner())
+            .run(&term, caller_name(&request), request.into_inner())
             .await?;
         Ok(Response::new(v1::VolumeJobProgress { done }))
     }
@@ -411,14 +411,6 @@ impl Admin for AdminService {
         let warmups = term.warmups.list()?;
         Ok(Response::new(v1::WarmupsResponse { warmups }))
     }
-}
-
-/// The caller, for the audit log.
-fn who<T>(request: &Request<T>) -> String {
-    caller(request).map_or(
-        "somebody without a certificate".to_owned(),
-        ToString::to_string,
-    )
 }
 
 fn explain(reason: ProblemReason) -> &'static str {

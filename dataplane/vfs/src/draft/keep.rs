@@ -185,15 +185,19 @@ impl Vfs {
     /// it is safe.
     pub async fn rescue(&self, draft: &Draft, failure: &(dyn fmt::Display + Sync)) -> bool {
         let (record, content) = draft.record();
-        let Some((_, name)) = record.place else {
+        if record.place.is_none() {
             return true;
-        };
+        }
         let file = record.key.escape_ascii();
-        let kept = async { self.writer()?.rescue(content, name).await };
+        let kept = async {
+            self.writer()?
+                .rescue(content, record.clone(), failure.to_string())
+                .await
+        };
         match kept.await {
             Ok(kept) => {
                 let kept = kept.display();
-                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week");
+                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week, see 'forebay fs problems'");
                 true
             }
             Err(error) => {

@@ -4,10 +4,10 @@ use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result, StreamEvent,
-    Upload,
+    DraftRecord, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result,
+    StreamEvent, Upload,
 };
-use forebay_types::{FileRef, Fingerprint, MountId, Name};
+use forebay_types::{FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 /// releases all its leases.
 #[derive(Debug)]
 pub struct LocalSession {
-    engine: Arc<Engine>,
+    pub(super) engine: Arc<Engine>,
     owner: u64,
     events: Mutex<Option<mpsc::Receiver<LeaseEvent>>>,
 }
@@ -89,8 +89,15 @@ impl LocalWorker for LocalSession {
         self.engine.adopt(content, file).await
     }
 
-    async fn rescue(&self, content: Arc<File>, name: Name) -> Result<PathBuf> {
-        self.engine.rescue(content, name).await
+    async fn rescue(
+        &self,
+        content: Arc<File>,
+        record: DraftRecord,
+        reason: String,
+    ) -> Result<PathBuf> {
+        self.engine
+            .rescue(content, record.into(), reason, false)
+            .await
     }
 
     fn release(&self, lease: LeaseId) {

@@ -4,18 +4,18 @@
 use super::local::LocalSession;
 use crate::engine::Engine;
 use anyhow::Context as _;
-use bytes::Bytes;
 use forebay_client::{
     DraftRecord, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result,
     StreamEvent, Upload,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1::{
-    self, LocalKeep, LocalRequest, LocalResponse, LocalStream, LocalUpload, local_request::Call,
+    self, DraftRow, LocalKeep, LocalRequest, LocalResponse, LocalStream, LocalUpload,
+    local_request::Call,
 };
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, MountId, Name};
+use forebay_types::{Code, FileRef, MountId};
 use futures::{StreamExt, poll, stream::FuturesUnordered};
 use prost::Message;
 use std::{
@@ -148,7 +148,17 @@ impl Connection {
             Some(Call::Keep(keep)) => self.keep(keep, passed).await,
             Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::Adopt(file)) => self.adopt(file, passed).await,
-            Some(Call::Rescue(name)) => self.rescue(name, passed).await,
+            Some(Call::Rescue(rescue)) => {
+                self.rescue(rescue.file.unwrap_or_default(), rescue.reason, passed)
+                    .await
+            }
+            Some(Call::RescueName(name)) => {
+                let file = DraftRow {
+                    name: Some(name),
+                    ..DraftRow::default()
+                };
+                self.rescue(file, String::new(), passed).await
+            }
             None => Err(Error::new(
                 Code::Unsupported,
                 "unknown call on the local socket",
@@ -252,9 +262,17 @@ impl Connection {
         Ok((LocalResponse::default(), None))
     }
 
-    async fn rescue(&self, name: Bytes, passed: Option<OwnedFd>) -> Result<Answer> {
-        let name = Name::new(name).map_err(|error| invalid(error.to_string()))?;
-        let path = self.session.rescue(content(passed)?, name).await?;
+    async fn rescue(
+        &self,
+        file: DraftRow,
+        reason: String,
+        passed: Option<OwnedFd>,
+    ) -> Result<Answer> {
+        let path = self
+            .session
+            .engine
+            .rescue(content(passed)?, file, reason, false)
+            .await?;
         let response = LocalResponse {
             path: path.into_os_string().into_vec().into(),
             ..LocalResponse::default()

@@ -9,11 +9,13 @@ pub(crate) mod holder;
 pub(crate) mod recovery;
 mod replicate;
 pub(crate) mod table;
+pub(crate) mod unsent;
 
 use crate::{
     engine::Engine,
     upload::{size, unreadable},
 };
+use bytes::Bytes;
 use forebay_cache::{ContentId, Pending};
 use forebay_client::{DraftRecord, Error, Keep, KeptDraft, Result};
 use forebay_proto::v1::PendingFile;
@@ -25,6 +27,13 @@ use table::{Entry, random_id};
 
 fn id_of(content: &File) -> Result<ContentId> {
     ContentId::of(content).map_err(|error| unreadable(&error))
+}
+
+/// The path of a key in the cluster's tree.
+fn path_of(mount_path: &str, key: &[u8]) -> Bytes {
+    [mount_path.trim_end_matches('/').as_bytes(), b"/", key]
+        .concat()
+        .into()
 }
 
 fn from_cache(error: &forebay_cache::Error) -> Error {
@@ -86,6 +95,7 @@ impl Engine {
         };
         [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
         row.since_ns = keep.since_ns;
+        row.mount_path.clone_from(&spec.path);
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
         {
@@ -229,9 +239,7 @@ impl Engine {
             } else if let Some(content) = self.open_pending(entry).await?.and_then(Arc::into_inner)
                 && let Some(record) = entry.row.file.clone().and_then(DraftRecord::read)
             {
-                let path = [path.trim_end_matches('/').as_bytes(), b"/", entry.key()]
-                    .concat()
-                    .into();
+                let path = path_of(&path, entry.key());
                 drafts.push(KeptDraft {
                     since_ns: entry.row.since_ns,
                     is_durable: entry.row.is_durable,

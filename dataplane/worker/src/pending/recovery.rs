@@ -195,7 +195,7 @@ impl Recovery {
         }
         if self.is_unmounted(orphan) {
             return self
-                .set_aside(content, record, "its under store was unmounted")
+                .set_aside(content, record, "its under store was unmounted", false)
                 .await;
         }
         // After a power cut, the size of a file can be right although its bytes are not.
@@ -211,21 +211,15 @@ impl Recovery {
                     content,
                     record,
                     "it differs from its other copies, which will be stored",
+                    true,
                 )
                 .await;
         }
-        let stored = self.upload(&content, orphan, record).await?;
-        let publish = || {
-            let (mut client, file) = (self.master.write_back(), DraftRow::from(stored.clone()));
-            async move { client.publish(file).await }
+        let stored = match orphan.uploaded.clone() {
+            None => engine.upload_or_beside(&content, record).await?,
+            stored => DraftRecord { stored, ..record },
         };
-        match self.master.retrying("publish", publish).await {
-            Err(error) if error.code.is_transient() => return Err(error),
-            Err(error) => {
-                tracing::warn!(%error, key = %stored.key.escape_ascii(), "a stored file appears with the next sync");
-            }
-            Ok(_) => {}
-        }
+        publish(&self.master, &stored).await?;
         engine.pending.lock().note_recovered(row.id);
         engine.forget_draft(content).await
     }
@@ -253,11 +247,52 @@ impl Recovery {
             .any(|holder| !holder.recovered.is_empty())
     }
 
-    /// Returns the record with what the under store has now.
-    async fn upload(
+    /// Moves a file to `unsent/`, and leaves its replicas to their holders.
+    async fn set_aside(
+        &self,
+        content: Arc<File>,
+        record: DraftRecord,
+        why: &str,
+        is_damaged: bool,
+    ) -> Result<()> {
+        if record.place.is_some() {
+            let kept = self
+                .engine
+                .rescue(
+                    content.clone(),
+                    record.clone().into(),
+                    why.to_owned(),
+                    is_damaged,
+                )
+                .await?;
+            tracing::error!(key = %record.key.escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
+        }
+        self.engine.pending.lock().incarnation = random_id();
+        self.engine.remove_pending(content).await
+    }
+}
+
+/// Tells the masters of a stored file. Fails only if it is worth trying again.
+pub(super) async fn publish(master: &Master, stored: &DraftRecord) -> Result<()> {
+    let publish = || {
+        let (mut client, file) = (master.write_back(), DraftRow::from(stored.clone()));
+        async move { client.publish(file).await }
+    };
+    match master.retrying("publish", publish).await {
+        Err(error) if error.code.is_transient() => return Err(error),
+        Err(error) => {
+            tracing::warn!(%error, key = %stored.key.escape_ascii(), "a stored file appears with the next sync");
+        }
+        Ok(_) => {}
+    }
+    Ok(())
+}
+
+impl Engine {
+    /// Uploads a file, under another name after a conflict. Returns the record with what the under store has now.
+    pub(super) async fn upload_or_beside(
         &self,
         content: &Arc<File>,
-        orphan: &Entry,
         mut record: DraftRecord,
     ) -> Result<DraftRecord> {
         let upload = |record: &DraftRecord| {
@@ -267,16 +302,12 @@ impl Recovery {
                 replaces: record.stored.clone(),
                 is_streamed: false,
             };
-            self.engine.upload(content.clone(), to)
+            self.upload(content.clone(), to)
         };
-        let stored = match orphan.uploaded.clone() {
-            Some(stored) => Ok(stored),
-            None => upload(&record).await,
-        };
-        record.stored = Some(match stored {
+        record.stored = Some(match upload(&record).await {
             Err(error) if error.code == Code::Stale => {
                 record = record.beside().ok_or(error)?;
-                tracing::warn!(kept = %record.key.escape_ascii(), "another program has changed a dirty file in the under store: both are kept");
+                tracing::warn!(kept = %record.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
                 upload(&record).await?
             }
             stored => stored?,
@@ -284,18 +315,6 @@ impl Recovery {
         Ok(record)
     }
 
-    /// Moves a file to `unsent/`, and leaves its replicas to their holders.
-    async fn set_aside(&self, content: Arc<File>, record: DraftRecord, why: &str) -> Result<()> {
-        if let Some((_, name)) = record.place {
-            let kept = self.engine.rescue(content.clone(), name).await?;
-            tracing::error!(key = %record.key.escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
-        }
-        self.engine.pending.lock().incarnation = random_id();
-        self.engine.remove_pending(content).await
-    }
-}
-
-impl Engine {
     /// Accepts no more dirty files, and waits until the under stores have all of them. Needs no master.
     pub(crate) async fn drain(&self) {
         self.pending.lock().is_draining = true;

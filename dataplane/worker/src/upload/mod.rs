@@ -9,13 +9,11 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{Error, Result, Upload};
-use forebay_types::{Code, FileRef, Fingerprint, MountId, Name, error::chain};
+use forebay_types::{Code, FileRef, Fingerprint, MountId, error::chain};
 use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
-use std::{
-    fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::PathBuf, sync::Arc, time::Duration,
-};
+use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::timeout,
@@ -86,14 +84,6 @@ impl Engine {
             .blocking(move || store.adopt(&content, id, mount))
             .await;
         adopted.map_err(|error| Error::new(error.code(), chain(&error)))
-    }
-
-    /// Gives content that could not be stored a name on this node.
-    pub(crate) async fn rescue(&self, content: Arc<File>, name: Name) -> Result<PathBuf> {
-        let store = self.store.clone();
-        let kept = self.disk.blocking(move || store.rescue(&content, &name));
-        kept.await
-            .map_err(|error| Error::new(error.code(), chain(&error)))
     }
 
     /// Stores the content of a file in an under store. What the store has already is no conflict: this or another process

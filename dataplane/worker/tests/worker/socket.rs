@@ -2,10 +2,11 @@
 
 use crate::support::{MIB, MOUNT, Rig, content, pread, put, until};
 use forebay_client::{
-    Ensured, LeaseEvent, LocalWorker, ReadAhead, RemoteReader, SocketWorker, Upload,
+    DraftRecord, Ensured, LeaseEvent, LocalWorker, ReadAhead, RemoteReader, SocketWorker, Upload,
 };
+use forebay_proto::v1::{Attr, DraftRow};
 use forebay_rpc::Dialer;
-use forebay_types::{Address, Code, FileRef, Name};
+use forebay_types::{Address, Code, FileRef};
 use forebay_ufs::memory::{MemStore, Operation};
 use std::{
     os::unix::fs::{FileExt, PermissionsExt},
@@ -144,7 +145,14 @@ async fn a_writer_in_another_process_stores_content_and_caches_it() {
     assert!(open.whole && store.reads().len() <= 3);
     assert_eq!(pread(&open, 5..12), &b"changed"[..]);
 
-    let name = Name::new("lost").unwrap();
-    let kept = client.rescue(written, name).await.unwrap();
+    let record = DraftRecord::read(DraftRow {
+        name: Some("lost".into()),
+        attr: Some(Attr::default()),
+        ..DraftRow::default()
+    });
+    let kept = client
+        .rescue(written, record.unwrap(), String::new())
+        .await
+        .unwrap();
     assert_eq!(std::fs::metadata(kept).unwrap().len(), 20 * MIB);
 }

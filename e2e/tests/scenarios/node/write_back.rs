@@ -329,17 +329,33 @@ fn unmounting_and_stopping_wait_for_dirty_files_and_say_so() {
 #[test]
 fn a_forced_unmount_sets_dirty_files_aside() {
     let (node, at) = start();
-    let _refusal = node.refuse_uploads("");
+    let refusal = node.refuse_uploads("");
     Program::start(&at).run("write('file', b'precious')");
     node.runtime
         .block_on(node.master.unmount("/ns/x", true))
         .unwrap();
     node.await_clean();
-    let unsent = node.cache(0, "unsent");
-    assert_eq!(
-        fs::read(unsent.join(&names(&unsent)[0]).join("file")).unwrap(),
-        b"precious"
-    );
+    refusal.lift();
+    let master = node
+        .playground
+        .role("master")
+        .next()
+        .unwrap()
+        .address
+        .as_ref()
+        .unwrap();
+    let retry = || {
+        Forebay::new("fs")
+            .unwrap()
+            .args(["--master", master, "retry", "/ns/x"])
+            .output()
+    };
+    let refused = retry().unwrap_err().to_string();
+    assert!(refused.contains("for writing at /ns/x again"), "{refused}");
+    node.mount("/ns/x", "x", &node.world.credentials.secret_key, "back")
+        .unwrap();
+    eventually("the worker knows the mount", PATIENCE, || retry().is_ok());
+    assert_eq!(node.object("file").unwrap(), b"precious");
 }
 
 #[test]

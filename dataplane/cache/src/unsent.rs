@@ -1,0 +1,152 @@
+//! Content that no under store would take: `unsent/<id>/<name>` on a tier, where people can find it, and
+//! `unsent/<id>.record`.
+
+use crate::{
+    Error, Store,
+    tier::device::{give_name, make_dir, random},
+};
+use forebay_types::Name;
+use rustix::{fs::CWD, io::Errno};
+use std::{
+    ffi::OsStr,
+    fs::{self, File},
+    io::{self, Seek as _, Write as _},
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime},
+};
+
+const UNSENT: &str = "unsent";
+const RECORD: &str = "record";
+/// Older files are deleted when another one is added.
+const MAX_AGE: Duration = Duration::from_hours(7 * 24);
+
+/// Content of [`Store::rescue`].
+#[derive(Debug)]
+pub struct Unsent {
+    dir: PathBuf,
+    pub path: PathBuf,
+    /// In bytes.
+    pub size: u64,
+    /// When it was rescued.
+    pub since: SystemTime,
+    /// What the caller has kept with it; empty if the disk did not take that.
+    pub record: Vec<u8>,
+}
+
+impl Unsent {
+    fn read(dir: PathBuf) -> Option<Unsent> {
+        let content = fs::read_dir(&dir).ok()?.next()?.ok()?;
+        Some(Unsent {
+            path: content.path(),
+            size: content.metadata().ok()?.len(),
+            since: dir.metadata().ok()?.modified().ok()?,
+            record: fs::read(dir.with_extension(RECORD)).unwrap_or_default(),
+            dir,
+        })
+    }
+
+    /// Deletes the content and its record.
+    pub fn remove(&self) -> io::Result<()> {
+        remove(&self.dir)
+    }
+}
+
+impl Store {
+    /// Keeps content of [`Store::create_draft`] for at least a week, under a name; returns its path.
+    pub fn rescue(&self, content: &File, name: &Name, record: &[u8]) -> Result<PathBuf, Error> {
+        let tier = self.beside(content).next().ok_or(Error::NoSpace(0))?;
+        add(&tier.dir.join(UNSENT), content, name.as_bytes(), record)
+            .map_err(|error| tier.fail(error, 0))
+    }
+
+    /// The ids of all rescued content on tiers that can be read.
+    pub fn unsent_ids(&self) -> Vec<u64> {
+        let dirs = self
+            .tiers
+            .iter()
+            .flat_map(|tier| fs::read_dir(tier.dir.join(UNSENT)));
+        let id = |entry: fs::DirEntry| u64::from_str_radix(entry.file_name().to_str()?, 16).ok();
+        dirs.flatten().flatten().filter_map(id).collect()
+    }
+
+    /// `None`: it was removed.
+    pub fn unsent(&self, id: u64) -> Option<Unsent> {
+        let mut tiers = self.tiers.iter();
+        tiers.find_map(|tier| Unsent::read(dir_of(&tier.dir.join(UNSENT), id)))
+    }
+}
+
+fn dir_of(unsent: &Path, id: u64) -> PathBuf {
+    unsent.join(format!("{id:016x}"))
+}
+
+fn add(unsent: &Path, mut content: &File, name: &[u8], record: &[u8]) -> io::Result<PathBuf> {
+    make_dir(unsent, false)?;
+    let dir = dir_of(unsent, random()?);
+    make_dir(&dir, false)?;
+    if let Err(error) = remove_before(unsent, dir.metadata()?.modified()? - MAX_AGE) {
+        tracing::warn!(%error, dir = %unsent.display(), "old files cannot be deleted");
+    }
+    let path = dir.join(OsStr::from_bytes(name));
+    match give_name(content, CWD, &path) {
+        Err(Errno::NOENT) => {
+            content.rewind()?;
+            io::copy(&mut content, &mut File::create_new(&path)?)?;
+        }
+        linked => linked?,
+    }
+    File::open(&path)?.sync_all()?;
+    // Last, so that only complete content has one.
+    let recorded = File::create(dir.with_extension(RECORD)).and_then(|mut file| {
+        file.write_all(record)?;
+        file.sync_all()
+    });
+    if let Err(error) = recorded {
+        tracing::warn!(%error, path = %path.display(), "cannot record where an unsent file belongs");
+    }
+    Ok(path)
+}
+
+fn remove(dir: &Path) -> io::Result<()> {
+    // There may be none.
+    let _ = fs::remove_file(dir.with_extension(RECORD));
+    fs::remove_dir_all(dir)
+}
+
+fn remove_before(unsent: &Path, time: SystemTime) -> io::Result<()> {
+    for entry in fs::read_dir(unsent)? {
+        let path = entry?.path();
+        if path.extension().is_none() && path.metadata()?.modified()? < time {
+            remove(&path)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tier::device::Device;
+
+    #[test]
+    fn what_could_not_be_sent_is_found_again_for_a_week() {
+        let dir = tempfile::tempdir().unwrap();
+        let (device, unsent) = (Device::open(dir.path()).unwrap(), dir.path().join(UNSENT));
+        let unlinked = tempfile::NamedTempFile::new_in(&dir).unwrap().into_file();
+        for mut file in [device.create_unnamed().unwrap(), unlinked] {
+            file.write_all(b"content").unwrap();
+            let path = add(&unsent, &file, b"name", b"record").unwrap();
+            assert!(path.ends_with("name"));
+            let found = Unsent::read(path.parent().unwrap().to_owned()).unwrap();
+            assert_eq!(fs::read(found.path).unwrap(), b"content");
+            assert_eq!(found.record, b"record");
+        }
+        let count = || fs::read_dir(&unsent).unwrap().count();
+        let now = unsent.metadata().unwrap().modified().unwrap();
+        remove_before(&unsent, now - MAX_AGE).unwrap();
+        assert_eq!(count(), 4);
+        remove_before(&unsent, now + MAX_AGE).unwrap();
+        assert_eq!(count(), 0);
+    }
+}

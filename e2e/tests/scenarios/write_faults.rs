@@ -1,0 +1,96 @@
+//! Files that cannot be written or uploaded: the error, its explanation, and the remedy.
+
+use crate::{
+    editing::refusal,
+    store::Store,
+    world::{World, eventually},
+    writing::{BACK, PATIENCE, THROUGH},
+};
+use forebay_testkit::s3::{Effect, Fault, Op};
+use rustix::io::Errno;
+use std::{
+    fs::{self, File},
+    io::Write as _,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
+};
+
+/// Writes a file that the store does not take; returns the error of `fsync`.
+fn fail_to_write(world: &World, name: &str, content: &str) -> Errno {
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(world.at(name))
+        .unwrap();
+    file.write_all(content.as_bytes()).unwrap();
+    let errno = rustix::fs::fsync(file).unwrap_err();
+    eventually("it is given up", PATIENCE, || !world.at(name).exists());
+    errno
+}
+
+#[test]
+fn unsent_files_are_listed_and_then_retried_or_discarded() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("run/old", b"");
+    let (mut local, world) = (store.mount(), &store.world);
+    let denied = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    for (name, content) in [
+        ("run/model", "ours"),
+        ("run/taken", "ours"),
+        ("run/_SUCCESS", ""),
+        ("runner", "junk"),
+    ] {
+        assert_eq!(fail_to_write(world, name, content), Errno::ACCESS);
+    }
+    assert!(refusal(world, &["retry", "/run"]).contains("s3:PutObject"));
+    assert!(refusal(world, &["discard", "/run"]).contains("use -r"));
+    denied.lift();
+    store.put("run/taken", b"theirs");
+    local.process.kill();
+    drop(local);
+
+    let _local = store.mount();
+    let problems = world.fs(&["problems"], "");
+    assert_eq!(problems.matches("s3:PutObject").count(), 4, "{problems}");
+    assert_eq!(store.get("run/model"), None, "a failure stays one");
+    let stored = world.fs(&["retry"], "run");
+    assert!(stored.ends_with("stored /run/_SUCCESS\n"), "{stored}");
+    assert_eq!(fs::read(world.at("run/model")).unwrap(), b"ours");
+    assert_eq!(
+        fs::metadata(world.at("run/model")).unwrap().mode() & 0o777,
+        0o600
+    );
+    store.assert_has("run/taken", "theirs");
+    let beside = store
+        .keys()
+        .into_iter()
+        .find(|key| key.starts_with("run/taken.conflict-"));
+    store.assert_has(&beside.unwrap(), "ours");
+
+    assert_eq!(world.fs(&["discard"], "runner"), "discarded /runner\n");
+    assert_eq!(store.get("runner"), None);
+    assert_eq!(
+        fs::read_dir(world.dir.path().join("cache/unsent"))
+            .unwrap()
+            .count(),
+        0
+    );
+}
+
+#[test]
+fn dirty_files_that_fail_are_listed_but_not_discarded() {
+    let [store, _] = Store::both(BACK);
+    let (_local, world) = (store.mount(), &store.world);
+    let denied = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    fs::write(world.at("file"), "acknowledged").unwrap();
+    eventually("it is listed", PATIENCE, || {
+        world.fs(&["problems"], "").contains("retrying")
+    });
+    assert!(refusal(world, &["discard", "/file"]).contains("retried automatically"));
+    denied.lift();
+    store.assert_has("file", "acknowledged");
+}
