@@ -94,3 +94,27 @@ fn dirty_files_that_fail_are_listed_but_not_discarded() {
     denied.lift();
     store.assert_has("file", "acknowledged");
 }
+
+#[test]
+fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
+    let [store, _] = Store::both(THROUGH);
+    let (_local, world) = (store.mount_with(&["--option", "retries=1"]), &store.world);
+    for (effect, errno, reason) in [
+        (Effect::ExpiredToken, Errno::ACCESS, "renew them"),
+        (Effect::InvalidRequest, Errno::IO, "400 InvalidRequest"),
+        (Effect::NoSuchBucket, Errno::IO, "no such bucket"),
+        (Effect::InternalError, Errno::IO, "500 InternalError"),
+        (Effect::SlowDown, Errno::IO, "503 SlowDown"),
+    ] {
+        let (fault, name) = (
+            world.server.inject(Fault::new(effect).on(Op::Put)),
+            format!("{effect:?}"),
+        );
+        assert_eq!(fail_to_write(world, &name, "content"), errno, "{name}");
+        let problems = world.fs(&["problems"], "");
+        assert!(problems.contains(reason), "{problems}");
+        fault.lift();
+        world.fs(&["retry"], &name);
+        store.assert_has(&name, "content");
+    }
+}

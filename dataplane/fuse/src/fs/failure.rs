@@ -26,6 +26,23 @@ impl Failure {
         }
     }
 
+    /// The same as an error of `close` or `fsync`: `EIO`, unless the errno tells of lost data and its cause. Programs take
+    /// `EINVAL` and `EOPNOTSUPP` for a file system that needs no `fsync`, and go on.
+    #[must_use]
+    pub fn of_saving(self) -> Failure {
+        let telling = [
+            Code::PermissionDenied,
+            Code::ReadOnly,
+            Code::NoSpace,
+            Code::QuotaExceeded,
+            Code::Stale,
+        ];
+        if telling.map(Code::errno).contains(&self.errno) {
+            return self;
+        }
+        Failure::of(Code::Internal, self.message)
+    }
+
     /// A failure of a kind.
     pub fn of(code: Code, message: impl Into<String>) -> Failure {
         Failure {

@@ -225,7 +225,7 @@ impl<B: Backing> Fs<B> {
         let saved = self.save_draft(&draft, is_durable).await;
         self.set_pending(ino);
         self.record(ino).await;
-        saved
+        saved.map_err(Failure::of_saving)
     }
 
     async fn save_draft(&self, draft: &Arc<Draft>, is_durable: bool) -> Result<()> {

@@ -17,6 +17,10 @@ pub enum Effect {
     InternalError,
     /// `403 AccessDenied`.
     AccessDenied,
+    /// `400 ExpiredToken`.
+    ExpiredToken,
+    /// `400 InvalidRequest`, as of a bucket that demands a header.
+    InvalidRequest,
     /// `404 NoSuchBucket`, as of a gateway that has just started.
     NoSuchBucket,
     /// `200 OK` with a document that is not an answer, as of a proxy.
@@ -157,6 +161,8 @@ impl Faults {
                 Effect::SlowDown
                 | Effect::InternalError
                 | Effect::AccessDenied
+                | Effect::ExpiredToken
+                | Effect::InvalidRequest
                 | Effect::NoSuchBucket
                 | Effect::Garbage => {
                     struck.refuse = Some(*effect);

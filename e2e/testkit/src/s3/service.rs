@@ -52,6 +52,8 @@ impl Service {
                 "please reduce your request rate",
             )),
             Some(Effect::AccessDenied) => Err(S3ErrorCode::AccessDenied.into()),
+            Some(Effect::ExpiredToken) => Err(S3ErrorCode::ExpiredToken.into()),
+            Some(Effect::InvalidRequest) => Err(S3ErrorCode::InvalidRequest.into()),
             Some(Effect::NoSuchBucket) => Err(S3ErrorCode::NoSuchBucket.into()),
             Some(Effect::Garbage) => Err(garbage()),
             Some(_) => Err(S3ErrorCode::InternalError.into()),
