@@ -27,6 +27,21 @@ impl Store {
         created.map_err(|error| tier.fail(error, 0))
     }
 
+    /// Whether the disk of a draft has `bytes` free. If not, asks maintenance to evict; `NoSpace` if that cannot suffice.
+    pub fn request_room(&self, draft: &File, bytes: u64) -> Result<bool, Error> {
+        let tier = self.beside(draft).next().ok_or(Error::NoSpace(bytes))?;
+        // First, because bytes that are evicted meanwhile must not be missed by both.
+        let held: u64 = self.beside(draft).map(|tier| tier.usage().taken).sum();
+        let (_, free) = tier.device().space().map_err(|error| tier.fail(error, 0))?;
+        if free + held < bytes {
+            return Err(Error::NoSpace(bytes));
+        }
+        if free < bytes {
+            self.beside(draft).for_each(|tier| tier.want(bytes));
+        }
+        Ok(free >= bytes)
+    }
+
     /// Makes a file of [`Store::create_draft`], whose content does not change any more, the cached file `id`. Fails with
     /// `Busy` if that exists, and with `NoSpace` if the tier would have to evict others at once.
     pub fn adopt(&self, content: &File, id: FileId, mount: MountId) -> Result<(), Error> {

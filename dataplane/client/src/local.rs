@@ -158,6 +158,11 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
+    /// Evicts cached files until the disk of written content has `bytes` free. `NoSpace`: that is not possible.
+    async fn make_room(&self, _content: Arc<File>, _bytes: u64) -> Result<()> {
+        Err(cannot_write())
+    }
+
     /// Keeps content that the under store would not take on this node for a week, and returns its path.
     async fn rescue(
         &self,

@@ -433,6 +433,12 @@ impl LocalWorker for SocketWorker {
             .map(drop)
     }
 
+    async fn make_room(&self, content: Arc<File>, bytes: u64) -> Result<()> {
+        self.call_again(Call::MakeRoom(bytes), Some(&content))
+            .await
+            .map(drop)
+    }
+
     async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
         let call = Call::Adopt(file.clone().into());
         self.call(call, Some(&content)).await.map(drop)

@@ -30,5 +30,6 @@ mod store_faults;
 mod streaming;
 mod world;
 mod write_back;
+mod write_disk;
 mod write_faults;
 mod writing;

@@ -10,6 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::File,
+    future::ready,
     io::{self, Seek as _},
     ops::Range,
     os::unix::fs::FileExt as _,
@@ -20,6 +21,8 @@ use std::{
 const PIECE: u64 = 1 << 20;
 /// … and how many pieces at the same time, when a file with content is opened for writing.
 const PIECES: usize = 8;
+/// How often a change waits for eviction: other writers may take the space first.
+const EVICTIONS: usize = 16;
 
 impl Vfs {
     /// Creates a file. Masters and under store get it with [`Vfs::store`].
@@ -53,13 +56,13 @@ impl Vfs {
         if truncated {
             attr.mtime_ns = now_ns();
         } else if file.size() > 0 {
-            self.copy(&file, &content).await?;
+            self.copy(&file, &share(&content)?).await?;
         }
         let place = (dir, name.clone());
         Ok(Draft::new(content, file, attr, place, truncated.into()))
     }
 
-    async fn copy(&self, file: &FileRef, content: &File) -> Result<()> {
+    async fn copy(&self, file: &FileRef, content: &Arc<File>) -> Result<()> {
         let original = &self.open_briefly(file.id.ino).await?;
         if original.handle().file().id != file.id {
             return Err(self.stale(file));
@@ -67,8 +70,14 @@ impl Vfs {
         let pieces = stream::iter((0..file.size()).step_by(PIECE as usize));
         let pieces = pieces.map(|offset| async move {
             let piece = self.read(original.handle(), offset..offset + PIECE).await?;
-            let copied = content.write_all_at(&piece, offset);
-            copied.map_err(|error| failed("write", &error))
+            let write = || {
+                ready(
+                    content
+                        .write_all_at(&piece, offset)
+                        .map_err(|error| failed("write", &error)),
+                )
+            };
+            self.with_room(content, PIECE, write).await
         });
         pieces.buffer_unordered(PIECES).try_collect().await
     }
@@ -76,7 +85,34 @@ impl Vfs {
     /// Writes at an offset.
     pub async fn write(&self, draft: &Draft, offset: u64, bytes: &[u8]) -> Result<()> {
         let change = self.begin_change(draft).await?;
-        draft.write(&change, offset, bytes)
+        let write = || ready(draft.write(&change, offset, bytes));
+        self.with_room(&change.content, bytes.len() as u64, write)
+            .await
+    }
+
+    /// Makes a change that needs up to `bytes` of the disk. If that is full, cached files have to give way.
+    async fn with_room<F: Future<Output = Result<()>>>(
+        &self,
+        content: &Arc<File>,
+        bytes: u64,
+        change: impl Fn() -> F,
+    ) -> Result<()> {
+        for _ in 0..EVICTIONS {
+            match change().await {
+                Err(error) if error.code == Code::NoSpace => {}
+                done => return done,
+            }
+            // The file system needs some for itself.
+            if self
+                .writer()?
+                .make_room(content.clone(), bytes.saturating_add(PIECE))
+                .await
+                .is_err()
+            {
+                break;
+            }
+        }
+        change().await
     }
 
     /// Cuts the content, or extends it with zeros.
@@ -106,18 +142,23 @@ impl Vfs {
         }
         let change = self.begin_change(draft).await?;
         let size = draft.attr().size;
-        let allocated = fallocate(&change.content, mode, range.start, range.end - range.start);
-        if allocated.is_err() && range.end > size {
-            // ext4 keeps what it could allocate, which may be all the free space of the disk.
-            let _ = change.content.set_len(size);
-        }
+        let length = range.end - range.start;
+        let allocate = || {
+            let allocated = fallocate(&change.content, mode, range.start, length);
+            if allocated.is_err() && range.end > size {
+                // ext4 keeps what it could allocate, which may be all the free space of the disk.
+                let _ = change.content.set_len(size);
+            }
+            ready(allocated.map_err(|errno| failed("allocate space for", &errno.into())))
+        };
+        let allocated = self.with_room(&change.content, length, allocate).await;
         if !mode.is_empty() {
             draft.state.lock().streaming.discarded(range.start);
         }
         if !mode.is_empty() || draft.attr().size != size {
             draft.changed();
         }
-        allocated.map_err(|errno| failed("allocate space for", &errno.into()))
+        allocated
     }
 
     /// Begins anew in another file. What the cache keeps, and the under store may be getting, stays as it is until the
@@ -167,17 +208,12 @@ impl Vfs {
     pub(super) async fn continue_in_copy(&self, draft: &Draft) -> Result<()> {
         let (record, from) = draft.record();
         let content = self.writer()?.create_draft(record.mount).await?;
-        let former = from.clone();
-        let copy = move || {
-            // An earlier copy has left its position at the end.
-            (&*from).rewind()?;
-            io::copy(&mut &*from, &mut &content).map(|_| content)
-        };
-        let copied = tokio::task::spawn_blocking(copy).await;
-        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
-        let content = copied.map_err(stopped)?;
-        let content = content.map_err(|error| failed("copy", &error))?;
-        draft.replace_content(&former, content);
+        let to = share(&content)?;
+        self.with_room(&to, draft.attr().size, || {
+            copy_file(from.clone(), to.clone())
+        })
+        .await?;
+        draft.replace_content(&from, content);
         Ok(())
     }
 
@@ -200,4 +236,24 @@ impl Vfs {
         }
         Ok(())
     }
+}
+
+fn share(content: &File) -> Result<Arc<File>> {
+    content
+        .try_clone()
+        .map(Arc::new)
+        .map_err(|error| failed("copy", &error))
+}
+
+/// Leaves `to` empty if it fails.
+async fn copy_file(from: Arc<File>, to: Arc<File>) -> Result<()> {
+    let copy = move || {
+        // An earlier copy has moved their positions.
+        (&*from).rewind()?;
+        (&*to).rewind()?;
+        io::copy(&mut &*from, &mut &*to).inspect_err(|_| drop(to.set_len(0)))
+    };
+    let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
+    let copied = tokio::task::spawn_blocking(copy).await.map_err(stopped)?;
+    copied.map(drop).map_err(|error| failed("copy", &error))
 }

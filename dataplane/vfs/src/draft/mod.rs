@@ -289,7 +289,10 @@ impl Draft {
                 content,
             }
         };
-        Some(self.write(&change, offset, bytes))
+        match self.write(&change, offset, bytes) {
+            Err(error) if error.code == Code::NoSpace => None,
+            written => Some(written),
+        }
     }
 
     fn write(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {

@@ -85,6 +85,10 @@ impl LocalWorker for LocalSession {
         self.engine.kept_drafts().await
     }
 
+    async fn make_room(&self, content: Arc<File>, bytes: u64) -> Result<()> {
+        self.engine.make_room(content, bytes).await
+    }
+
     async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
         self.engine.adopt(content, file).await
     }

@@ -147,6 +147,7 @@ impl Connection {
             Some(Call::Retract(from)) => self.retract(from, passed).await,
             Some(Call::Keep(keep)) => self.keep(keep, passed).await,
             Some(Call::Forget(_)) => self.forget(passed).await,
+            Some(Call::MakeRoom(bytes)) => self.make_room(bytes, passed).await,
             Some(Call::Adopt(file)) => self.adopt(file, passed).await,
             Some(Call::Rescue(rescue)) => {
                 self.rescue(rescue.file.unwrap_or_default(), rescue.reason, passed)
@@ -253,6 +254,11 @@ impl Connection {
 
     async fn forget(&self, passed: Option<OwnedFd>) -> Result<Answer> {
         self.session.forget_draft(content(passed)?).await?;
+        Ok((LocalResponse::default(), None))
+    }
+
+    async fn make_room(&self, bytes: u64, passed: Option<OwnedFd>) -> Result<Answer> {
+        self.session.make_room(content(passed)?, bytes).await?;
         Ok((LocalResponse::default(), None))
     }
 
