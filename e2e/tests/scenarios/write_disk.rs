@@ -1,10 +1,12 @@
 //! Writing while the disk of the cache fails. Needs loop devices; the tests say if they are skipped.
 
 use crate::{
+    editing::refusal,
     store::Store,
     world::assert_same,
     writing::{BACK, THROUGH, noise},
 };
+use forebay_testkit::s3::{Effect, Fault, Op};
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
@@ -13,6 +15,7 @@ use rustix::{
 use std::{
     fs::{self, File},
     io::{ErrorKind, Write as _},
+    os::unix::fs::{FileExt as _, symlink},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -94,4 +97,75 @@ fn cached_files_give_way_before_a_writer_gets_enospc() {
         store.assert_has("large", &bytes.repeat(2)[..size]);
         fill_cache();
     }
+}
+
+/// The worst case: records reach the disk before their contents.
+fn sync_records_as_of_another_boot(pending: &Path) {
+    let boot = fs::read("/proc/sys/kernel/random/boot_id").unwrap();
+    for path in fs::read_dir(pending)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        let record = fs::read(&path).unwrap();
+        if let Some(at) = record.windows(boot.len()).position(|bytes| bytes == boot) {
+            let file = File::options().write(true).open(path).unwrap();
+            file.write_all_at(b"x", at as u64).unwrap();
+            file.sync_all().unwrap();
+        }
+    }
+}
+
+/// A copy of the image lacks what was only in the page cache, as a disk does after a power cut.
+#[test]
+fn what_was_synced_survives_a_power_cut() {
+    let [store, _] = Store::both(BACK);
+    let (world, dir) = (&store.world, store.world.dir.path());
+    let [image, after] = ["image", "after"].map(|name| dir.join(name));
+    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("disk")) else {
+        return;
+    };
+    for name in ["cache", "state"] {
+        fs::create_dir(disk.0.join(name)).unwrap();
+        symlink(disk.0.join(name), dir.join(name)).unwrap();
+    }
+    store.put("closed", b"old");
+    let mut local = world.local("64MiB", &BACK);
+    let denied = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    let sync = |name, content: &[u8]| {
+        let mut file = File::create(world.at(name)).unwrap();
+        file.write_all(content).unwrap();
+        file.sync_all().unwrap();
+        file
+    };
+    let bytes = noise(1, 1 << 20);
+    fs::write(world.at("closed"), &bytes).unwrap();
+    fs::write(world.at("_SUCCESS"), "").unwrap();
+    sync("model.tmp", &bytes);
+    fs::rename(world.at("model.tmp"), world.at("model")).unwrap();
+    sync("replaced", b"first");
+    sync("replaced", &bytes);
+    let open = sync("open", &bytes);
+    fs::write(disk.0.join("witness"), "not synced").unwrap();
+    local.process.kill();
+    sync_records_as_of_another_boot(&disk.0.join("cache/pending"));
+    run(Command::new("cp").args([&image, &after])).unwrap();
+    drop((open, local, disk));
+
+    let disk = Disk::mount(&after, dir.join("disk")).unwrap();
+    assert!(
+        fs::read(disk.0.join("witness"))
+            .unwrap_or_default()
+            .is_empty()
+    );
+    denied.lift();
+    let local = world.local("64MiB", &BACK);
+    assert!(refusal(world, &["retry", "/closed"]).contains("it is damaged"));
+    assert!(local.stop().unwrap().success());
+    for name in ["model", "replaced", "open"] {
+        store.assert_has(name, &bytes);
+    }
+    store.assert_has("closed", "old");
+    assert_eq!(store.keys(), ["closed", "model", "open", "replaced"]);
 }

@@ -6,6 +6,7 @@
 
 pub(crate) mod digest;
 pub(crate) mod holder;
+mod power_cut;
 pub(crate) mod recovery;
 mod replicate;
 pub(crate) mod table;
@@ -43,6 +44,11 @@ fn from_cache(error: &forebay_cache::Error) -> Error {
 impl Engine {
     /// Reads the records that an earlier process has left.
     pub(crate) async fn load_pending(&self) -> Result<()> {
+        self.read_records().await?;
+        self.set_torn_files_aside().await
+    }
+
+    async fn read_records(&self) -> Result<()> {
         let store = self.store.clone();
         let found = self.disk.blocking(move || store.pending()).await;
         let mut table = self.pending.lock();
@@ -103,6 +109,7 @@ impl Engine {
             (row.number, row.incarnation) = (table.next, table.incarnation);
             table.next += 1;
         }
+        self.note_extent(&content, &mut row).await?;
         let is_modified = keep.is_modified || before.is_none();
         if is_modified && !row.holders.is_empty() {
             digest::remember(&mut row.earlier, row.digest.take());

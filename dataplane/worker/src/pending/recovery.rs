@@ -1,6 +1,6 @@
 //! Finds dirty files whose owner is gone, and stores them.
 
-use super::table::{Entry, random_id};
+use super::table::Entry;
 use crate::engine::Engine;
 use forebay_client::{DraftRecord, Master, Result, Upload};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow};
@@ -46,7 +46,7 @@ fn judge(replica: &Entry, origin: Option<&CheckDirtyResponse>, silence: Duration
 }
 
 /// Whether an orphan must wait for an earlier one: markers such as `_SUCCESS` follow their data.
-fn follows(file: &Entry, earlier: &Entry) -> bool {
+pub(super) fn follows(file: &Entry, earlier: &Entry) -> bool {
     file.size == 0
         && file.mount() == earlier.mount()
         && earlier.key().starts_with(file.directory(usize::MAX))
@@ -194,8 +194,8 @@ impl Recovery {
             return engine.forget_draft(content).await;
         }
         if self.is_unmounted(orphan) {
-            return self
-                .set_aside(content, record, "its under store was unmounted", false)
+            return engine
+                .set_aside(orphan, "its under store was unmounted", false)
                 .await;
         }
         // After a power cut, the size of a file can be right although its bytes are not.
@@ -206,10 +206,9 @@ impl Recovery {
             && orphan.uploaded.is_none()
             && Some(engine.digest(&content).await?) != row.digest
         {
-            return self
+            return engine
                 .set_aside(
-                    content,
-                    record,
+                    orphan,
                     "it differs from its other copies, which will be stored",
                     true,
                 )
@@ -245,30 +244,6 @@ impl Recovery {
             .iter()
             .flatten()
             .any(|holder| !holder.recovered.is_empty())
-    }
-
-    /// Moves a file to `unsent/`, and leaves its replicas to their holders.
-    async fn set_aside(
-        &self,
-        content: Arc<File>,
-        record: DraftRecord,
-        why: &str,
-        is_damaged: bool,
-    ) -> Result<()> {
-        if record.place.is_some() {
-            let kept = self
-                .engine
-                .rescue(
-                    content.clone(),
-                    record.clone().into(),
-                    why.to_owned(),
-                    is_damaged,
-                )
-                .await?;
-            tracing::error!(key = %record.key.escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
-        }
-        self.engine.pending.lock().incarnation = random_id();
-        self.engine.remove_pending(content).await
     }
 }
 

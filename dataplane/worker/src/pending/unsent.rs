@@ -1,7 +1,11 @@
 //! Unsent files: those whose upload was given up. Their writer got an error, or their mount or directory is gone, so
 //! only a person may decide to store them after all.
 
-use super::{from_cache, id_of, path_of, recovery::publish, table::Entry};
+use super::{
+    from_cache, id_of, path_of,
+    recovery::publish,
+    table::{Entry, random_id},
+};
 use crate::{engine::Engine, upload::unreadable};
 use bytes::Bytes;
 use forebay_cache::Unsent;
@@ -26,6 +30,21 @@ use std::{fs::File, os::unix::ffi::OsStrExt as _, path::PathBuf, sync::Arc};
 use tonic::{Request, Response, Status};
 
 impl Engine {
+    /// Makes a dirty file an unsent one, and leaves its replicas to their holders.
+    pub(super) async fn set_aside(&self, entry: &Entry, why: &str, is_damaged: bool) -> Result<()> {
+        let Some(content) = self.open_pending(entry).await? else {
+            return Ok(());
+        };
+        if let Some(file) = entry.row.file.clone().filter(|file| file.name.is_some()) {
+            let kept = self
+                .rescue(content.clone(), file, why.to_owned(), is_damaged)
+                .await?;
+            tracing::error!(key = %entry.key().escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
+        }
+        self.pending.lock().incarnation = random_id();
+        self.remove_pending(content).await
+    }
+
     /// Keeps content as an unsent file, and returns its path on this node.
     pub(crate) async fn rescue(
         &self,
