@@ -112,6 +112,8 @@ impl Engine {
         {
             return Err(refused("its mount has no replicas here"));
         }
+        // The origin must not choose where an unsent file is retried.
+        row.mount_path.clone_from(&mounted.spec().path);
         // Gets its credentials while the masters are reachable.
         mounted.store().await?;
         let mut before = self.replaceable(&row)?;

@@ -174,6 +174,11 @@ impl UnsentService {
                 "first mount its under store for writing at {mount_path} again"
             ))
         })?;
+        // The upload would count as one of that file, and could replace its contents.
+        let is_later = |dirty: &Entry| dirty.mount() == mount && dirty.key() == file.key;
+        if self.engine.pending.lock().entries.values().any(is_later) {
+            return Err(refused("it was written again: retry when that is stored"));
+        }
         let opened = self.engine.disk.blocking(move || File::open(&unsent.path));
         let content = Arc::new(opened.await.map_err(|error| unreadable(&error))?);
         let stored = self
