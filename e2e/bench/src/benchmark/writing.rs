@@ -7,7 +7,7 @@ use super::{
     stage::{BUCKET, Stage, room},
     table::Unit,
 };
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path, thread, time::Duration};
 
 /// Bytes of a small file in a store that is far away, …
 const OBJECT: u64 = 100_000;
@@ -21,6 +21,7 @@ const FILES: u64 = 800;
 pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     let mut rows = back(scale, say)?;
     rows.extend(through(scale, say)?);
+    rows.push(memory(scale, say)?);
     Ok(rows)
 }
 
@@ -113,6 +114,41 @@ fn through(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     }
     stage.finish()?;
     Ok(vec![large, small])
+}
+
+fn memory(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Row> {
+    const BUDGET_MIB: u32 = 256;
+    say("write=through, memory");
+    // The server keeps all of it in memory.
+    let size = scale.large / 4;
+    let mut stage = Stage::new(WRITERS * size)?;
+    stage.mount_with(
+        WRITERS * size,
+        Some(u64::from(BUDGET_MIB) << 20),
+        &["write=through"],
+    )?;
+    thread::scope(|scope| {
+        let paths = (0..WRITERS).map(|n| stage.mount_point().join(n.to_string()));
+        let writers: Vec<_> = paths
+            .map(|path| scope.spawn(move || op::write_large(&path, size)))
+            .collect();
+        writers
+            .into_iter()
+            .try_for_each(|writer| writer.join().expect("a writer does not panic").map(drop))
+    })?;
+    let (_, peak) = stage.local().process.memory()?;
+    stage.finish()?;
+    let what = format!(
+        "resident memory at its highest, budget {BUDGET_MIB} MiB: {WRITERS} writers of {} MiB",
+        size >> 20
+    );
+    Ok(Row::bound(
+        "write-memory",
+        &what,
+        Unit::Mib,
+        (peak >> 20) as f64,
+        (BUDGET_MIB + 100).into(),
+    ))
 }
 
 /// Removes the files of a directory.
