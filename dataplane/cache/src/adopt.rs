@@ -37,7 +37,7 @@ impl Store {
             return Err(Error::NoSpace(bytes));
         }
         if free < bytes {
-            self.beside(draft).for_each(|tier| tier.want(bytes));
+            self.beside(draft).for_each(|tier| tier.want_free(bytes));
         }
         Ok(free >= bytes)
     }

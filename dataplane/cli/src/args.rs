@@ -420,7 +420,7 @@ pub(crate) enum FsCommand {
     /// List files that could not be uploaded, and keys that cannot be represented as files
     Problems(ProblemsArgs),
     /// Upload the unsent files at or below a path (see 'problems')
-    Retry(PathArgs),
+    Retry(RetryArgs),
     /// Delete unsent files for good (see 'problems')
     Discard(DiscardArgs),
     /// Upload a local file to a writable mount; needs --master
@@ -563,6 +563,15 @@ pub(crate) struct ProblemsArgs {
     /// Maximum number of files, and of keys, to print
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub(crate) limit: u64,
+}
+
+#[derive(Args)]
+pub(crate) struct RetryArgs {
+    /// Path inside a mount, or path in the cluster's tree with --master
+    pub(crate) path: OsString,
+    /// Also upload files that seem damaged
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 #[derive(Args)]

@@ -106,7 +106,9 @@ fn cluster_path(local: &Path) -> Result<Bytes, Failure> {
     let below = MountTable::read()?.path_on_device(&real);
     let below =
         below.ok_or_else(|| fail(&"its mount is not in the mount table: use --master ADDRESS"))?;
-    Ok(join_path(xattr(local, ROOT_XATTR)?.into(), &below))
+    // An older FUSE host does not say.
+    let root = xattr(local, ROOT_XATTR).map_or(Bytes::from("/"), Bytes::from);
+    Ok(join_path(root, &below))
 }
 
 fn join_path(parent: Bytes, below: &Path) -> Bytes {

@@ -58,7 +58,7 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Unpin(a) => pin::run(&at(&a.path)?, false, json).await,
         FsCommand::Sync(a) => sync::run(&at(&a.path)?, a.recursive, json).await,
         FsCommand::Problems(a) => problems::run(dialer, &at(&a.path)?, a.limit, json).await,
-        FsCommand::Retry(a) => retry::run(dialer, &at(&a.path)?, json).await,
+        FsCommand::Retry(a) => retry::run(dialer, &at(&a.path)?, a.force, json).await,
         FsCommand::Discard(a) => discard::run(dialer, &at(&a.path)?, a.recursive, json).await,
     }
 }

@@ -161,11 +161,18 @@ fn what_was_synced_survives_a_power_cut() {
     );
     denied.lift();
     let local = world.local("64MiB", &BACK);
-    assert!(refusal(world, &["retry", "/closed"]).contains("it is damaged"));
+    for path in ["/closed", "/_SUCCESS"] {
+        assert!(refusal(world, &["retry", path]).contains("use --force"));
+    }
+    assert_eq!(store.get("_SUCCESS"), None);
+    world.fs(&["retry", "--force"], "_SUCCESS");
     assert!(local.stop().unwrap().success());
     for name in ["model", "replaced", "open"] {
         store.assert_has(name, &bytes);
     }
     store.assert_has("closed", "old");
-    assert_eq!(store.keys(), ["closed", "model", "open", "replaced"]);
+    assert_eq!(
+        store.keys(),
+        ["_SUCCESS", "closed", "model", "open", "replaced"]
+    );
 }

@@ -54,6 +54,8 @@ pub(crate) struct Tier {
     limit: AtomicU64,
     /// The largest reservation that failed since the last maintenance.
     wanted: AtomicU64,
+    /// Bytes of the disk that a draft waits for.
+    wanted_free: AtomicU64,
     faulty: AtomicBool,
     /// A file could not be read: maintenance must test the tier.
     suspected: AtomicBool,
@@ -110,6 +112,7 @@ impl Tier {
             files: AtomicU64::new(0),
             limit: AtomicU64::new(config.quota),
             wanted: AtomicU64::new(0),
+            wanted_free: AtomicU64::new(0),
             faulty: AtomicBool::new(false),
             suspected: AtomicBool::new(false),
             fault: Mutex::new(None),
@@ -339,6 +342,12 @@ impl Tier {
         self.signal.raise();
     }
 
+    /// Requests maintenance to leave `bytes` of the disk free, for one round.
+    pub(crate) fn want_free(&self, bytes: u64) {
+        self.wanted_free.fetch_max(bytes, AcqRel);
+        self.signal.raise();
+    }
+
     pub(crate) fn take_wanted(&self) -> u64 {
         self.wanted.swap(0, AcqRel)
     }
@@ -370,7 +379,9 @@ impl Tier {
             Ok((total, available)) => {
                 let share =
                     u128::from(total) * u128::from(self.min_free_percent.load(Relaxed)) / 100;
-                let free = (available / SPARE).max(share as u64);
+                let free = (available / SPARE)
+                    .max(share as u64)
+                    .max(self.wanted_free.swap(0, AcqRel));
                 // Less than it holds if others have filled the disk: maintenance evicts files then.
                 let can = (self.held() + available).saturating_sub(free);
                 self.limit.store(self.quota.load(Relaxed).min(can), Release);

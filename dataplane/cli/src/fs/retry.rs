@@ -6,17 +6,48 @@ use crate::{
     failure::Failure,
 };
 use forebay_client::call::error_of;
+use forebay_proto::v1::RetryUnsentRequest;
 use forebay_rpc::Dialer;
+use forebay_types::policy::is_within;
 use serde_json::json;
+use std::collections::HashMap;
 
 /// Stops at the first failure, because the order matters: of several contents of one path the newest gets the name,
 /// and markers such as `_SUCCESS` follow their data.
-pub(super) async fn run(dialer: &Dialer, target: &Target, json: bool) -> Result<(), Failure> {
-    let (pool, mut files) = FailedUploads::list(dialer, target).await?.unsent(target)?;
-    files.sort_by_key(|unsent| unsent.file.size == 0);
+pub(super) async fn run(
+    dialer: &Dialer,
+    target: &Target,
+    force: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    let failed = FailedUploads::list(dialer, target).await?;
+    let mut dirty = failed
+        .files
+        .iter()
+        .map(|(_, file)| file)
+        .filter(|file| file.id.is_none());
+    if let Some(file) = dirty.find(|file| is_within(&file.path, &target.path)) {
+        let path = shown(&file.path);
+        return Err(Failure::run(format!(
+            "{path} is retried automatically: wait until it is stored"
+        )));
+    }
+    let (pool, mut files) = failed.unsent(target)?;
+    let newest_sizes: HashMap<_, _> = files
+        .iter()
+        .rev()
+        .map(|unsent| (unsent.file.path.clone(), unsent.file.size))
+        .collect();
+    files.sort_by_key(|unsent| newest_sizes[&unsent.file.path] == 0);
     for Unsent { worker, id, file } in files {
         let path = shown(&file.path);
-        let stored = pool.unsent(&worker).retry(id).await;
+        let stored = pool
+            .unsent(&worker)
+            .retry(RetryUnsentRequest {
+                id: Some(id),
+                force,
+            })
+            .await;
         let stored =
             stored.map_err(|status| error_of(&worker, &format!("upload of {path}"), &status))?;
         let stored = shown(&stored.into_inner().path);

@@ -263,7 +263,7 @@ impl Engine {
     }
 
     /// The mount of an under store that clients can change, and its path. It may have got another number since `before`.
-    pub(crate) fn mounted_again(&self, uri: &str, before: MountId) -> Option<(MountId, String)> {
+    fn mounted_again(&self, uri: &str, before: MountId) -> Option<(MountId, String)> {
         let view = self.sources.view();
         let mounts = view.mounts.iter();
         let mut mounts =

@@ -60,35 +60,34 @@ impl Engine {
 
     /// Makes unsent files of those that a power cut has damaged, and of the markers that would call them complete.
     pub(super) async fn set_torn_files_aside(&self) -> Result<()> {
-        let (mut torn, mut markers) = (Vec::<Entry>::new(), Vec::new());
+        let (mut torn, mut withheld) = (Vec::<&Entry>::new(), Vec::new());
         let entries = self.pending.lock().select(|entry| !entry.row.is_replica);
-        for entry in entries {
+        for entry in &entries {
             if is_volatile(&entry.row)
                 && entry.row.boot_id != *BOOT_ID
-                && let Some(content) = self.open_pending(&entry).await?
+                && let Some(content) = self.open_pending(entry).await?
                 && self.dense_bytes(content).await? < entry.row.dense_bytes
             {
-                torn.push(entry);
-            } else if !entry.row.is_durable && torn.iter().any(|data| follows(&entry, data)) {
-                markers.push(entry);
+                withheld.push((
+                    entry,
+                    "a power cut has damaged it, because it was not synced",
+                ));
+                if !entries.iter().any(|other| other.supersedes(entry)) {
+                    torn.push(entry);
+                }
+            } else if !entry.row.is_durable && torn.iter().any(|data| follows(entry, data)) {
+                withheld.push((entry, "it may stand for files that a power cut has damaged"));
             }
         }
-        // First, in case this process ends in between.
-        for marker in &markers {
-            self.set_aside(
-                marker,
-                "it may stand for files that a power cut has damaged",
-                false,
-            )
-            .await?;
+        // Markers first, so that the next start comes to the same result for what is left.
+        for (entry, why) in withheld.iter().rev() {
+            if let Err(error) = self.set_aside(entry, why, true).await {
+                tracing::error!(%error, "files that a power cut has damaged stay in the directory 'pending' of the cache");
+                break;
+            }
         }
-        for file in &torn {
-            self.set_aside(
-                file,
-                "a power cut has damaged it, because it was not synced",
-                true,
-            )
-            .await?;
+        for (entry, _) in withheld {
+            self.pending.lock().entries.remove(&entry.content);
         }
         Ok(())
     }

@@ -13,8 +13,8 @@ use forebay_client::{DraftRecord, Error, Master, Result};
 use forebay_proto::{
     convert::status,
     v1::{
-        DiscardUnsentResponse, DraftRow, ListUnsentRequest, RetryUnsentResponse, UnsentFile,
-        UnsentId, UnsentRecord, unsent_server,
+        DiscardUnsentResponse, DraftRow, ListUnsentRequest, RetryUnsentRequest,
+        RetryUnsentResponse, UnsentFile, UnsentId, UnsentRecord, unsent_server,
     },
 };
 use forebay_rpc::caller_name;
@@ -137,7 +137,7 @@ impl UnsentService {
     }
 
     /// Returns the path under which the file is stored.
-    async fn upload(&self, unsent: Arc<Unsent>) -> Result<RetryUnsentResponse> {
+    async fn upload(&self, unsent: Arc<Unsent>, force: bool) -> Result<RetryUnsentResponse> {
         let UnsentRecord {
             file,
             uri,
@@ -151,24 +151,16 @@ impl UnsentService {
                 format!("{why}; its content is in {}", unsent.path.display()),
             )
         };
-        if is_damaged {
-            return Err(refused("it is damaged: discard it"));
+        if is_damaged && !force {
+            return Err(refused(
+                "it is damaged, or follows a file that is: discard it, or check it and use --force",
+            ));
         }
         let file = file
             .filter(|_| !mount_path.is_empty())
             .and_then(DraftRecord::read);
         let file = file.ok_or_else(|| refused("its destination is unknown"))?;
-        // At another path, the same URI may be the bucket of another tenant.
-        let mount = self
-            .engine
-            .sources
-            .view()
-            .mounts
-            .iter()
-            .find_map(|(id, mounted)| {
-                let spec = mounted.spec();
-                (spec.uri == uri && spec.path == mount_path && spec.is_writable()).then_some(*id)
-            });
+        let mount = self.engine.writable_mount(&uri, &mount_path);
         let mount = mount.ok_or_else(|| {
             refused(&format!(
                 "first mount its under store for writing at {mount_path} again"
@@ -250,9 +242,12 @@ impl unsent_server::Unsent for UnsentService {
         ))
     }
 
-    async fn retry(&self, request: Request<UnsentId>) -> Answer<RetryUnsentResponse> {
-        self.settle(request, "retry", |unsent| self.upload(unsent))
-            .await
+    async fn retry(&self, request: Request<RetryUnsentRequest>) -> Answer<RetryUnsentResponse> {
+        let RetryUnsentRequest { id, force } = *request.get_ref();
+        self.settle(request.map(|_| id.unwrap_or_default()), "retry", |unsent| {
+            self.upload(unsent, force)
+        })
+        .await
     }
 
     async fn discard(&self, request: Request<UnsentId>) -> Answer<DiscardUnsentResponse> {

@@ -60,14 +60,14 @@ impl Engine {
         mount: MountId,
         key: &[u8],
     ) -> Result<Incomplete> {
-        let uri = self.written(mount).await?.spec().uri.clone();
+        let mounted = self.written(mount).await?;
         let upload = writer
             .create_upload(key)
             .await
             .map_err(|error| from_ufs(&error))?;
         let record = UploadRecord {
-            mount: mount.0,
-            uri,
+            mount_path: mounted.spec().path.clone(),
+            uri: mounted.spec().uri.clone(),
             key: upload.key.clone(),
             id: upload.id.clone(),
         };
@@ -112,8 +112,7 @@ impl Engine {
                     .collect()
             };
             for (path, record) in self.disk.blocking(find).await {
-                let Some((mount, _)) = self.mounted_again(&record.uri, MountId(record.mount))
-                else {
+                let Some(mount) = self.writable_mount(&record.uri, &record.mount_path) else {
                     continue;
                 };
                 let upload = Upload {

@@ -66,6 +66,14 @@ impl Engine {
         timeout(MASTERS, known).await.map_err(unknown)?
     }
 
+    /// The present number of a mount. At another path, the same URI may be the bucket of another tenant.
+    pub(crate) fn writable_mount(&self, uri: &str, path: &str) -> Option<MountId> {
+        self.sources.view().mounts.iter().find_map(|(id, mounted)| {
+            let spec = mounted.spec();
+            (spec.uri == uri && spec.path == path && spec.is_writable()).then_some(*id)
+        })
+    }
+
     /// Creates a file without a name for content of a mount that clients can change.
     pub(crate) async fn create_draft(&self, mount: MountId) -> Result<File> {
         let mounted = self.written(mount).await?;
