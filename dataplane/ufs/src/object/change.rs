@@ -98,8 +98,8 @@ pub(crate) trait WriteProtocol: Send + Sync {
     /// Whether the store compares versions when it makes the change. Otherwise they are compared before.
     fn compares(&self, purpose: Purpose, condition: &Precondition) -> bool;
 
-    /// Whether the signature of a request covers its body. Otherwise the store gets a checksum to verify.
-    fn signs_body(&self) -> bool {
+    /// Whether the store verifies a body by the signature of its request. Otherwise it gets a checksum.
+    fn verifies_signed_body(&self) -> bool {
         false
     }
 

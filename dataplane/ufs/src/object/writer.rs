@@ -91,7 +91,7 @@ impl Bucket {
         let Some(mut request) = request.map_err(Failure::permanent)? else {
             return Ok(None);
         };
-        if !request.body.is_empty() && !route.writes().signs_body() {
+        if !request.body.is_empty() && !route.writes().verifies_signed_body() {
             request = request.with_checksum().await.map_err(Failure::permanent)?;
         }
         self.counter.write();

@@ -39,8 +39,9 @@ impl WriteProtocol for S3 {
         self.service.url.is_none() && purpose != Purpose::Delete
     }
 
-    fn signs_body(&self) -> bool {
-        self.service.keys.is_some()
+    fn verifies_signed_body(&self) -> bool {
+        // SeaweedFS, for one, does not compare the signed hash with the body.
+        self.service.keys.is_some() && self.service.url.is_none()
     }
 
     fn request(
