@@ -2,6 +2,7 @@
 
 use crate::{
     fs::{Fs, MountRoot},
+    keeper::KeeperClient,
     kernel::{
         adapter::Adapter,
         backing::{BackingFile, Device},
@@ -91,6 +92,7 @@ impl FuseHost {
                 link,
                 device,
                 Mounter::Own,
+                None,
                 cpu_latency,
                 shutdown,
             );
@@ -102,12 +104,17 @@ impl FuseHost {
     }
 
     /// Serves `fs` at `mount_point`; returns when it does. `device` becomes the session's.
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "a mount, and what it shares with others"
+    )]
     pub(crate) async fn serve(
         fs: Fs<BackingFile>,
         mount_point: PathBuf,
         link: Link,
         device: Device,
         mounter: Mounter,
+        keeper: Option<Arc<KeeperClient>>,
         cpu_latency: Arc<CpuLatencyGuard>,
         shutdown: &Shutdown,
     ) -> anyhow::Result<FuseHost> {
@@ -137,8 +144,14 @@ impl FuseHost {
         let epoch = Epoch::new(session.as_fd().try_clone_to_owned()?);
         let own = epoch.device()?;
         device.get_or_init(|| own);
-        let notifying =
-            invalidate::start(&fs, session.notifier(), epoch, inherited, ended.clone())?;
+        let notifying = invalidate::start(
+            &fs,
+            session.notifier(),
+            epoch,
+            keeper,
+            inherited,
+            ended.clone(),
+        )?;
         follow_leases(&fs, shutdown);
         count_stale(&fs, shutdown);
         run(session, ended.clone())?;

@@ -1,6 +1,6 @@
 //! The FUSE host's side: leaves descriptors with the keeper, so that a successor of this process finds the mounts.
 
-use super::protocol::{DROP, END, HOLD, KEEP, list, request};
+use super::protocol::{DROP, END, HOLD, KEEP, NOTIFY, exchange, list, request};
 use backon::BackoffBuilder;
 use forebay_client::{call::backoff, seqpacket::Socket};
 use parking_lot::Mutex;
@@ -130,6 +130,12 @@ impl KeeperClient {
         if let Err(error) = self.send(DROP, name, None).await {
             tracing::warn!(%error, "the keeper is unreachable");
         }
+    }
+
+    /// Makes the keeper write notifications to a FUSE device. That takes as long as the requests that they wait for.
+    pub(crate) async fn notify(&self, device: impl AsFd, notifications: &[u8]) -> io::Result<()> {
+        let socket = Socket::connect(&self.socket)?;
+        exchange(&socket, NOTIFY, notifications, Some(device.as_fd())).await
     }
 
     async fn send(&self, what: u8, name: &str, fd: Option<BorrowedFd<'_>>) -> io::Result<()> {

@@ -1,15 +1,16 @@
 //! The keeper: a process that holds descriptors for the FUSE host of the node, so that mounts outlive it.
 //!
-//! It does not know what the descriptors are.
+//! It does not know what the descriptors are. It also makes the calls that would keep a killed FUSE host from exiting.
 
 mod client;
 mod protocol;
 
 pub(crate) use client::{CONTENT_PREFIX, KeeperClient};
 
+use crate::kernel::notification::send_all;
 use forebay_client::seqpacket::{Listener, MAX_PACKET, Socket};
 use forebay_service::Shutdown;
-use protocol::{DONE, DROP, END, HOLD, KEEP, LIST, TIMEOUT, list};
+use protocol::{DONE, DROP, END, HOLD, KEEP, LIST, NOTIFY, TIMEOUT, list};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -152,6 +153,11 @@ async fn serve(socket: &Socket, holdings: &SharedHoldings) -> io::Result<()> {
                 if !kept {
                     return Err(io::Error::other("too many descriptors are held"));
                 }
+            }
+            (NOTIFY, Some(device)) => {
+                let notifications = name.to_vec();
+                tokio::task::spawn_blocking(move || send_all(&device.into(), &notifications))
+                    .await?;
             }
             (DROP, None) => holdings.send_modify(|state| drop(state.descriptors.remove(name))),
             (LIST, None) => {

@@ -2,6 +2,7 @@
 //!
 //! Requests are `P`NAME with a descriptor (keep it, in place of one of that name), `D`NAME (drop it) and `L` (list all).
 //! The answer is `.`; before that, to `L`, each descriptor with its name.
+//! `N`NOTIFICATIONS with a FUSE device makes the keeper write them to it.
 //!
 //! Keeper and FUSE host may be stopped at the same moment, and the descriptors must outlive both. So neither ends
 //! before the other has promised to hold them until a successor has them: `H` promises that to the keeper for as long as
@@ -21,6 +22,7 @@ pub(super) const DROP: u8 = b'D';
 pub(super) const LIST: u8 = b'L';
 pub(super) const HOLD: u8 = b'H';
 pub(super) const END: u8 = b'E';
+pub(super) const NOTIFY: u8 = b'N';
 /// The end of an answer.
 pub(super) const DONE: u8 = b'.';
 
@@ -34,17 +36,23 @@ pub(super) async fn request(
     name: &str,
     fd: Option<BorrowedFd<'_>>,
 ) -> io::Result<()> {
-    let answered = async {
-        let packet = [&[what], name.as_bytes()].concat();
-        keeper.send(&packet, fd).await?;
-        let mut buffer = [0; 64];
-        match keeper.recv(&mut buffer).await? {
-            Some(packet) if buffer[..packet.len] == [DONE] => Ok(()),
-            Some(_) => Err(io::ErrorKind::InvalidData.into()),
-            None => Err(io::ErrorKind::ConnectionReset.into()),
-        }
-    };
-    timeout(TIMEOUT, answered).await?
+    timeout(TIMEOUT, exchange(keeper, what, name.as_bytes(), fd)).await?
+}
+
+/// The same without a timeout.
+pub(super) async fn exchange(
+    keeper: &Socket,
+    what: u8,
+    body: &[u8],
+    fd: Option<BorrowedFd<'_>>,
+) -> io::Result<()> {
+    keeper.send(&[&[what], body].concat(), fd).await?;
+    let mut buffer = [0; 64];
+    match keeper.recv(&mut buffer).await? {
+        Some(packet) if buffer[..packet.len] == [DONE] => Ok(()),
+        Some(_) => Err(io::ErrorKind::InvalidData.into()),
+        None => Err(io::ErrorKind::ConnectionReset.into()),
+    }
 }
 
 /// All descriptors that a keeper has.

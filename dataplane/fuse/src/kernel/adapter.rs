@@ -122,6 +122,7 @@ fn kernel_lease(valid: Duration) -> Duration {
 
 /// The same for a name. What is renamed gets another inode, but the kernel moves the old one to the new name with its
 /// lease, and no invalidation can overtake the next call of the program: where names can change, they have none.
+/// Neither have missing names there, so that none has to be invalidated (see `invalidate`).
 fn entry_lease(fs: &Fs<BackingFile>, valid: Duration) -> Duration {
     if fs.is_writable() {
         return Duration::ZERO;
@@ -255,7 +256,7 @@ impl Filesystem for Adapter {
                         GENERATION,
                     );
                 }
-                Ok(Leased { value: None, valid }) => match kernel_lease(valid) {
+                Ok(Leased { value: None, valid }) => match entry_lease(&fs, valid) {
                     Duration::ZERO => reply.error(Errno::ENOENT),
                     // The kernel keeps a negative answer if it gets an entry of inode 0.
                     valid => reply.entry(&valid, &no_entry(owner), GENERATION),

@@ -2,13 +2,20 @@
 //!
 //! On a thread of its own: the kernel takes locks for it that are held by requests which wait for
 //! our answers, so a thread that answers requests must never do it.
+//!
+//! Not even SIGKILL ends that wait. If this process were killed while it invalidates a name, it could neither answer nor
+//! exit, and no successor would start. So the keeper sends those notifications, and writable mounts, where a directory
+//! is locked most of the time, need none.
 
-use super::{backing::BackingFile, notification::Epoch};
-use crate::fs::Fs;
+use super::{
+    backing::BackingFile,
+    notification::{Epoch, forget_name, send_all},
+};
+use crate::{fs::Fs, keeper::KeeperClient};
 use forebay_types::Ino;
 use forebay_vfs::Invalidation;
 use fuser::{INodeNo, Notifier};
-use std::{collections::BTreeSet, ffi::OsStr, io, os::unix::ffi::OsStrExt, sync::Arc, thread};
+use std::{collections::BTreeSet, fs::File, io, sync::Arc, thread};
 use tokio::{
     runtime::Handle,
     sync::broadcast::{
@@ -20,6 +27,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Changes that are passed on together, so that each directory is invalidated once.
 const BATCH: usize = 1024;
+/// Names in one request to the keeper: 288 bytes each at most, in a packet of 64 KiB.
+const NAMES: usize = 200;
 
 /// Passes invalidations of the namespace on until `ended`. If the queue overflows, everything is invalidated; so it is
 /// if the kernel may have answers of a predecessor.
@@ -27,6 +36,7 @@ pub(crate) fn start(
     fs: &Arc<Fs<BackingFile>>,
     notifier: Notifier,
     epoch: Epoch,
+    keeper: Option<Arc<KeeperClient>>,
     inherited: bool,
     ended: CancellationToken,
 ) -> io::Result<thread::JoinHandle<()>> {
@@ -35,6 +45,8 @@ pub(crate) fn start(
     let invalidator = Invalidator {
         fs: fs.clone(),
         notifier,
+        device: epoch.device()?,
+        keeper,
         epoch,
         runtime: runtime.clone(),
     };
@@ -69,6 +81,8 @@ struct Invalidator {
     fs: Arc<Fs<BackingFile>>,
     notifier: Notifier,
     epoch: Epoch,
+    device: File,
+    keeper: Option<Arc<KeeperClient>>,
     runtime: Handle,
 }
 
@@ -76,6 +90,7 @@ impl Invalidator {
     /// Passes on a change and those that have come meanwhile; each directory once.
     fn pass_on(&self, first: Invalidation, changes: &mut Receiver<Invalidation>) {
         let (mut inodes, mut parents) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = Vec::new();
         let mut next = Some(first);
         for _ in 0..BATCH {
             let change = match next.take() {
@@ -94,8 +109,9 @@ impl Invalidator {
                 }
                 Invalidation::Entry(parent, name) => {
                     let parent = self.fs.root().kernel_ino(parent);
-                    let name = OsStr::from_bytes(name.as_bytes());
-                    log(self.notifier.inval_entry(INodeNo(parent.0), name));
+                    if !self.fs.is_writable() && self.epoch.forget_attributes(parent) {
+                        names.push(forget_name(parent, name.as_bytes()));
+                    }
                     parents.insert(parent);
                 }
                 Invalidation::Inode(ino) => {
@@ -105,6 +121,9 @@ impl Invalidator {
                 Invalidation::All => self.all(),
             }
         }
+        for names in names.chunks(NAMES) {
+            self.forget_names(&names.concat());
+        }
         for ino in inodes.union(&parents) {
             self.inode(*ino);
         }
@@ -113,6 +132,19 @@ impl Invalidator {
                 self.ask_attributes(*ino);
             }
         }
+    }
+
+    fn forget_names(&self, notifications: &[u8]) {
+        if let Some(keeper) = &self.keeper {
+            match self
+                .runtime
+                .block_on(keeper.notify(&self.device, notifications))
+            {
+                Ok(()) => return,
+                Err(error) => tracing::debug!(%error, "the keeper cannot invalidate names"),
+            }
+        }
+        send_all(&self.device, notifications);
     }
 
     /// Asks for the attributes of an inode that the kernel still has although they changed. If it is a file that was

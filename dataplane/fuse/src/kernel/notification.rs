@@ -69,6 +69,31 @@ pub(crate) fn forget_attributes(mut device: &File, ino: Ino) -> bool {
     device.write(&bytes).is_ok()
 }
 
+/// `FUSE_NOTIFY_INVAL_ENTRY`.
+const INVAL_ENTRY: u32 = 3;
+
+/// The notification that makes the kernel forget a name. Writing it waits for all requests in the directory.
+pub(super) fn forget_name(parent: Ino, name: &[u8]) -> Vec<u8> {
+    let length = name.len() as u32;
+    let mut bytes = [&[0; 32], name, &[0]].concat();
+    bytes[..4].copy_from_slice(&(33 + length).to_ne_bytes());
+    bytes[4..8].copy_from_slice(&INVAL_ENTRY.to_ne_bytes());
+    bytes[16..24].copy_from_slice(&parent.0.to_ne_bytes());
+    bytes[24..28].copy_from_slice(&length.to_ne_bytes());
+    bytes
+}
+
+/// Writes concatenated notifications to a FUSE device, one at a time. Each starts with its length.
+pub(crate) fn send_all(mut device: &File, mut notifications: &[u8]) {
+    while let Some(length @ 1..) = notifications.first_chunk().copied().map(u32::from_ne_bytes)
+        && let Some((first, rest)) = notifications.split_at_checked(length as usize)
+    {
+        // The mount is ending, or the kernel does not have the name.
+        let _refused = device.write(first);
+        notifications = rest;
+    }
+}
+
 /// A `fuse_out_header`: length, code in the place of the error, and no request.
 fn message() -> [u8; 16] {
     let mut bytes = [0; 16];

@@ -219,6 +219,7 @@ impl Prepared {
             link,
             self.device,
             node.mounter.clone(),
+            node.keeper.clone(),
             cpu_latency,
             &self.part.0,
         )

@@ -1,6 +1,10 @@
 //! The FUSE host and the keeper are replaced under readers.
 
 use super::*;
+use forebay_testkit::{
+    proc::thread_states,
+    s3::{Effect, Fault, Op},
+};
 
 /// Does `work` again and again until `end`; returns how often, or the first error.
 fn again(
@@ -178,4 +182,35 @@ fn who_waits_for_masters_is_answered_by_the_successor_of_the_fuse_host() {
         node.volumes() == [("1".to_owned(), String::new())]
     });
     node.detach("1");
+}
+
+#[test]
+fn a_fuse_host_can_be_killed_while_an_invalidation_waits_for_a_lookup() {
+    let mut node = Node::start();
+    // In a long directory, names are looked up one by one.
+    for n in 0..20_000 {
+        node.world.put_bytes(&format!("x/{n}"), b"");
+    }
+    node.world.put_bytes("x/slow", b"content");
+    node.mount("/ns/x", "x", &node.world.credentials.secret_key, "through")
+        .unwrap();
+    let at = node.attach(&node.volume("1", "/ns/x")).unwrap();
+    let lookup = node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Head).below("x/slow"));
+    let reader = thread::spawn(move || fs::read(at.join("slow")));
+    assert!(lookup.wait_for_hits(1, PATIENCE));
+    let master = node.master.addresses().to_string();
+    Forebay::new("fs")
+        .unwrap()
+        .args(["--master", &master, "mkdir", "/ns/x/new"])
+        .output()
+        .unwrap();
+    eventually("the keeper waits for the directory", PATIENCE, || {
+        thread_states(node.keeper.pid()).contains(&'D')
+    });
+    node.replace_host(true);
+    lookup.lift();
+    assert_eq!(reader.join().unwrap().unwrap(), b"content");
 }
