@@ -54,8 +54,8 @@ async fn a_reader_in_another_process_gets_descriptors_and_its_death_frees_its_le
     client.release(again.lease);
     until("one lease is left", || rig.engine.leases() == 1).await;
 
-    // Errors keep their code.
-    let other = put(&store, "b", content(2, MIB)).await;
+    // Errors keep their code. A small file would be fetched by its open.
+    let other = put(&store, "b", content(2, 3 * MIB)).await;
     let broken = client.open(&other).await.unwrap();
     store.fail(Operation::Read, Code::PermissionDenied, 1);
     let error = client.ensure(broken.lease, 0..1).await.unwrap_err();
