@@ -5,7 +5,10 @@ use crate::{
     event::Events,
     fuse_call::FuseCalls,
     host::{Host, Volumes},
-    lock::Locks,
+    lock::{
+        Caller::{self, Kubelet, Reconciler},
+        Locks,
+    },
     metrics::Metrics,
     mounter,
     plan::{self, Action, Health, Seen},
@@ -44,7 +47,7 @@ impl Driver {
     /// `NodeStageVolume`.
     pub async fn stage(&self, volume: Volume, staging: PathBuf) -> Result<(), Error> {
         let id = volume.id.clone();
-        self.alone(&id, "stage", async move |driver: Driver| {
+        self.alone(&id, Kubelet, "stage", async move |driver: Driver| {
             let volumes = driver.host.volumes().await?;
             let record = driver.store.get(&volume.id);
             let wanted = Record::staged(volume.clone(), staging.clone());
@@ -66,7 +69,7 @@ impl Driver {
     /// `NodeUnstageVolume`.
     pub async fn unstage(&self, id: &VolumeId, staging: PathBuf) -> Result<(), Error> {
         let volume = id.clone();
-        self.alone(id, "unstage", async move |driver: Driver| {
+        self.alone(id, Kubelet, "unstage", async move |driver: Driver| {
             let record = driver.store.get(&volume);
             let table = table()?;
             let actions = plan::unstage(&volume, &staging, record.as_ref(), &table)?;
@@ -95,7 +98,7 @@ impl Driver {
         let volume = id.clone();
         let who = pod.as_ref().map(Pod::to_string).unwrap_or_default();
         let entry = Entry::new(who, "mount volume", id);
-        let done = self.alone(id, "publish", async move |driver: Driver| {
+        let done = self.alone(id, Kubelet, "publish", async move |driver: Driver| {
             let volumes = driver.host.volumes().await?;
             let mut record = driver.store.get(&volume);
             if let Some(record) = &mut record {
@@ -136,7 +139,7 @@ impl Driver {
         }
         let who = record.and_then(|record| Some(record.pods.get(&target)?.to_string()));
         let entry = Entry::new(who.unwrap_or_default(), "unmount volume", id);
-        let done = self.alone(id, "unpublish", async move |driver: Driver| {
+        let done = self.alone(id, Kubelet, "unpublish", async move |driver: Driver| {
             let record = driver.store.get(&volume);
             let actions = plan::unpublish(&target, record.as_ref());
             driver.carry_out(actions).await
@@ -149,7 +152,7 @@ impl Driver {
     /// Makes what is there what is recorded.
     pub async fn repair(&self, id: &VolumeId) -> Result<(), Error> {
         let volume = id.clone();
-        self.alone(id, "repair", async move |driver: Driver| {
+        self.alone(id, Reconciler, "repair", async move |driver: Driver| {
             let volumes = driver.host.volumes().await?;
             let Some(record) = driver.store.get(&volume) else {
                 return Ok(());
@@ -177,7 +180,7 @@ impl Driver {
             return Ok(false);
         }
         let (volume, point) = (id.clone(), point.to_owned());
-        self.alone(id, "orphan", async move |driver: Driver| {
+        self.alone(id, Reconciler, "orphan", async move |driver: Driver| {
             if driver.store.get(&volume).is_some() {
                 return Ok(());
             }
@@ -193,13 +196,14 @@ impl Driver {
     async fn alone<F>(
         &self,
         id: &VolumeId,
+        caller: Caller,
         name: &'static str,
         operation: impl FnOnce(Driver) -> F,
     ) -> Result<(), Error>
     where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let done = match self.locks.take(id) {
+        let done = match self.locks.take(id, caller).await {
             Ok(guard) => {
                 let operation = operation(self.clone());
                 let task = tokio::spawn(async move {

@@ -126,12 +126,10 @@ fn the_kubelet_comes_before_the_repair() {
             world.use_volume("v", "pods/1").await;
             world.host = None;
             world.start_host(Kind::Fuse);
-            // The repair may have it just now, or the connection may be to the dead one: then the
-            // kubelet asks again.
+            // The connection may be to the dead host: then the kubelet asks again.
             let request = world.publish_request("v", "pods/2", &[]);
             while let Err(status) = node.node_publish_volume(request.clone()).await {
-                let passing = [Code::Aborted, Code::Unavailable].contains(&status.code());
-                assert!(passing, "{status}");
+                assert_eq!(status.code(), Code::Unavailable, "{status}");
             }
             assert!(world.shows("pods/2", "staging-v"));
             healed(world, "v", "pods/1").await;
