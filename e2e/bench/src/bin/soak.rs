@@ -37,6 +37,9 @@ fn main() -> ExitCode {
 }
 
 fn run() -> anyhow::Result<ExitCode> {
+    if soak::map_if_asked()? {
+        return Ok(ExitCode::SUCCESS);
+    }
     let args = Args::parse();
     clean_up_on_signals()?;
     let scratch = Scratch::new("soak")?;

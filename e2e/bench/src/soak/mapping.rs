@@ -1,60 +1,103 @@
-//! A file in memory that is read without the risk of SIGBUS.
+//! A file that another process maps into its memory.
+//!
+//! A page fault that waits for a mount may hold the lock of the address space. In this process, that would stop the
+//! stores and the start of the next FUSE host, for which the fault waits.
 
 use rustix::{
     fs::{MemfdFlags, memfd_create},
-    mm::{MapFlags, ProtFlags, mmap, munmap},
+    mm::{MapFlags, ProtFlags, mmap},
 };
-use std::{ffi::c_void, fs::File, io, os::unix::fs::FileExt, ptr, slice};
+use std::{
+    env,
+    fs::File,
+    io::{self, Read as _, Write as _},
+    os::{
+        fd::{AsFd as _, OwnedFd},
+        unix::{fs::FileExt as _, net::UnixStream},
+    },
+    process::{Child, Command},
+    ptr, slice,
+};
+
+/// Makes this program map that many bytes of its standard input. Its standard output is then a socket, on which it
+/// answers an offset and a count with an errno, and after 0 with the bytes.
+const LENGTH: &str = "FOREBAY_SOAK_MAP";
 
 /// A mapping of a whole file; undone when this is dropped.
 #[derive(Debug)]
 pub(super) struct Mapping {
-    at: *mut c_void,
-    len: usize,
-    /// The kernel copies pages there: where it cannot read one, that is an error and no signal.
-    copy: File,
+    process: Child,
+    socket: UnixStream,
+    len: u64,
 }
 
-// SAFETY: the mapping belongs to this value alone and is only read.
-#[expect(unsafe_code, reason = "a pointer to memory that never moves")]
-unsafe impl Send for Mapping {}
-
 impl Mapping {
-    /// Maps the first `len` bytes of `file`, which may be closed afterwards.
-    #[expect(unsafe_code, reason = "a mapping is what is tested")]
-    pub(super) fn new(file: &File, len: u64) -> io::Result<Mapping> {
-        let len = len as usize;
-        let copy = memfd_create("forebay-soak", MemfdFlags::CLOEXEC)?;
-        // SAFETY: the kernel chooses an address that nothing else uses.
-        let at = unsafe {
-            let (read, shared) = (ProtFlags::READ, MapFlags::SHARED);
-            mmap(ptr::null_mut(), len, read, shared, file, 0)?
+    /// Maps the first `len` bytes of `file`.
+    pub(super) fn new(file: File, len: u64) -> io::Result<Mapping> {
+        let (socket, theirs) = UnixStream::pair()?;
+        let process = Command::new("/proc/self/exe")
+            .env(LENGTH, len.to_string())
+            .stdin(file)
+            .stdout(OwnedFd::from(theirs))
+            .spawn()?;
+        let mapping = Mapping {
+            process,
+            socket,
+            len,
         };
-        let copy = copy.into();
-        Ok(Mapping { at, len, copy })
+        mapping.read_exact_at(&mut [], 0)?;
+        Ok(mapping)
     }
 
     /// Fills `buffer` with what is mapped at `offset`.
-    #[expect(unsafe_code, reason = "a mapping is what is tested")]
     pub(super) fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let offset = offset as usize;
-        if offset + buffer.len() > self.len {
+        let count = buffer.len() as u64;
+        if offset + count > self.len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        // SAFETY: it lies within the mapping, and only the kernel looks at the bytes.
-        let mapped = unsafe {
-            let from = self.at.cast::<u8>().add(offset);
-            slice::from_raw_parts(from, buffer.len())
-        };
-        self.copy.write_all_at(mapped, 0)?;
-        self.copy.read_exact_at(buffer, 0)
+        (&self.socket).write_all([offset, count].map(u64::to_ne_bytes).as_flattened())?;
+        let mut errno = [0; 4];
+        (&self.socket).read_exact(&mut errno)?;
+        match i32::from_ne_bytes(errno) {
+            0 => (&self.socket).read_exact(buffer),
+            errno => Err(io::Error::from_raw_os_error(errno)),
+        }
     }
 }
 
 impl Drop for Mapping {
-    #[expect(unsafe_code, reason = "a mapping is what is tested")]
     fn drop(&mut self) {
-        // SAFETY: nothing else refers to it.
-        let _ = unsafe { munmap(self.at, self.len) };
+        let _ = self.process.kill();
+        let _ = self.process.wait();
     }
+}
+
+/// Serves a mapping if this process was started for that, and returns whether it was. `main` must call this first.
+#[expect(unsafe_code, reason = "a mapping is what is tested")]
+pub fn map_if_asked() -> anyhow::Result<bool> {
+    let Ok(len) = env::var(LENGTH) else {
+        return Ok(false);
+    };
+    let len = len.parse()?;
+    // SAFETY: the kernel chooses an address that nothing else uses, it stays mapped, and only the kernel looks at the
+    // bytes.
+    let mapped = unsafe {
+        let (read, shared) = (ProtFlags::READ, MapFlags::SHARED);
+        let at = mmap(ptr::null_mut(), len, read, shared, io::stdin(), 0)?;
+        slice::from_raw_parts(at.cast::<u8>(), len)
+    };
+    let mut socket = UnixStream::from(io::stdout().as_fd().try_clone_to_owned()?);
+    // The kernel copies pages there: where it cannot read one, that is an error and no SIGBUS.
+    let copy = File::from(memfd_create("forebay-soak", MemfdFlags::CLOEXEC)?);
+    let mut request = [[0; 8]; 2];
+    while socket.read_exact(request.as_flattened_mut()).is_ok() {
+        let [offset, count] = request.map(|number| u64::from_ne_bytes(number) as usize);
+        let mut answer = vec![0; 4 + count];
+        let copied = copy.write_all_at(&mapped[offset..offset + count], 0);
+        match copied.and_then(|()| copy.read_exact_at(&mut answer[4..], 0)) {
+            Ok(()) => socket.write_all(&answer)?,
+            Err(error) => socket.write_all(&error.raw_os_error().ok_or(error)?.to_ne_bytes())?,
+        }
+    }
+    Ok(true)
 }

@@ -24,5 +24,6 @@ mod tally;
 mod timeline;
 
 pub use fault::Kind;
+pub use mapping::map_if_asked;
 pub use report::Report;
 pub use run::{Plan, run};

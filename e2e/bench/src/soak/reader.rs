@@ -268,7 +268,7 @@ impl Reader {
             return None;
         }
         let handle = if mapped {
-            Handle::Mapped(Mapping::new(&file, size).ok()?)
+            Handle::Mapped(Mapping::new(file, size).ok()?)
         } else {
             Handle::Open(file)
         };
