@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx model programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx model programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -75,6 +75,12 @@ e2e: build manifests
 	KUBERNETES_BIN=$(CACHE)/kubernetes \
 		$(CARGO) test $(PROFILE) --workspace --test it -- --ignored --test-threads=1 story:: locality::
 	$(BIN)/forebay-e2e --nodes $(NODES) $(E2E)
+
+# The upgrade from the last commit without certificates, on such a cluster. The first run builds that commit.
+e2e-upgrade: build
+	scripts/install-kubernetes
+	scripts/build-revision 22311e7 $(CACHE)/clear-text
+	$(BIN)/forebay-e2e --nodes $(NODES) --upgrade-from $(CACHE)/clear-text
 
 # Against a native directory on the same disk; DIR must be on it (default: beside the target directory).
 bench: build

@@ -6,10 +6,10 @@ use clap::Parser;
 use comfy_table::{Table, presets};
 use forebay_testkit::{
     interrupt::clean_up_on_signals,
-    kubernetes::{Kubectl, ThrowAway, Trial},
+    kubernetes::{Kubectl, MANIFESTS, ThrowAway, Trial},
 };
 use parking_lot::Mutex;
-use scenarios::{SCENARIOS, Scenario};
+use scenarios::{FROM_CLEAR_TEXT, SCENARIOS, Scenario};
 use std::{path::PathBuf, process::ExitCode, thread, time::Instant};
 
 /// How many scenarios run at the same time, of those that share the cluster. They wait more than they compute.
@@ -31,6 +31,9 @@ struct Args {
     /// Only these scenarios
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
+    /// Test only the upgrade from a version without certificates, which `scripts/build-revision` has put into DIR
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["existing", "only"])]
+    upgrade_from: Option<PathBuf>,
     /// Where the cluster lies [default: ~/.cache/forebay/cluster]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -62,14 +65,21 @@ fn run() -> anyhow::Result<()> {
         );
         (cluster.kubectl(), Some(cluster))
     };
-    let trial = Trial::start(kubectl, throw_away)?;
+    let (manifests, scenarios) = match (&args.upgrade_from, &throw_away) {
+        (Some(earlier), Some(cluster)) => {
+            cluster.import(&std::path::absolute(earlier.join("forebay.tar"))?)?;
+            (earlier.join(MANIFESTS), &[FROM_CLEAR_TEXT][..])
+        }
+        _ => (PathBuf::from(MANIFESTS), SCENARIOS),
+    };
+    let trial = Trial::start(kubectl, throw_away, &manifests.to_string_lossy())?;
     println!(
         "Forebay installed after {:.0} s",
         begun.elapsed().as_secs_f64()
     );
 
     let wanted = |name: &str| args.only.is_empty() || args.only.iter().any(|only| only == name);
-    let (together, alone): (Vec<_>, Vec<_>) = SCENARIOS
+    let (together, alone): (Vec<_>, Vec<_>) = scenarios
         .iter()
         .filter(|scenario| wanted(scenario.name))
         .partition(|scenario| scenario.shares);

@@ -3,6 +3,7 @@
 mod authority;
 mod certificates;
 mod claims;
+mod clear_text;
 mod deletion;
 mod disks;
 mod edits;
@@ -45,7 +46,15 @@ pub(crate) struct Scenario {
     pub(crate) run: fn(&Trial) -> anyhow::Result<String>,
 }
 
-/// All of them. Those that share the cluster run first, then the others one by one, each group in this order.
+/// Starts from an installation of an earlier version, and therefore runs alone.
+pub(crate) const FROM_CLEAR_TEXT: Scenario = Scenario {
+    name: "clear-text",
+    claim: "a version without certificates is upgraded while pods read: no read error",
+    shares: false,
+    run: clear_text::run,
+};
+
+/// All others. Those that share the cluster run first, then the others one by one, each group in this order.
 pub(crate) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "story",
@@ -157,7 +166,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "write-back",
-        claim: "no closed file is lost with a node, by a drain, or by deleting workers and Dataset",
+        claim: "no closed file is lost with a node, by a drain, or by deleting workers, Dataset and CacheCluster",
         shares: false,
         run: write_back::run,
     },

@@ -11,7 +11,7 @@ use anyhow::Context;
 use forebay_testkit::{
     http,
     kubernetes::{
-        Kubectl, ThrowAway, Trial,
+        Kubectl, MANIFESTS, ThrowAway, Trial,
         bucket::{PASSWORD, USER},
     },
     report::Report,
@@ -68,7 +68,7 @@ pub fn run(dir: &Path, plan: Plan, say: &dyn Fn(&str)) -> anyhow::Result<Report>
     say("a cluster of one node");
     let kubectl = cluster.kubectl();
     let administrator = Administrator::of(&cluster)?;
-    let trial = Trial::start(kubectl.clone(), Some(cluster))?;
+    let trial = Trial::start(kubectl.clone(), Some(cluster), MANIFESTS)?;
     say("Forebay installed");
     let scale = Scale {
         plan,

@@ -9,4 +9,4 @@ mod trial;
 pub use kubectl::Kubectl;
 pub use reader::Reader;
 pub use throw_away::{IMAGE, ThrowAway};
-pub use trial::{PATIENCE, Trial, secret};
+pub use trial::{MANIFESTS, PATIENCE, Trial, secret};

@@ -184,6 +184,12 @@ impl ThrowAway {
         let tar = image.path().display();
         let made = format!("./python-image.sh library/{name} {tar}");
         run(&self.dir, self.nodes, &made)?;
+        self.import(image.path())
+    }
+
+    /// Loads an image archive, given by its absolute path, on all nodes.
+    pub fn import(&self, archive: &Path) -> anyhow::Result<()> {
+        let tar = archive.display();
         for node in 1..=self.nodes {
             let line = format!(
                 ". ./env.sh; on_node ${{PFX}}{node} ctr -n k8s.io images import --all-platforms {tar}"

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// How long anything may take that is not measured.
 pub const PATIENCE: Duration = Duration::from_mins(2);
 
+/// The kustomization of this version, from the root of the repository.
+pub const MANIFESTS: &str = "manifests/default";
+
 /// Forebay on a cluster.
 pub struct Trial {
     /// The administrator of the cluster.
@@ -24,9 +27,13 @@ pub struct Trial {
 }
 
 impl Trial {
-    /// Installs Forebay and starts the bucket.
-    pub fn start(kubectl: Kubectl, throw_away: Option<ThrowAway>) -> anyhow::Result<Trial> {
-        kubectl.run(&["apply", "--server-side", "-k", "manifests/default"])?;
+    /// Installs Forebay from the kustomization `manifests`, and starts the bucket.
+    pub fn start(
+        kubectl: Kubectl,
+        throw_away: Option<ThrowAway>,
+        manifests: &str,
+    ) -> anyhow::Result<Trial> {
+        kubectl.run(&["apply", "--server-side", "-k", manifests])?;
         let names = kubectl.run(&["get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"])?;
         let nodes: Vec<String> = names.split_whitespace().map(str::to_owned).collect();
         ensure!(!nodes.is_empty(), "the cluster has no nodes");
