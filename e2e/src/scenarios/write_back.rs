@@ -31,7 +31,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     kubectl.run(&["uncordon", victim])?;
     let lost = lose(trial, cluster, victim)?;
     let drained = drain(trial, cluster, victim)?;
-    trial.delete("default", &["storageclass/forebay", "cachecluster/default"])?;
+    trial.delete("default", &["storageclass/forebay"])?;
     Ok(format!("{lost}; {drained}"))
 }
 
@@ -159,7 +159,9 @@ spec:
         "name",
     ];
     kubectl.until("a warning", PATIENCE, &events, |events| !events.is_empty())?;
-    kubectl.run(&["delete", "--wait=false", "dataset/volumes"])?;
+    // The first step of uninstalling.
+    let objects = ["dataset/volumes", "cachecluster/default"];
+    kubectl.run(&[&["delete", "--wait=false"][..], &objects].concat())?;
     let blocked = [
         "get",
         "dataset/volumes",
@@ -176,10 +178,10 @@ spec:
     kubectl.run(&["uncordon", victim])?;
     trial.delete(
         "default",
-        &["--ignore-not-found", "dataset/volumes", worker.trim()],
+        &[&["--ignore-not-found", worker.trim()][..], &objects].concat(),
     )?;
     Ok(format!(
-        "drain, worker and Dataset waited: {}",
+        "drain, worker, Dataset and CacheCluster waited: {}",
         message.split(';').next().unwrap_or_default()
     ))
 }
