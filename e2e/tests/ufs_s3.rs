@@ -6,7 +6,7 @@ use forebay_testkit::s3::{
 };
 use forebay_types::Code;
 use forebay_ufs::{
-    Depth, Object, UnderStore,
+    Depth, Object, Precondition, UnderStore,
     conformance::{self, Keys, Put},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -14,7 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     process::Command,
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 const BUCKET: &str = "bucket";
@@ -335,4 +335,37 @@ async fn throughput() {
             (cpu() - used) / 10
         );
     }
+}
+
+/// As when a holder stores its replica while the origin, which it took for lost, stores a later content.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_upload_does_not_replace_a_later_one() {
+    let (memory, server, store) = open(&[]);
+    put(&memory, "old", synthetic(1, 1));
+    let old = Precondition::Version(store.stat(b"old").await.unwrap().fingerprint);
+    for (key, condition) in [("new", Precondition::Absent), ("old", old)] {
+        let held = server.inject(Fault::new(Effect::Hold).on(Op::Put));
+        let slow = store.clone();
+        let slow = tokio::spawn(async move {
+            let writer = slow.writer().unwrap();
+            writer.put(key.as_bytes(), "slow".into(), &condition).await
+        });
+        assert!(held.wait_for_hits(1, Duration::from_mins(1)));
+        put(&memory, key, Bytes::from("later").into());
+        held.lift();
+        assert_eq!(slow.await.unwrap().unwrap_err().code(), Code::Stale);
+        let object = store.stat(key.as_bytes()).await.unwrap();
+        assert_eq!(read(&*store, &object).await.unwrap(), b"later");
+    }
+}
+
+#[tokio::test]
+async fn a_store_that_refuses_conditions_gets_uploads_without_them() {
+    let (_, server, store) = open(&[]);
+    let _refusal = server.inject(Fault::new(Effect::InvalidRequest).on(Op::Put).times(1));
+    let writer = store.writer().unwrap();
+    let put = || writer.put(b"x", "content".into(), &Precondition::Absent);
+    put().await.unwrap();
+    // Versions are still compared before.
+    assert_eq!(put().await.unwrap_err().code(), Code::Stale);
 }

@@ -14,6 +14,7 @@ use http::{
 };
 
 /// A change to an object. Each service has its own request for it.
+#[derive(Clone, Copy)]
 pub(crate) enum Change<'a> {
     /// Stores the whole object.
     Put {
@@ -48,7 +49,15 @@ pub(crate) enum Change<'a> {
     Delete { version: Option<&'a Expected<'a>> },
 }
 
-impl Change<'_> {
+impl<'a> Change<'a> {
+    /// The same upload with another expectation.
+    pub(crate) fn replacing(mut self, expected: &'a Expected<'a>) -> Change<'a> {
+        if let Change::Put { replaces, .. } | Change::CompleteUpload { replaces, .. } = &mut self {
+            *replaces = expected;
+        }
+        self
+    }
+
     /// What must be under the key.
     pub(crate) fn expected(&self) -> Option<&Expected<'_>> {
         match self {
@@ -97,6 +106,11 @@ pub(crate) trait WriteProtocol: Send + Sync {
 
     /// Whether the store compares versions when it makes the change. Otherwise they are compared before.
     fn compares(&self, purpose: Purpose, condition: &Precondition) -> bool;
+
+    /// Whether the store may compare the versions of uploads although that is not certain.
+    fn may_compare(&self) -> bool {
+        false
+    }
 
     /// Whether the store verifies a body by the signature of its request. Otherwise it gets a checksum.
     fn verifies_signed_body(&self) -> bool {

@@ -21,7 +21,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream, stream::BoxStream};
-use std::{ops::Range, sync::Arc};
+use std::{
+    ops::Range,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 /// Keys in a full page of a listing, at most stores.
 const PAGE_KEYS: usize = 1_000;
@@ -31,6 +34,8 @@ pub(crate) struct ObjectStore {
     pub(super) bucket: Arc<Bucket>,
     /// Maximum number of concurrent requests to list a directory.
     list_parallel: usize,
+    /// The store has refused a condition that held. Bodies are not sent twice to find that out again.
+    pub(super) refuses_conditions: AtomicBool,
 }
 
 impl ObjectStore {
@@ -44,6 +49,7 @@ impl ObjectStore {
         let store = ObjectStore {
             bucket: Arc::new(Bucket::new(location, options, route)),
             list_parallel,
+            refuses_conditions: AtomicBool::new(false),
         };
         if options.boolean("listing") == Some(false) {
             return Arc::new(UnlistedStore(store));

@@ -25,12 +25,15 @@ use http::{
     HeaderMap,
     header::{ETAG, HeaderValue},
 };
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// How long a copy may go on after the response, and how often the store is asked about it.
 const COPY_TIMEOUT: Duration = Duration::from_mins(10);
 const COPY_POLL: Duration = Duration::from_millis(200);
+
+/// How stores refuse a condition, whether it fails or they do not support it.
+const REFUSALS: [Code; 3] = [Code::Stale, Code::Unsupported, Code::InvalidArgument];
 
 /// The response to a change that was made.
 struct Written {
@@ -162,6 +165,42 @@ impl ObjectStore {
         Err(Error::new(Code::Stale, text))
     }
 
+    /// Sends an upload that has `condition` as its expectation.
+    ///
+    /// A store that may ignore conditions gets them all the same, after the comparison: only they keep a slow upload from
+    /// replacing a later one. If it refuses one that holds, the upload is repeated without.
+    async fn upload(
+        &self,
+        purpose: Purpose,
+        key: &Bytes,
+        condition: &Precondition,
+        upload: Change<'_>,
+    ) -> Result<Option<Written>, Refused> {
+        let compare = |retried| async move {
+            let expected = self.expect(purpose, key, condition).await;
+            expected.map_err(|error| Refused { error, retried })
+        };
+        let expected = compare(false).await?;
+        let has_body = matches!(upload, Change::Put { content, .. } if !content.is_empty());
+        if matches!(expected, Expected::Unchecked(_))
+            || !self.bucket.route().writes().may_compare()
+            || (has_body && self.refuses_conditions.load(Ordering::Relaxed))
+        {
+            return self.bucket.write(key, &upload.replacing(&expected)).await;
+        }
+        let retried = match self.bucket.write(key, &upload).await {
+            Err(Refused { error, retried }) if REFUSALS.contains(&error.code) => retried,
+            done => return done,
+        };
+        let expected = compare(retried).await?;
+        let written = self.bucket.write(key, &upload.replacing(&expected)).await?;
+        if has_body && !self.refuses_conditions.swap(true, Ordering::Relaxed) {
+            let root = &self.bucket.root;
+            tracing::warn!(%root, "the store does not support conditional uploads: of two simultaneous changes to a file, one may be lost");
+        }
+        Ok(written)
+    }
+
     /// The fingerprint of an object, if this upload has made it.
     async fn made_by(&self, key: &Bytes, mark: &str) -> Result<Option<Fingerprint>> {
         let header = self.bucket.route().writes().mark();
@@ -281,9 +320,9 @@ impl StoreWriter for ObjectStore {
         let put = Change::Put {
             content: &content,
             mark: &mark,
-            replaces: &self.expect(Purpose::Replace, &key, condition).await?,
+            replaces: &Expected::Unchecked(condition),
         };
-        match self.bucket.write(&key, &put).await {
+        match self.upload(Purpose::Replace, &key, condition, put).await {
             Ok(Some(written)) if written.headers.contains_key(ETAG) => {
                 Ok(identity(&written.headers, content.len() as u64).0)
             }
@@ -331,11 +370,12 @@ impl StoreWriter for ObjectStore {
         let complete = Change::CompleteUpload {
             upload,
             parts,
-            replaces: &self
-                .expect(Purpose::CompleteUpload, &key, condition)
-                .await?,
+            replaces: &Expected::Unchecked(condition),
         };
-        match self.bucket.write(&key, &complete).await {
+        match self
+            .upload(Purpose::CompleteUpload, &key, condition, complete)
+            .await
+        {
             // The response has no size, and the etag in another form at some stores.
             Ok(_) => {
                 let made = self.made_by(&key, &upload.mark).await?;

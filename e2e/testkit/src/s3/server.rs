@@ -87,6 +87,7 @@ impl S3Server {
             faults: Arc::clone(&faults),
             counters: Arc::clone(&counters),
             uploads: Arc::clone(&uploads),
+            replacing: tokio::sync::Mutex::default(),
         });
         if let Some(Credentials {
             access_key,

@@ -30,6 +30,8 @@ pub(super) struct Service {
     pub(super) faults: Arc<Faults>,
     pub(super) counters: Arc<Counters>,
     pub(super) uploads: Arc<Uploads>,
+    /// Held from the check of an upload's condition until the object is stored.
+    pub(super) replacing: tokio::sync::Mutex<()>,
 }
 
 impl Service {
@@ -295,6 +297,7 @@ impl S3 for Service {
         self.admit(Op::Put, &input.key).await?;
         let content = Content::from(collect(input.body).await?);
         let object = (input.bucket, input.key);
+        let _alone = self.replacing.lock().await;
         self.replaceable(object.clone(), input.if_match, input.if_none_match)
             .await?;
         Ok(S3Response::new(PutObjectOutput {
@@ -362,6 +365,7 @@ impl S3 for Service {
         let input = req.input;
         self.admit(Op::Put, &input.key).await?;
         let object = (input.bucket, input.key);
+        let _alone = self.replacing.lock().await;
         self.replaceable(object.clone(), input.if_match, input.if_none_match)
             .await?;
         let upload = self.uploads.take(&input.upload_id);

@@ -39,6 +39,10 @@ impl WriteProtocol for S3 {
         self.service.url.is_none() && purpose != Purpose::Delete
     }
 
+    fn may_compare(&self) -> bool {
+        true
+    }
+
     fn verifies_signed_body(&self) -> bool {
         // SeaweedFS, for one, does not compare the signed hash with the body.
         self.service.keys.is_some() && self.service.url.is_none()
