@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::{sync::RwLock, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 /// How long this process waits before it asks whether it may end. If the keeper is stopped at the same moment, the keeper
@@ -29,6 +29,9 @@ const MOST_CONTENTS: usize = 2_048;
 pub(crate) struct KeeperClient {
     socket: PathBuf,
     descriptors: Mutex<BTreeMap<String, Arc<OwnedFd>>>,
+    /// Shared while a change is on its way to the keeper, and exclusive while a descriptor is resent. Otherwise an old
+    /// descriptor could overtake its replacement or removal.
+    sending: RwLock<()>,
     /// This process should end …
     ending: CancellationToken,
     /// … and the keeper has promised to hold everything for a successor.
@@ -41,6 +44,7 @@ impl KeeperClient {
         Arc::new(KeeperClient {
             socket: socket.to_owned(),
             descriptors: Mutex::default(),
+            sending: RwLock::default(),
             ending: CancellationToken::new(),
             promised: CancellationToken::new(),
         })
@@ -106,6 +110,7 @@ impl KeeperClient {
             );
             return;
         }
+        let _sending = self.sending.read().await;
         self.descriptors.lock().insert(name.to_owned(), fd.clone());
         if let Err(error) = self.send(KEEP, name, Some(fd.as_fd())).await {
             tracing::warn!(%error, socket = %self.socket.display(), "the keeper is unreachable: a mount would not outlive this process");
@@ -126,6 +131,7 @@ impl KeeperClient {
 
     /// Makes the keeper drop a descriptor.
     pub(crate) async fn remove(&self, name: &str) {
+        let _sending = self.sending.read().await;
         self.descriptors.lock().remove(name);
         if let Err(error) = self.send(DROP, name, None).await {
             tracing::warn!(%error, "the keeper is unreachable");
@@ -164,9 +170,12 @@ impl KeeperClient {
     /// when it is none any more.
     async fn stay_with(&self, keeper: &Socket) -> io::Result<()> {
         loop {
-            let descriptors = self.descriptors.lock().clone();
-            for (name, fd) in descriptors {
-                request(keeper, KEEP, &name, Some(fd.as_fd())).await?;
+            for name in self.names("") {
+                let _alone = self.sending.write().await;
+                let current = self.descriptors.lock().get(&name).cloned();
+                if let Some(fd) = current {
+                    request(keeper, KEEP, &name, Some(fd.as_fd())).await?;
+                }
             }
             if self.ending.is_cancelled() {
                 request(keeper, END, "", None).await?;
@@ -187,6 +196,8 @@ impl KeeperClient {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keeper::{KeeperConfig, start};
+    use forebay_service::Shutdown;
     use std::{fs::File, os::unix::fs::MetadataExt};
 
     #[tokio::test]
@@ -213,5 +224,35 @@ mod tests {
             kept.metadata().unwrap().ino(),
             new.metadata().unwrap().ino()
         );
+    }
+
+    #[tokio::test]
+    async fn resending_all_descriptors_undoes_no_change() {
+        let dir = tempfile::tempdir().unwrap();
+        let (socket, shutdown) = (dir.path().join("keeper.sock"), Shutdown::new());
+        let client = KeeperClient::new(&socket);
+        start(&KeeperConfig { socket }, &shutdown).await.unwrap();
+        let [old, new] = [(); 2].map(|()| tempfile::tempfile().unwrap());
+        let put = async |n: u32, file: &File| {
+            let fd = file.try_clone().unwrap().into();
+            client.put(&format!("{n:03}"), fd).await;
+        };
+        for n in 0..100 {
+            put(n, &old).await;
+        }
+        let change = async {
+            put(99, &new).await;
+            client.remove("098").await;
+        };
+        client.ending.cancel();
+        let keeper = Socket::connect(&client.socket).unwrap();
+        tokio::join!(biased; client.stay_with(&keeper), change)
+            .0
+            .unwrap();
+        let mut held = list(&keeper).await.unwrap();
+        let ino = |file: File| file.metadata().unwrap().ino();
+        assert_eq!(ino(held.remove(&b"099"[..]).unwrap().into()), ino(new));
+        assert_eq!(held.len(), 98);
+        shutdown.finish().await;
     }
 }
