@@ -341,7 +341,11 @@ async fn throughput() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_upload_does_not_replace_a_later_one() {
     let (memory, server, store) = open(&[]);
-    put(&memory, "old", synthetic(1, 1));
+    // An unrelated refusal must not turn conditions off.
+    let _refusal = server.inject(Fault::new(Effect::InvalidRequest).on(Op::Put).times(1));
+    let writer = store.writer().unwrap();
+    let first = writer.put(b"old", "first".into(), &Precondition::Absent);
+    first.await.unwrap();
     let old = Precondition::Version(store.stat(b"old").await.unwrap().fingerprint);
     for (key, condition) in [("new", Precondition::Absent), ("old", old)] {
         let held = server.inject(Fault::new(Effect::Hold).on(Op::Put));
@@ -362,10 +366,16 @@ async fn a_slow_upload_does_not_replace_a_later_one() {
 #[tokio::test]
 async fn a_store_that_refuses_conditions_gets_uploads_without_them() {
     let (_, server, store) = open(&[]);
-    let _refusal = server.inject(Fault::new(Effect::InvalidRequest).on(Op::Put).times(1));
+    let _refusal = server.inject(Fault::new(Effect::NoConditions));
     let writer = store.writer().unwrap();
-    let put = || writer.put(b"x", "content".into(), &Precondition::Absent);
-    put().await.unwrap();
+    let put = async |key: u8| {
+        let content = "content".into();
+        writer.put(&[key], content, &Precondition::Absent).await
+    };
+    for key in b'a'..=b'e' {
+        put(key).await.unwrap();
+    }
+    assert_eq!(server.stats().put, 8, "the first three are sent twice");
     // Versions are still compared before.
-    assert_eq!(put().await.unwrap_err().code(), Code::Stale);
+    assert_eq!(put(b'a').await.unwrap_err().code(), Code::Stale);
 }

@@ -23,7 +23,7 @@ use forebay_types::{Code, Fingerprint};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream, stream::BoxStream};
 use std::{
     ops::Range,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{Arc, atomic::AtomicU32},
 };
 
 /// Keys in a full page of a listing, at most stores.
@@ -34,8 +34,8 @@ pub(crate) struct ObjectStore {
     pub(super) bucket: Arc<Bucket>,
     /// Maximum number of concurrent requests to list a directory.
     list_parallel: usize,
-    /// The store has refused a condition that held. Bodies are not sent twice to find that out again.
-    pub(super) refuses_conditions: AtomicBool,
+    /// Consecutive uploads that the store refused with a condition that held, and accepted without it.
+    pub(super) refused_conditions: AtomicU32,
 }
 
 impl ObjectStore {
@@ -49,7 +49,7 @@ impl ObjectStore {
         let store = ObjectStore {
             bucket: Arc::new(Bucket::new(location, options, route)),
             list_parallel,
-            refuses_conditions: AtomicBool::new(false),
+            refused_conditions: AtomicU32::new(0),
         };
         if options.boolean("listing") == Some(false) {
             return Arc::new(UnlistedStore(store));

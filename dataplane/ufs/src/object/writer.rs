@@ -34,6 +34,8 @@ const COPY_POLL: Duration = Duration::from_millis(200);
 
 /// How stores refuse a condition, whether it fails or they do not support it.
 const REFUSALS: [Code; 3] = [Code::Stale, Code::Unsupported, Code::InvalidArgument];
+/// After this many refusals in a row, bodies are no longer sent twice. A single one may have another cause.
+const MAX_REFUSALS: u32 = 3;
 
 /// The response to a change that was made.
 struct Written {
@@ -168,7 +170,7 @@ impl ObjectStore {
     /// Sends an upload that has `condition` as its expectation.
     ///
     /// A store that may ignore conditions gets them all the same, after the comparison: only they keep a slow upload from
-    /// replacing a later one. If it refuses one that holds, the upload is repeated without.
+    /// replacing a later one. If it refuses a condition that holds, the upload is repeated without.
     async fn upload(
         &self,
         purpose: Purpose,
@@ -182,19 +184,24 @@ impl ObjectStore {
         };
         let expected = compare(false).await?;
         let has_body = matches!(upload, Change::Put { content, .. } if !content.is_empty());
+        let refusals = &self.refused_conditions;
         if matches!(expected, Expected::Unchecked(_))
             || !self.bucket.route().writes().may_compare()
-            || (has_body && self.refuses_conditions.load(Ordering::Relaxed))
+            || (has_body && refusals.load(Ordering::Relaxed) >= MAX_REFUSALS)
         {
             return self.bucket.write(key, &upload.replacing(&expected)).await;
         }
         let retried = match self.bucket.write(key, &upload).await {
             Err(Refused { error, retried }) if REFUSALS.contains(&error.code) => retried,
+            Ok(written) if has_body => {
+                refusals.store(0, Ordering::Relaxed);
+                return Ok(written);
+            }
             done => return done,
         };
         let expected = compare(retried).await?;
         let written = self.bucket.write(key, &upload.replacing(&expected)).await?;
-        if has_body && !self.refuses_conditions.swap(true, Ordering::Relaxed) {
+        if has_body && refusals.fetch_add(1, Ordering::Relaxed) + 1 == MAX_REFUSALS {
             let root = &self.bucket.root;
             tracing::warn!(%root, "the store does not support conditional uploads: of two simultaneous changes to a file, one may be lost");
         }

@@ -21,6 +21,8 @@ pub enum Effect {
     ExpiredToken,
     /// `400 InvalidRequest`, as of a bucket that demands a header.
     InvalidRequest,
+    /// `501 NotImplemented` for a PUT with a condition.
+    NoConditions,
     /// `404 NoSuchBucket`, as of a gateway that has just started.
     NoSuchBucket,
     /// `200 OK` with a document that is not an answer, as of a proxy.
@@ -102,6 +104,7 @@ pub struct FaultHandle {
 #[derive(Debug, Default)]
 pub(super) struct Struck {
     pub(super) refuse: Option<Effect>,
+    pub(super) refuses_conditions: bool,
     pub(super) delay: Duration,
     pub(super) hold: Option<Gate>,
     pub(super) hold_body: Option<(u64, Gate)>,
@@ -167,6 +170,7 @@ impl Faults {
                 | Effect::Garbage => {
                     struck.refuse = Some(*effect);
                 }
+                Effect::NoConditions => struck.refuses_conditions = true,
                 Effect::Delay(delay) => struck.delay += delay,
                 Effect::Hold => struck.hold = Some(gate()),
                 Effect::HoldBody(after) => struck.hold_body = Some((after, gate())),

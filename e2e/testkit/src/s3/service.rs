@@ -294,8 +294,12 @@ impl S3 for Service {
         req: S3Request<PutObjectInput>,
     ) -> S3Result<S3Response<PutObjectOutput>> {
         let input = req.input;
-        self.admit(Op::Put, &input.key).await?;
+        let struck = self.admit(Op::Put, &input.key).await?;
         let content = Content::from(collect(input.body).await?);
+        let is_conditional = input.if_match.is_some() || input.if_none_match.is_some();
+        if is_conditional && struck.refuses_conditions {
+            return Err(S3ErrorCode::NotImplemented.into());
+        }
         let object = (input.bucket, input.key);
         let _alone = self.replacing.lock().await;
         self.replaceable(object.clone(), input.if_match, input.if_none_match)
