@@ -263,7 +263,8 @@ impl Drafts {
         self.0.lock().files.insert(ino, entry);
     }
 
-    /// Counts an open; returns the name and the content. For reading, only while the name leads to the number.
+    /// Counts an open, unless a predecessor has; returns the name and the content. For reading, only while the name leads
+    /// to the number.
     pub(super) fn open(
         &self,
         ino: Ino,
@@ -277,10 +278,12 @@ impl Drafts {
         }
         table.reopen(ino);
         let entry = table.files.get_mut(&ino)?;
-        entry.opens += 1;
+        if !(request.is_repeated() && entry.last == request.number()) {
+            entry.opens += 1;
+            entry.writers += u64::from(writes);
+        }
         entry.last = request.number();
         if writes {
-            entry.writers += 1;
             entry.claimed = false;
             if let Some(draft) = entry.content.get() {
                 draft.set_closed(false);

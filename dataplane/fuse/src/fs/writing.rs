@@ -110,14 +110,12 @@ impl<B: Backing> Fs<B> {
         truncates: bool,
         request: RequestId,
     ) -> Result<bool> {
-        if self.drafts.done(request).is_some() {
-            return Ok(false);
-        }
         let keeps_cache = self.open_content(ino, writes, truncates, request).await?;
         self.record(ino).await;
-        Ok(keeps_cache)
+        Ok(keeps_cache && !request.is_repeated())
     }
 
+    /// A predecessor may have counted a repeated request, and ended before it truncated the file.
     async fn open_content(
         &self,
         ino: Ino,

@@ -267,6 +267,23 @@ fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
 }
 
 #[test]
+fn an_open_that_the_next_fuse_host_repeats_truncates_the_file() {
+    let (mut node, at) = start();
+    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    program.run("import threading; write('file', b'the longer content')");
+    node.signal_worker(0, Signal::STOP);
+    program.run("writer = threading.Thread(None, write, args=('file', b'short')); writer.start()");
+    // Each call records the file for a successor, while the open waits for the worker.
+    program.run("for _ in range(1000): os.chown('file', -1, -1)");
+    node.replace_host(true);
+    node.signal_worker(0, Signal::CONT);
+    program.run("writer.join()");
+    assert_eq!(fs::read(at.join("file")).unwrap(), b"short");
+    refusal.lift();
+    node.await_object("file", b"short");
+}
+
+#[test]
 fn files_that_stay_open_are_stored_as_they_were_acknowledged() {
     let (mut node, at) = start();
     let mut program = Program::start(&at);
