@@ -2,7 +2,7 @@
 
 use super::table::Entry;
 use crate::engine::Engine;
-use forebay_client::{DraftRecord, Master, Result, Upload};
+use forebay_client::{DraftRecord, Error, Master, Result, Upload};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow};
 use forebay_service::Shutdown;
 use forebay_types::Code;
@@ -215,12 +215,44 @@ impl Recovery {
                 .await;
         }
         let stored = match orphan.uploaded.clone() {
-            None => engine.upload_or_beside(&content, record).await?,
+            None => match engine.upload_record(&content, record.clone()).await {
+                Err(conflict) if conflict.code == Code::Stale => {
+                    if self.return_to_origin(orphan).await {
+                        return Ok(());
+                    }
+                    engine.upload_beside(&content, &record, conflict).await?
+                }
+                stored => stored?,
+            },
             stored => DraftRecord { stored, ..record },
         };
         publish(&self.master, &stored).await?;
         engine.pending.lock().note_recovered(row.id);
         engine.forget_draft(content).await
+    }
+
+    /// Ends the takeover of a replica if its origin is reachable again and has not lost the file. The origin can tell its
+    /// own later content from a conflict, and a holder cannot.
+    async fn return_to_origin(&self, orphan: &Entry) -> bool {
+        let row = &orphan.row;
+        if !row.is_replica {
+            return false;
+        }
+        let check = || self.engine.check(row.origin, vec![row.id]);
+        let mut origin = check().await;
+        if origin.is_none() {
+            // It can upload before the topology has it again.
+            sleep(RETRY).await;
+            origin = check().await;
+        }
+        if judge(orphan, origin.as_ref(), TAKEOVER) == Verdict::TakeOver {
+            return false;
+        }
+        if let Some(entry) = self.engine.pending.lock().current(orphan) {
+            (entry.is_orphan, entry.silent_since, entry.error) = (false, None, None);
+        }
+        tracing::info!(key = %orphan.key().escape_ascii(), "leaving a dirty file to its origin, which is reachable again");
+        true
     }
 
     /// Whether there is a later content, or a holder has stored this one. Programs may have removed it since.
@@ -264,30 +296,32 @@ pub(super) async fn publish(master: &Master, stored: &DraftRecord) -> Result<()>
 }
 
 impl Engine {
-    /// Uploads a file, under another name after a conflict. Returns the record with what the under store has now.
-    pub(super) async fn upload_or_beside(
+    /// Uploads a file. Returns the record with what the under store has now.
+    pub(super) async fn upload_record(
         &self,
         content: &Arc<File>,
-        mut record: DraftRecord,
+        record: DraftRecord,
     ) -> Result<DraftRecord> {
-        let upload = |record: &DraftRecord| {
-            let to = Upload {
-                mount: record.mount,
-                key: record.key.clone(),
-                replaces: record.stored.clone(),
-                is_streamed: false,
-            };
-            self.upload(content.clone(), to)
+        let to = Upload {
+            mount: record.mount,
+            key: record.key.clone(),
+            replaces: record.stored.clone(),
+            is_streamed: false,
         };
-        record.stored = Some(match upload(&record).await {
-            Err(error) if error.code == Code::Stale => {
-                record = record.beside().ok_or(error)?;
-                tracing::warn!(kept = %record.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
-                upload(&record).await?
-            }
-            stored => stored?,
-        });
-        Ok(record)
+        let stored = Some(self.upload(content.clone(), to).await?);
+        Ok(DraftRecord { stored, ..record })
+    }
+
+    /// The same under another name, after a `conflict`.
+    pub(super) async fn upload_beside(
+        &self,
+        content: &Arc<File>,
+        record: &DraftRecord,
+        conflict: Error,
+    ) -> Result<DraftRecord> {
+        let beside = record.beside().ok_or(conflict)?;
+        tracing::warn!(kept = %beside.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
+        self.upload_record(content, beside).await
     }
 
     /// Accepts no more dirty files, and waits until the under stores have all of them. Needs no master.

@@ -173,10 +173,13 @@ impl UnsentService {
         }
         let opened = self.engine.disk.blocking(move || File::open(&unsent.path));
         let content = Arc::new(opened.await.map_err(|error| unreadable(&error))?);
-        let stored = self
-            .engine
-            .upload_or_beside(&content, DraftRecord { mount, ..file })
-            .await?;
+        let (engine, record) = (&self.engine, DraftRecord { mount, ..file });
+        let stored = match engine.upload_record(&content, record.clone()).await {
+            Err(conflict) if conflict.code == Code::Stale => {
+                engine.upload_beside(&content, &record, conflict).await?
+            }
+            stored => stored?,
+        };
         publish(&self.master, &stored).await?;
         Ok(RetryUnsentResponse {
             path: path_of(&mount_path, &stored.key),

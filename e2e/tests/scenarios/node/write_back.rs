@@ -267,6 +267,34 @@ fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
 }
 
 #[test]
+fn a_holder_that_its_origin_has_overtaken_keeps_no_conflict_copy() {
+    let (node, at) = start();
+    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    program.run("write('latest', b'1')");
+    node.signal_worker(0, Signal::STOP);
+    let is_logged = |text| {
+        let log = fs::read_to_string(&node.worker(1).log).unwrap();
+        log.contains(text)
+    };
+    eventually("the holder takes over", RECOVERY, || {
+        is_logged("owner is gone")
+    });
+    let slow = Fault::new(Effect::Hold).on(Op::Put).times(1);
+    let slow = node.world.server.inject(slow);
+    refusal.lift();
+    assert!(slow.wait_for_hits(1, RECOVERY));
+    node.signal_worker(0, Signal::CONT);
+    program.run("write('latest', b'2')");
+    node.await_object("latest", b"2");
+    slow.lift();
+    eventually("the holder gives up", PATIENCE, || {
+        is_logged("leaving a dirty file to its origin")
+    });
+    node.await_clean();
+    assert_eq!(names(&at), ["latest"]);
+}
+
+#[test]
 fn an_open_that_the_next_fuse_host_repeats_truncates_the_file() {
     let (mut node, at) = start();
     let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
