@@ -8,8 +8,8 @@ use crate::{
 };
 use forebay_client::DraftRecord;
 use forebay_proto::v1::DraftRow;
-use forebay_types::Ino;
-use forebay_vfs::Draft;
+use forebay_types::{Ino, Name};
+use forebay_vfs::{Draft, Place};
 use parking_lot::Mutex;
 use prost::Message;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -33,6 +33,18 @@ struct Rows {
     written: HashMap<Ino, (u64, Vec<u8>)>,
     /// The contents that the keeper has.
     kept: HashMap<(Ino, Role), Arc<File>>,
+}
+
+/// The row of a file that is being opened and has no content yet; cleared when dropped.
+pub(super) struct ClaimRow<'a> {
+    log: &'a DraftLog,
+    at: u64,
+}
+
+impl Drop for ClaimRow<'_> {
+    fn drop(&mut self) {
+        self.log.rows.lock().slots.clear(self.at);
+    }
 }
 
 /// The contents of a file.
@@ -106,6 +118,13 @@ impl DraftLog {
     fn resume(&self, at: u64, bytes: &[u8], drafts: &Drafts) -> io::Result<()> {
         let row = DraftRow::decode_length_delimited(bytes)?;
         let ino = Ino(row.ino);
+        if row.opens == 0 {
+            let name = row.name.and_then(|name| Name::new(name).ok());
+            let name = name.ok_or(io::ErrorKind::InvalidData)?;
+            drafts.resume_claim(ino, (Ino(row.parent), name));
+            self.rows.lock().slots.clear(at);
+            return Ok(());
+        }
         let open = |role| {
             self.keeper
                 .get(&self.name(ino, role))
@@ -133,6 +152,20 @@ impl DraftLog {
         );
         drafts.resume(ino, counts, draft);
         Ok(())
+    }
+
+    /// Writes down the name behind a number that is being opened. The kernel repeats the open with that number, and
+    /// looks a name up again only once.
+    pub(super) fn record_claim(&self, ino: Ino, (parent, name): &Place) -> ClaimRow<'_> {
+        let row = DraftRow {
+            ino: ino.0,
+            parent: parent.0,
+            name: Some(name.as_bytes().to_vec().into()),
+            ..DraftRow::default()
+        };
+        let row = row.encode_length_delimited_to_vec();
+        let at = self.rows.lock().slots.put(None, &row);
+        ClaimRow { log: self, at }
     }
 
     /// Writes down what has changed of a file. `closes`: its last writer closes it now, after which the cache may have its

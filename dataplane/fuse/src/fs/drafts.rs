@@ -263,6 +263,22 @@ impl Drafts {
         self.0.lock().files.insert(ino, entry);
     }
 
+    /// Adds a file that a predecessor was opening, unless it has opened it.
+    pub(super) fn resume_claim(&self, ino: Ino, place: Place) {
+        self.0.lock().files.entry(ino).or_insert_with(|| Entry {
+            place: Some(place),
+            claimed: true,
+            ..Entry::new(Ino(0), Content::default())
+        });
+    }
+
+    /// The name of a file that has a number, but no content yet.
+    pub(super) fn claimed_place(&self, ino: Ino) -> Option<Place> {
+        let table = self.0.lock();
+        let entry = table.get(ino).filter(|entry| !entry.content.initialized());
+        entry?.place.clone()
+    }
+
     /// Counts an open, unless a predecessor has; returns the name and the content. For reading, only while the name leads
     /// to the number.
     pub(super) fn open(

@@ -2,6 +2,7 @@
 
 use super::{
     Failure, Fs, Result,
+    draft_log::ClaimRow,
     drafts::{self, Counts, is_draft},
     request::RequestId,
 };
@@ -89,6 +90,11 @@ impl<B: Backing> Fs<B> {
         }
     }
 
+    fn record_claim(&self, ino: Ino) -> Option<ClaimRow<'_>> {
+        let log = self.draft_log.as_ref()?;
+        Some(log.record_claim(ino, &self.drafts.claimed_place(ino)?))
+    }
+
     async fn record_all(&self, inos: impl IntoIterator<Item = Option<Ino>>) {
         for ino in inos.into_iter().flatten() {
             self.record(ino).await;
@@ -110,6 +116,7 @@ impl<B: Backing> Fs<B> {
         truncates: bool,
         request: RequestId,
     ) -> Result<bool> {
+        let _claim = self.record_claim(ino);
         let keeps_cache = self.open_content(ino, writes, truncates, request).await?;
         self.record(ino).await;
         Ok(keeps_cache && !request.is_repeated())
@@ -358,6 +365,7 @@ impl<B: Backing> Fs<B> {
         if !is_draft(ino) {
             return Err(self.claim(ino));
         }
+        let _claim = self.record_claim(ino);
         self.open_content(ino, true, size == 0, request).await?;
         let resized = async {
             let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;

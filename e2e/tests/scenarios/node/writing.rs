@@ -1,7 +1,7 @@
 //! Programs write to a volume while its FUSE host is replaced.
 
 use super::*;
-use forebay_testkit::s3::Backend;
+use forebay_testkit::s3::{Backend, Effect, Fault, Op};
 use std::{
     os::unix::fs::MetadataExt,
     process::{Child, Command, Stdio},
@@ -131,5 +131,31 @@ fn a_new_fuse_host_does_not_trust_the_streamed_parts_of_its_predecessor() {
     eventually("the first upload is aborted", PATIENCE, || {
         node.world.server.stats().delete == 1
     });
+    node.detach("1");
+}
+
+const APPEND_ONCE: &str = "
+import sys
+with open(sys.argv[1], 'a') as file:
+    file.write(sys.argv[2])
+";
+
+#[test]
+fn an_open_that_waits_for_the_store_outlives_the_fuse_host() {
+    let mut node = Node::start();
+    let file = writable_volume(&node, "through").join("log");
+    let append = |text: &str| python(APPEND_ONCE, &file, Path::new(text));
+    assert!(append("one").wait().unwrap().success());
+    eventually("the file is closed", PATIENCE, || {
+        fs::metadata(&file).unwrap().ino() < 1 << 63
+    });
+    let slow = Fault::new(Effect::Hold).on(Op::Head).below("x/log");
+    let slow = node.world.server.inject(slow);
+    let mut writer = append(", two");
+    assert!(slow.wait_for_hits(1, PATIENCE));
+    node.replace_host(true);
+    slow.lift();
+    assert!(writer.wait().unwrap().success());
+    assert_eq!(stored(&node, "x/log"), b"one, two");
     node.detach("1");
 }
