@@ -87,7 +87,7 @@ impl<B: Backing> Fs<B> {
         let file = Arc::new(file);
         self.vfs.write(&file, 0, target).await?;
         self.vfs.store(&file).await?;
-        self.vfs.hand_over(&file).await;
+        self.vfs.hand_over(&file, file.freeze()).await;
         let attr = file.attr();
         let ino = link_ino(attr.ino);
         Ok(Attr { ino, ..attr })

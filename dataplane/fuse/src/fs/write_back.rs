@@ -294,7 +294,7 @@ impl<B: Backing> Fs<B> {
                 return Err(error.into());
             }
         }
-        self.vfs.hand_over(&draft).await;
+        self.vfs.hand_over(&draft, draft.freeze()).await;
         Ok(())
     }
 

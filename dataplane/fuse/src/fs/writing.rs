@@ -271,11 +271,12 @@ impl<B: Backing> Fs<B> {
                 self.vfs.rescue(&draft, &failure).await;
             }
             if writes && writers == 1 && !draft.is_changed() {
+                let frozen = draft.freeze();
                 if let Some(log) = &self.draft_log {
                     // First: a successor must not write into what the cache has.
                     log.record(ino, &self.drafts, true).await;
                 }
-                self.vfs.hand_over(&draft).await;
+                self.vfs.hand_over(&draft, frozen).await;
             }
         }
         self.close_draft(ino, writes, request);

@@ -172,6 +172,17 @@ impl Draft {
         state.closed && is_safe
     }
 
+    /// Makes further changes go to a copy, and returns the content. This precedes [`Vfs::hand_over`], because the cache may
+    /// take a file although its answer never arrives. `None`: the content is not stored yet, or was frozen before.
+    pub fn freeze(&self) -> Option<Arc<File>> {
+        let mut state = self.state.lock();
+        if state.record.adopted || state.changes != state.stored_changes {
+            return None;
+        }
+        state.record.adopted = true;
+        Some(state.content.clone())
+    }
+
     /// What a successor needs.
     pub fn record(&self) -> (DraftRecord, Arc<File>) {
         let state = self.state.lock();

@@ -200,36 +200,32 @@ impl Vfs {
         earlier
     }
 
-    /// Gives the content of a file to the cache that its last writer closes, so that readers find it there. Nothing is done
+    /// Gives the `frozen` content of a file ([`Draft::freeze`]) to the cache, so that readers find it there. Nothing is done
     /// if the under store lacks something.
-    pub async fn hand_over(&self, draft: &Draft) {
+    pub async fn hand_over(&self, draft: &Draft, frozen: Option<Arc<File>>) {
         let _alone = draft.turn.lock().await;
         let _rest = draft.rest().await;
-        let content = draft.content();
-        if !draft.is_changed() {
-            self.adopt(draft, content).await;
-            self.forget_kept(draft).await;
+        if draft.is_changed() {
+            return;
         }
+        if let Some(content) = frozen.filter(|frozen| Arc::ptr_eq(frozen, &draft.content())) {
+            self.adopt(draft, content).await;
+        }
+        self.forget_kept(draft).await;
     }
 
     async fn adopt(&self, draft: &Draft, content: Arc<File>) {
         let ino = draft.ino();
-        let is_adopted = draft.state.lock().record.adopted;
         let is_empty = content.metadata().is_ok_and(|file| file.len() == 0);
-        if is_adopted || draft.place().is_none() || is_empty {
+        if draft.place().is_none() || is_empty {
             return;
         }
         let adopted = async {
             let file = self.namespace().file_ref(ino, true).await?;
-            self.writer()?.adopt(content.clone(), &file).await
+            self.writer()?.adopt(content, &file).await
         };
-        match adopted.await {
-            Ok(()) => {
-                let mut state = draft.state.lock();
-                // A program may have begun anew in another file.
-                state.record.adopted = Arc::ptr_eq(&state.content, &content);
-            }
-            Err(error) => tracing::debug!(%error, %ino, "the cache does not keep what was written"),
+        if let Err(error) = adopted.await {
+            tracing::debug!(%error, %ino, "the cache does not keep what was written");
         }
     }
 }

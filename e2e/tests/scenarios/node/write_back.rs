@@ -15,6 +15,7 @@ use std::{
     os::unix::fs::MetadataExt as _,
     process::{Child, Command, Stdio},
 };
+use walkdir::WalkDir;
 
 /// Includes the time after which a holder takes over.
 const RECOVERY: Duration = Duration::from_mins(1);
@@ -309,6 +310,30 @@ fn an_open_that_the_next_fuse_host_repeats_truncates_the_file() {
     assert_eq!(fs::read(at.join("file")).unwrap(), b"short");
     refusal.lift();
     node.await_object("file", b"short");
+}
+
+#[test]
+fn the_next_fuse_host_does_not_write_into_a_file_that_the_cache_took_late() {
+    let mut node = Node::start();
+    let at = writable_volume(&node, "through");
+    let mut program = Program::start(&at);
+    program.run("file = open('file', 'wb', 0); file.write(b'old'); os.fsync(file.fileno())");
+    node.signal_worker(0, Signal::STOP);
+    // The request to cache the file is sent meanwhile.
+    program.run("file.close(); [os.stat('file') for _ in range(1000)]");
+    program.run("file = open('file', 'r+b', 0)");
+    node.replace_host(true);
+    node.signal_worker(0, Signal::CONT);
+    let cached = || {
+        let entries = WalkDir::new(node.cache(0, "files")).into_iter();
+        let mut contents = entries.filter_map(|entry| fs::read(entry.ok()?.path()).ok());
+        contents.next()
+    };
+    eventually("the file is cached", PATIENCE, || cached().is_some());
+    program.run("file.write(b'new')");
+    assert_eq!(cached().unwrap(), b"old");
+    program.run("file.close()");
+    assert_eq!(node.object("file").unwrap(), b"new");
 }
 
 #[test]
