@@ -394,11 +394,13 @@ impl Reader {
         }
     }
 
-    /// Whether an open failed because the store has replaced the file meanwhile: the kernel looks the path up again only
-    /// once.
+    /// Whether an open failed because the store has replaced the file meanwhile, or while the masters could not know: the
+    /// kernel looks the path up again only once.
     fn overtaken(&self, path: &str, window: &Window, error: &io::Error) -> bool {
-        let history = self.scene.history(self.volume.dataset).read();
-        Errno::from_io_error(error) == Some(Errno::STALE) && history.changed(path, window)
+        let dataset = self.volume.dataset;
+        let since = self.scene.unnoticed(dataset, path, window)..=*window.end();
+        let history = self.scene.history(dataset).read();
+        Errno::from_io_error(error) == Some(Errno::STALE) && history.changed(path, &since)
     }
 
     /// Whether a fault of the store explains the error.
