@@ -1,7 +1,8 @@
 """ledger.py DIRECTORY SEED: changes files until its input ends, and prints what was acknowledged.
 
 A line is a name and the runs of its content, each NUMBER:COUNT, or "-" if the file was removed. It is printed when the
-file will not change again. After a failed call anything may be there, and the line is "failed".
+file will not change again. After a failed call anything may be there, and the line is "failed ERRNO".
+Files are also read back, because a later change would hide wrong bytes. Then the line is "wrong WHAT".
 """
 
 import itertools
@@ -9,6 +10,7 @@ import os
 import random
 import select
 import sys
+import time
 
 root, rng = sys.argv[1], random.Random(sys.argv[2])
 
@@ -44,6 +46,21 @@ def remove(path, _):
     return []
 
 
+def check(path, runs):
+    numbers = (map(int, run.split(":")) for run in runs)
+    expected = b"".join(number.to_bytes(8, "big") * count for number, count in numbers)
+    try:
+        with open(path, "rb") as file:
+            found = file.read()
+    except FileNotFoundError:
+        found = b""
+    except OSError:
+        return
+    if found != expected:
+        now = time.strftime("%T", time.gmtime())
+        print(f"wrong {path} has {len(found)} bytes at {now}, and not the {len(expected)} that were written")
+
+
 names = (f"{number // 100}/{number}" for number in itertools.count())
 files = {}
 while not select.select([sys.stdin], [], [], rng.uniform(0, 0.5))[0]:
@@ -54,8 +71,10 @@ while not select.select([sys.stdin], [], [], rng.uniform(0, 0.5))[0]:
     try:
         os.makedirs(os.path.dirname(path), exist_ok=True)
         runs = rng.choice([overwrite, append, replace] * 2 + [remove] * bool(runs))(path, runs)
-    except OSError:
-        print("failed")
+        if runs and rng.random() < 0.5:
+            check(path, runs)
+    except OSError as error:
+        print("failed", error.errno)
         continue
     if rng.random() < 0.3:
         print(name, *runs or "-")

@@ -6,10 +6,12 @@ use super::{
     place::Volume,
     scene::{Promise, Scene},
     stage::Stage,
+    tally::errno_name,
 };
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -19,15 +21,17 @@ use std::{
 pub(super) const WRITTEN: &str = "written";
 
 /// What the programs did.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Written {
     /// Files that the store has as they were acknowledged, and their bytes.
     pub(super) files: u64,
     pub(super) bytes: u64,
-    /// Files that are not compared, because a call failed.
-    pub(super) failed: u64,
+    /// Files that are not compared, by the errno of the call that failed.
+    pub(super) failed: BTreeMap<String, u64>,
     /// Files that are in the store although they were removed, which a lost worker can cause.
     pub(super) reappeared: u64,
+    /// Contents that were stored beside their file, which has the same cause.
+    pub(super) conflicts: u64,
 }
 
 pub(super) struct Ledger {
@@ -91,9 +95,17 @@ impl Ledger {
             complain(format!("{error:#}"));
         }
         for line in fs::read_to_string(&self.file)?.lines() {
-            let Some((name, runs)) = line.split_once(' ') else {
-                total.failed += 1;
-                continue;
+            let bad = || format!("bad line in a ledger: {line}");
+            let (name, runs) = match line.split_once(' ').with_context(bad)? {
+                ("failed", errno) => {
+                    *total.failed.entry(errno_name(errno.parse()?)).or_default() += 1;
+                    continue;
+                }
+                ("wrong", what) => {
+                    complain(what.to_owned());
+                    continue;
+                }
+                file => file,
             };
             let stored = stage
                 .store(volume.dataset)
@@ -102,7 +114,7 @@ impl Ledger {
                 total.reappeared += u64::from(stored.is_some());
                 continue;
             }
-            let content = expand(runs).with_context(|| format!("bad line in a ledger: {line}"))?;
+            let content = expand(runs).with_context(bad)?;
             if stored.as_ref() == Some(&content) {
                 total.files += 1;
                 total.bytes += content.len() as u64;
@@ -116,6 +128,8 @@ impl Ledger {
                 ));
             }
         }
+        let store = stage.store(volume.dataset);
+        total.conflicts += store.conflicts(format!("{WRITTEN}/{}/", volume.node))?;
         ensure!(total.files > before, "nothing was written to {volume}");
         Ok(())
     }

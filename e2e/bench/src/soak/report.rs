@@ -190,11 +190,15 @@ impl Report {
             bytes,
             failed,
             reappeared,
-        } = self.written;
+            conflicts,
+        } = &self.written;
         println!(
-            "written: {files} files ({} MiB) verified, {failed} with a failed call, {reappeared} reappeared",
+            "written: {files} files ({} MiB) verified, {reappeared} reappeared, {conflicts} conflict copies",
             bytes >> 20
         );
+        for (errno, files) in failed {
+            println!("not verified: {files} files, after {errno}");
+        }
         for (promise, broken) in &self.broken {
             println!(
                 "\n{}, {} times:",

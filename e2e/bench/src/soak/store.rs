@@ -1,7 +1,7 @@
 //! The object stores of the datasets, and the programs that change them.
 
 use super::{history::Version, place::Dataset, scene::Scene};
-use forebay_testkit::s3::{Backend, Memory, Missing, S3Server};
+use forebay_testkit::s3::{Backend, Memory, Missing, Query, S3Server};
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use std::{
     io,
@@ -70,6 +70,19 @@ impl Store {
     pub(super) fn get(&self, key: &str) -> Option<Vec<u8>> {
         let found = self.objects.open(&self.dataset.name(), key).ok()?;
         found.content.bytes(0..found.meta.size).ok()
+    }
+
+    /// The number of conflict copies below a prefix.
+    pub(super) fn conflicts(&self, prefix: String) -> anyhow::Result<u64> {
+        let query = Query {
+            prefix,
+            delimiter: None,
+            after: None,
+            limit: usize::MAX,
+        };
+        let objects = self.objects.list(&self.dataset.name(), &query)?.objects;
+        let conflicts = objects.iter().filter(|(key, _)| key.contains(".conflict-"));
+        Ok(conflicts.count() as u64)
     }
 
     /// A program that changes the bucket.
