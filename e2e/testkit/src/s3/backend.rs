@@ -39,8 +39,8 @@ pub enum Missing {
 
 /// Where objects are kept.
 pub trait Backend: Send + Sync + 'static {
-    /// Whether calls may block on a disk.
-    fn blocks(&self) -> bool;
+    /// Whether a listing may take long. Other calls never do.
+    fn lists_slowly(&self) -> bool;
 
     /// The names of all buckets, in order.
     fn buckets(&self) -> Vec<String>;

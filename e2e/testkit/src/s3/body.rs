@@ -85,14 +85,13 @@ impl State {
             end = end.min(stop.max(at + 1));
         }
         let most = (end - at) as usize;
-        let piece = match &self.content {
-            Content::Memory { .. } => self.content.piece(at, most)?,
-            Content::File { .. } => {
-                let content = self.content.clone();
-                tokio::task::spawn_blocking(move || content.piece(at, most))
-                    .await
-                    .map_err(io::Error::other)??
-            }
+        let piece = if let Some(piece) = self.content.try_piece(at, most) {
+            piece
+        } else {
+            let content = self.content.clone();
+            tokio::task::spawn_blocking(move || content.piece(at, most))
+                .await
+                .map_err(io::Error::other)??
         };
         self.left.start += piece.len() as u64;
         self.counters.sent(piece.len());

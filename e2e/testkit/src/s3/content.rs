@@ -1,10 +1,13 @@
 //! The bytes of an object.
 
 use bytes::Bytes;
-use rustix::buffer::spare_capacity;
+use rustix::{
+    buffer::spare_capacity,
+    io::{ReadWriteFlags, preadv2},
+};
 use std::{
     fs::File,
-    io,
+    io::{self, IoSliceMut},
     sync::{Arc, LazyLock},
 };
 
@@ -94,6 +97,17 @@ impl Content {
                 }
             }
         }
+    }
+
+    /// The same, unless it would have to wait for a disk.
+    pub(super) fn try_piece(&self, offset: u64, most: usize) -> Option<Bytes> {
+        let Content::File { file, size } = self else {
+            return self.piece(offset, most).ok();
+        };
+        let mut buffer = vec![0; size.saturating_sub(offset).min(most as u64) as usize];
+        let mut slices = [IoSliceMut::new(&mut buffer)];
+        let length = preadv2(file, &mut slices, offset, ReadWriteFlags::NOWAIT).ok()?;
+        (length > 0).then(|| Bytes::from(buffer).slice(..length))
     }
 
     /// The bytes of `range` in one piece, for comparison in tests.

@@ -143,7 +143,7 @@ impl Directory {
 }
 
 impl Backend for Directory {
-    fn blocks(&self) -> bool {
+    fn lists_slowly(&self) -> bool {
         true
     }
 

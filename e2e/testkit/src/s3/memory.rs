@@ -76,7 +76,7 @@ impl Memory {
 }
 
 impl Backend for Memory {
-    fn blocks(&self) -> bool {
+    fn lists_slowly(&self) -> bool {
         false
     }
 

@@ -87,7 +87,7 @@ impl S3Server {
             faults: Arc::clone(&faults),
             counters: Arc::clone(&counters),
             uploads: Arc::clone(&uploads),
-            replacing: tokio::sync::Mutex::default(),
+            replacing: parking_lot::Mutex::default(),
         });
         if let Some(Credentials {
             access_key,

@@ -1,12 +1,13 @@
 //! S3 operations over a backend.
 
 use super::{
-    After, Backend, Content, Effect, Faults, Meta, Missing, Op, Query, body::Body, fault::Struck,
-    stats::Counters, uploads::Uploads,
+    After, Backend, Content, Effect, Faults, Listing, Meta, Missing, Op, Query, body::Body,
+    fault::Struck, stats::Counters, uploads::Uploads,
 };
 use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use http::StatusCode;
+use parking_lot::Mutex;
 use s3s::{
     S3, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError,
     dto::{
@@ -31,7 +32,7 @@ pub(super) struct Service {
     pub(super) counters: Arc<Counters>,
     pub(super) uploads: Arc<Uploads>,
     /// Held from the check of an upload's condition until the object is stored.
-    pub(super) replacing: tokio::sync::Mutex<()>,
+    pub(super) replacing: Mutex<()>,
 }
 
 impl Service {
@@ -64,26 +65,26 @@ impl Service {
     }
 
     /// Stores an object.
-    async fn store(
+    fn store(
         &self,
         (bucket, key): (String, String),
         content: Content,
         metadata: Option<Metadata>,
     ) -> S3Result<ETag> {
-        let put = self.ask(move |backend| backend.put(&bucket, &key, content));
-        let etag = put.await?.etag;
+        let put = self.backend.put(&bucket, &key, content);
+        let etag = put.map_err(refusal)?.etag;
         self.uploads.describe(&etag, metadata);
         Ok(ETag::Strong(etag))
     }
 
     /// Checks the conditions of a change.
-    async fn replaceable(
+    fn replaceable(
         &self,
         (bucket, key): (String, String),
         if_match: Option<ETagCondition>,
         if_none_match: Option<ETagCondition>,
     ) -> S3Result<()> {
-        let present = match self.ask(move |backend| backend.head(&bucket, &key)).await {
+        let present = match self.backend.head(&bucket, &key).map_err(refusal) {
             Ok(meta) => Some(meta),
             Err(error) if *error.code() == S3ErrorCode::NoSuchKey => None,
             Err(error) => return Err(error),
@@ -96,19 +97,16 @@ impl Service {
         }
     }
 
-    /// Asks the backend, on another thread if it may block on a disk.
-    async fn ask<T: Send + 'static>(
-        &self,
-        call: impl FnOnce(&dyn Backend) -> Result<T, Missing> + Send + 'static,
-    ) -> S3Result<T> {
-        if !self.backend.blocks() {
-            return call(&*self.backend).map_err(refusal);
+    /// Lists, on another thread if that may take long.
+    async fn list(&self, bucket: String, query: Query) -> S3Result<Listing> {
+        if !self.backend.lists_slowly() {
+            return self.backend.list(&bucket, &query).map_err(refusal);
         }
         let backend = Arc::clone(&self.backend);
-        let answer = tokio::task::spawn_blocking(move || call(&*backend))
+        let listing = tokio::task::spawn_blocking(move || backend.list(&bucket, &query))
             .await
             .map_err(S3Error::internal_error)?;
-        answer.map_err(refusal)
+        listing.map_err(refusal)
     }
 }
 
@@ -169,10 +167,10 @@ impl S3 for Service {
     ) -> S3Result<S3Response<GetObjectOutput>> {
         let input = req.input;
         let struck = self.admit(Op::Get, &input.key).await?;
-        let found = {
-            let (bucket, key) = (input.bucket.clone(), input.key.clone());
-            self.ask(move |backend| backend.open(&bucket, &key)).await?
-        };
+        let found = self
+            .backend
+            .open(&input.bucket, &input.key)
+            .map_err(refusal)?;
         check(
             &found.meta,
             input.if_match.as_ref(),
@@ -215,7 +213,7 @@ impl S3 for Service {
         let input = req.input;
         self.admit(Op::Head, &input.key).await?;
         let (bucket, key) = (input.bucket, input.key);
-        let meta = self.ask(move |backend| backend.head(&bucket, &key)).await?;
+        let meta = self.backend.head(&bucket, &key).map_err(refusal)?;
         check(&meta, input.if_match.as_ref(), input.if_none_match.as_ref())?;
         let metadata = self.uploads.metadata(&meta.etag);
         Ok(S3Response::new(HeadObjectOutput {
@@ -252,7 +250,7 @@ impl S3 for Service {
             limit: max_keys as usize,
         };
         let bucket = input.bucket.clone();
-        let listing = self.ask(move |backend| backend.list(&bucket, &query)).await;
+        let listing = self.list(bucket, query).await;
         // In this order, a listing that is delayed describes the past.
         self.admit(Op::List, &prefix).await?;
         let listing = listing?;
@@ -301,11 +299,10 @@ impl S3 for Service {
             return Err(S3ErrorCode::NotImplemented.into());
         }
         let object = (input.bucket, input.key);
-        let _alone = self.replacing.lock().await;
-        self.replaceable(object.clone(), input.if_match, input.if_none_match)
-            .await?;
+        let _alone = self.replacing.lock();
+        self.replaceable(object.clone(), input.if_match, input.if_none_match)?;
         Ok(S3Response::new(PutObjectOutput {
-            e_tag: Some(self.store(object, content, input.metadata).await?),
+            e_tag: Some(self.store(object, content, input.metadata)?),
             ..PutObjectOutput::default()
         }))
     }
@@ -319,11 +316,11 @@ impl S3 for Service {
         let CopySource::Bucket { bucket, key, .. } = input.copy_source else {
             return Err(S3ErrorCode::InvalidArgument.into());
         };
-        let source = self.ask(move |backend| backend.open(&bucket, &key)).await?;
+        let source = self.backend.open(&bucket, &key).map_err(refusal)?;
         check(&source.meta, input.copy_source_if_match.as_ref(), None)?;
         let metadata = self.uploads.metadata(&source.meta.etag);
         let object = (input.bucket, input.key);
-        let etag = self.store(object, source.content, metadata).await?;
+        let etag = self.store(object, source.content, metadata)?;
         let copied = CopyObjectResult {
             e_tag: Some(etag),
             ..CopyObjectResult::default()
@@ -369,15 +366,14 @@ impl S3 for Service {
         let input = req.input;
         self.admit(Op::Put, &input.key).await?;
         let object = (input.bucket, input.key);
-        let _alone = self.replacing.lock().await;
-        self.replaceable(object.clone(), input.if_match, input.if_none_match)
-            .await?;
+        let _alone = self.replacing.lock();
+        self.replaceable(object.clone(), input.if_match, input.if_none_match)?;
         let upload = self.uploads.take(&input.upload_id);
         let upload = upload.ok_or(S3ErrorCode::NoSuchUpload)?;
         let content: Vec<u8> = upload.parts.into_values().flatten().collect();
         let content = Content::from(Bytes::from(content));
         Ok(S3Response::new(CompleteMultipartUploadOutput {
-            e_tag: Some(self.store(object, content, upload.metadata).await?),
+            e_tag: Some(self.store(object, content, upload.metadata)?),
             ..CompleteMultipartUploadOutput::default()
         }))
     }
@@ -400,8 +396,7 @@ impl S3 for Service {
     ) -> S3Result<S3Response<DeleteObjectOutput>> {
         let DeleteObjectInput { bucket, key, .. } = req.input;
         self.admit(Op::Delete, &key).await?;
-        self.ask(move |backend| backend.delete(&bucket, &key))
-            .await?;
+        self.backend.delete(&bucket, &key).map_err(refusal)?;
         Ok(S3Response::new(DeleteObjectOutput::default()))
     }
 
