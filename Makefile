@@ -128,7 +128,7 @@ fuzz: build
 	FUZZ_SECONDS=$$(( $(SECONDS) / $$(grep -r --include='*.rs' 'fn fuzz_' csi dataplane e2e | wc -l) + 1 )) \
 	$(CARGO) test $(PROFILE) --workspace --tests --quiet -- --test-threads=1 --show-output fuzz_
 
-# git, tar, pip, SQLite, DuckDB, pandas and safetensors in mounts that can be written.
+# git, tar, pip, SQLite, DuckDB, pandas, safetensors and PyTorch in mounts that can be written.
 programs: build
 	@scripts/install-deps programs
 	python3 -m venv $(CACHE)/tools/python

@@ -65,3 +65,10 @@ fn pandas_and_duckdb_write_tables() {
 fn checkpoints_are_saved_and_renamed() {
     run(&["python3"], "checkpoints.py");
 }
+
+#[test]
+#[ignore = "needs the system's Python with PyTorch"]
+fn pytorch_replaces_its_checkpoint() {
+    // The wheel on PyPI is a CUDA build of several gigabytes.
+    run(&["/usr/bin/python3"], "training.py");
+}
