@@ -2,6 +2,7 @@
 
 mod attributes;
 mod following;
+mod locks;
 pub(crate) mod mounts;
 pub(crate) mod single_flight;
 pub(crate) mod sync;

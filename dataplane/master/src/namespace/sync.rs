@@ -4,7 +4,6 @@
 use self::{
     comparisons::{Comparisons, Key},
     context::Context,
-    directory_lock::DirectoryLocks,
     failures::{DirectoryFailures, Outages},
     freshness::{AUTO, Freshness, LEASE_MAX, adapted, freshness, lease, tolerance},
     listings::Listings,
@@ -13,6 +12,7 @@ use self::{
     walks::Walks,
 };
 use super::{
+    locks::Locks,
     mounts::Mounts,
     single_flight::{Flight, Join},
 };
@@ -35,7 +35,6 @@ use tokio::time::{sleep, timeout};
 mod comparisons;
 mod context;
 mod diff;
-mod directory_lock;
 mod failures;
 mod find;
 mod freshness;
@@ -57,6 +56,10 @@ const KEPT: Duration = Duration::from_hours(24 * 365);
 
 /// Names of a directory that can be listed with a few requests.
 const QUICKLY_LISTED: usize = 4_000;
+
+/// A listing takes the write lock of a directory, the comparison of a name its read lock: results older than a listing
+/// must not overwrite those of the listing.
+type DirectoryLocks = Locks<Ino>;
 
 /// Cheap to clone.
 #[derive(Clone)]

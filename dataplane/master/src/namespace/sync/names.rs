@@ -1,9 +1,9 @@
 //! Compares single names with their under stores, with a request or two instead of a listing.
 
 use super::{
+    DirectoryLocks,
     comparisons::{Comparisons, Key},
     context::Context,
-    directory_lock::DirectoryLocks,
     find::find,
     listings::{Listings, existing_file},
 };

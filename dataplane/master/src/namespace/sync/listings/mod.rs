@@ -7,10 +7,10 @@
 //! waiting: what it has not seen is looked for again before it is removed.
 
 use super::{
+    DirectoryLocks,
     comparisons::Comparisons,
     context::Context,
     diff::{Diff, Existing, Loss, Protection, protected},
-    directory_lock::DirectoryLocks,
     failures::DirectoryFailures,
     find::find,
     naming::name_page,
