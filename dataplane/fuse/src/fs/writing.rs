@@ -457,11 +457,30 @@ impl<B: Backing> Fs<B> {
             self.place(from.0, from.1).await?,
             self.place(to.0, to.1).await?,
         );
-        if request.is_repeated() && self.finish_rename(&from, &target, request).await? {
+        if !request.is_repeated() {
+            return self.move_name(&from, &target, no_replace, request).await;
+        }
+        if self.finish_rename(&from, &target, request).await? {
             return Ok(());
         }
         // The target may be what the first attempt has left. The kernel has checked it before that.
-        let no_replace = no_replace && !request.is_repeated();
+        let moved = self.move_name(&from, &target, false, request).await;
+        let is_gone = |failure: &Failure| failure.errno == Code::NotFound.errno();
+        // The first attempt may have been under way at the masters.
+        if moved.as_ref().is_err_and(is_gone) && self.finish_rename(&from, &target, request).await?
+        {
+            return Ok(());
+        }
+        moved
+    }
+
+    async fn move_name(
+        &self,
+        from: &Place,
+        target: &Place,
+        no_replace: bool,
+        request: RequestId,
+    ) -> Result<()> {
         let (name, is_link) = self.stored_name(from.0, &from.1).await?;
         let new_name = Fs::<B>::renamed(&target.1, is_link)?;
         let (from, to) = ((from.0, &name), (target.0, &new_name));

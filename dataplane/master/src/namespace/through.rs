@@ -3,6 +3,7 @@
 
 use super::{
     attributes::carry_over,
+    locks::Locks,
     mounts::Mounts,
     single_flight::{Join, SingleFlight},
     sync::{Sync, renames::Renaming},
@@ -15,8 +16,9 @@ use forebay_meta::{Command, DirState, Meta, Reply};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileKind, FileRef, Fingerprint, Ino, Name, Op, RequestId, SessionId};
 use forebay_ufs::{Precondition, StoreWriter, UnderStore, rename_directory};
-use futures::FutureExt;
+use futures::{FutureExt, future::OptionFuture};
 use std::sync::Arc;
+use tokio::sync::RwLock;
 
 /// Attempts to change a file that others change at the same time.
 const ATTEMPTS: usize = 4;
@@ -39,6 +41,9 @@ pub(crate) struct WriteThrough {
     proposer: Arc<Proposer>,
     /// A client repeats a request whose answer it did not get, also while it is under way.
     running: Arc<SingleFlight<(SessionId, u64), Reply>>,
+    /// The successor of a FUSE host repeats a request in a new session. If that overtook the first attempt, the program
+    /// could create a file that the first attempt then removes.
+    names: Arc<Locks<(Ino, Name)>>,
 }
 
 impl WriteThrough {
@@ -55,20 +60,17 @@ impl WriteThrough {
             sync,
             proposer,
             running: SingleFlight::new(shutdown.clone()),
+            names: Arc::default(),
         }
     }
 
     /// Whether an operation has to change an under store.
     pub(crate) fn concerns(&self, op: &Op) -> bool {
-        let (Op::Mkdir { parent, .. }
-        | Op::Rename { parent, .. }
-        | Op::Remove { parent, .. }
-        | Op::RemoveDir { parent, .. }) = op
-        else {
+        let Some((parent, _)) = subject(op) else {
             return false;
         };
         // If the directory cannot be read, the journal says why.
-        let state = self.meta.dir_state(*parent).ok().flatten();
+        let state = self.meta.dir_state(parent).ok().flatten();
         state.is_some_and(|state| self.mounts.is_writable(state.mount))
     }
 
@@ -91,6 +93,8 @@ impl WriteThrough {
     }
 
     async fn run(&self, request: RequestId, op: Op, repeated: bool) -> Result<Reply> {
+        let lock = subject(&op).map(|(parent, name)| self.names.of((parent, name.clone())));
+        let _alone = OptionFuture::from(lock.map(RwLock::write_owned)).await;
         self.proposer.raft().read_barrier().await?;
         // An operation that was answered before must not change the store again.
         let is_first = self.meta.is_first(&request)?;
@@ -347,6 +351,17 @@ impl WriteThrough {
     fn store(&self, state: &DirState) -> Result<Arc<dyn UnderStore>> {
         let none = || Error::new(Code::ReadOnly, "the directory has no under store");
         self.mounts.store(state.mount.ok_or_else(none)?)
+    }
+}
+
+/// The name that an operation creates, moves or removes in the under store.
+fn subject(op: &Op) -> Option<(Ino, &Name)> {
+    match op {
+        Op::Mkdir { parent, name, .. }
+        | Op::Rename { parent, name, .. }
+        | Op::Remove { parent, name }
+        | Op::RemoveDir { parent, name } => Some((*parent, name)),
+        Op::Create { .. } | Op::SetAttr { .. } | Op::Publish { .. } => None,
     }
 }
 

@@ -159,3 +159,24 @@ fn an_open_that_waits_for_the_store_outlives_the_fuse_host() {
     assert_eq!(stored(&node, "x/log"), b"one, two");
     node.detach("1");
 }
+
+#[test]
+fn a_repeated_change_of_a_name_waits_for_its_first_attempt() {
+    let mut node = Node::start();
+    let file = writable_volume(&node, "through").join("old");
+    let renamed = file.with_file_name("new");
+    assert!(python(APPEND_ONCE, &file, &file).wait().unwrap().success());
+    for call in ["os.rename(*sys.argv[1:])", "os.remove(sys.argv[2])"] {
+        let slow = Fault::new(Effect::Hold).on(Op::Delete);
+        let slow = node.world.server.inject(slow);
+        let mut program = python(&format!("import os, sys; {call}"), &file, &renamed);
+        assert!(slow.wait_for_hits(1, PATIENCE));
+        node.replace_host(true);
+        // The first attempt could otherwise delete a file that the program creates next.
+        assert!(!slow.wait_for_hits(2, Duration::from_secs(2)));
+        slow.lift();
+        assert!(program.wait().unwrap().success(), "{call}");
+    }
+    assert!(names(file.parent().unwrap()).is_empty());
+    node.detach("1");
+}
