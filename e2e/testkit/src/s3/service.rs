@@ -80,11 +80,11 @@ impl Service {
     /// Checks the conditions of a change.
     fn replaceable(
         &self,
-        (bucket, key): (String, String),
-        if_match: Option<ETagCondition>,
-        if_none_match: Option<ETagCondition>,
+        (bucket, key): &(String, String),
+        if_match: Option<&ETagCondition>,
+        if_none_match: Option<&ETagCondition>,
     ) -> S3Result<()> {
-        let present = match self.backend.head(&bucket, &key).map_err(refusal) {
+        let present = match self.backend.head(bucket, key).map_err(refusal) {
             Ok(meta) => Some(meta),
             Err(error) if *error.code() == S3ErrorCode::NoSuchKey => None,
             Err(error) => return Err(error),
@@ -93,7 +93,7 @@ impl Service {
             None if if_match.is_some() => Err(S3ErrorCode::NoSuchKey.into()),
             None => Ok(()),
             Some(_) if if_none_match.is_some() => Err(S3ErrorCode::PreconditionFailed.into()),
-            Some(meta) => check(&meta, if_match.as_ref(), None),
+            Some(meta) => check(&meta, if_match, None),
         }
     }
 
@@ -300,7 +300,11 @@ impl S3 for Service {
         }
         let object = (input.bucket, input.key);
         let _alone = self.replacing.lock();
-        self.replaceable(object.clone(), input.if_match, input.if_none_match)?;
+        self.replaceable(
+            &object,
+            input.if_match.as_ref(),
+            input.if_none_match.as_ref(),
+        )?;
         Ok(S3Response::new(PutObjectOutput {
             e_tag: Some(self.store(object, content, input.metadata)?),
             ..PutObjectOutput::default()
@@ -367,7 +371,11 @@ impl S3 for Service {
         self.admit(Op::Put, &input.key).await?;
         let object = (input.bucket, input.key);
         let _alone = self.replacing.lock();
-        self.replaceable(object.clone(), input.if_match, input.if_none_match)?;
+        self.replaceable(
+            &object,
+            input.if_match.as_ref(),
+            input.if_none_match.as_ref(),
+        )?;
         let upload = self.uploads.take(&input.upload_id);
         let upload = upload.ok_or(S3ErrorCode::NoSuchUpload)?;
         let content: Vec<u8> = upload.parts.into_values().flatten().collect();
