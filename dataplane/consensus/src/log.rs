@@ -376,6 +376,9 @@ impl Log {
             conf: conf.clone(),
             files,
         });
+        // Requests made while it was being taken must not order another checkpoint. If it does not
+        // serve a follower, raft asks again at that follower's next heartbeat.
+        self.snapshot_wanted.set(false);
         true
     }
 

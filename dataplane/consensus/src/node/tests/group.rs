@@ -196,6 +196,32 @@ fn a_snapshot_of_what_is_here_already_is_not_fetched() {
 }
 
 #[test]
+fn a_request_made_while_a_checkpoint_is_taken_orders_no_second_one() {
+    let kv = Arc::new(MemKv::new());
+    let mut node = node(&kv, 1, &[1], 0).unwrap();
+    settle(&mut node, &kv);
+    node.change(&MembershipChange::AddLearner(2, "two".into()))
+        .unwrap();
+    settle(&mut node, &kv);
+    let mut request = from(2, MessageType::MsgAppendResponse, &node);
+    request.reject = true;
+    request.request_snapshot = 1;
+    node.receive(request.clone()).unwrap();
+    assert_eq!(settle(&mut node, &kv), ["checkpoint"]);
+
+    // The driver handles both events before it asks for outputs.
+    node.receive(request).unwrap();
+    let last = node.raw.store().last();
+    assert!(node.checkpointed(Some(("a".to_owned(), last, Vec::new()))));
+    let said = settle(&mut node, &kv);
+    assert!(said.is_empty(), "{said:?}");
+
+    node.receive(from(2, MessageType::MsgHeartbeatResponse, &node))
+        .unwrap();
+    assert_eq!(settle(&mut node, &kv), ["MsgSnapshot to 2"]);
+}
+
+#[test]
 fn a_node_that_was_removed_stops_when_it_hears_so() {
     let kv = Arc::new(MemKv::new());
     let mut leader = node(&kv, 1, &[1], 0).unwrap();
