@@ -2,7 +2,10 @@
 //! prost 0.11, which nothing outside this crate may see.
 
 use prost_011::Message as _;
-use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, HardState, Message};
+use raft::eraftpb::{
+    ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry, EntryType, HardState, Message,
+    MessageType,
+};
 
 /// A structure that is stored or sent.
 pub(crate) trait Wire: Sized {
@@ -31,8 +34,10 @@ macro_rules! wire {
 
 // The accessors of the library panic on a number that is no variant of its enum.
 wire! {
-    ConfChangeV2: |change| change.changes.iter().all(|one| ConfChangeType::is_valid(one.change_type)),
+    ConfChangeV2: |change| ConfChangeTransition::is_valid(change.transition)
+        && change.changes.iter().all(|one| ConfChangeType::is_valid(one.change_type)),
     Entry: |entry| EntryType::is_valid(entry.entry_type),
     HardState: |_| true,
-    Message: |message| message.entries.iter().all(|entry| EntryType::is_valid(entry.entry_type)),
+    Message: |message| MessageType::is_valid(message.msg_type)
+        && message.entries.iter().all(|entry| EntryType::is_valid(entry.entry_type)),
 }

@@ -199,6 +199,10 @@ impl Node {
         let Incoming::Pulled(manifest) = &self.incoming else {
             return;
         };
+        // A journal must not end in a later term than the node's. The next heartbeat raises that.
+        if manifest.term > raft.term {
+            return;
+        }
         let mut message = Message {
             from: raft.leader_id,
             to: self.id,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 mod election;
 mod group;
+mod hostile;
 
 pub(super) fn node(kv: &Arc<MemKv>, id: u64, voters: &[u64], applied: u64) -> Result<Node, Fatal> {
     let bootstrap = Bootstrap::found(voters.iter().copied());

@@ -2,14 +2,18 @@
 //! would end up in the journal.
 
 use super::Node;
+use crate::{snapshot::Manifest, wire::Wire};
 use raft::{
     StateRole,
-    eraftpb::{Message, MessageType},
+    eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType},
 };
 
 /// Terms that a message may be ahead of this node. Elections take 0.4 s and more, so this many take
 /// decades; a damaged message must not use up all the numbers there are.
 const TERM_LEAP: u64 = 1 << 32;
+
+/// No journal gets this long. The bound leaves room for the entries that follow a snapshot.
+const MAX_SNAPSHOT_INDEX: u64 = 1 << 63;
 
 impl Node {
     /// Whether a node of the group may have sent this message to this one; else why not.
@@ -42,6 +46,19 @@ impl Node {
         }
         match kind {
             MessageType::MsgAppend => validate_entries(message),
+            MessageType::MsgSnapshot => validate_snapshot(message),
+            // The library would refuse the vote, and it cannot send a refusal in term 0.
+            MessageType::MsgRequestPreVote if message.priority < 0 => {
+                Err("its priority is negative")
+            }
+            // A candidate sends its requests only after its journal is on disk.
+            MessageType::MsgRequestVoteResponse
+                if raft.state == StateRole::Candidate
+                    && message.term == raft.term
+                    && !self.is_journal_durable() =>
+            {
+                Err("this node has not asked for the vote yet")
+            }
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp
                 if message.entries.len() != 1 =>
             {
@@ -65,6 +82,39 @@ impl Node {
             _ => Ok(()),
         }
     }
+
+    /// Whether all entries and snapshots are on disk, which the library asserts of a new leader.
+    fn is_journal_durable(&self) -> bool {
+        let log = &self.raw.raft.raft_log;
+        log.persisted == log.last_index()
+            && self.writing.iter().all(|writing| writing.first == u64::MAX)
+            && !self.incoming.is_being_written()
+    }
+}
+
+/// A snapshot ends at an entry that its sender can have, and holds the configuration as of then.
+fn validate_snapshot(message: &Message) -> Result<(), &'static str> {
+    // `Node::offered` logs why a manifest is unreadable.
+    let Ok(manifest) = Manifest::from_bytes(&message.get_snapshot().data) else {
+        return Ok(());
+    };
+    // For the library, term 0 matches every index beyond the journal.
+    if !(1..=message.term).contains(&manifest.term)
+        || !(1..=MAX_SNAPSHOT_INDEX).contains(&manifest.index)
+    {
+        return Err("its snapshot ends at an impossible entry");
+    }
+    if manifest.conf.index > manifest.index || manifest.conf.contains(0) {
+        return Err("its snapshot has an impossible configuration");
+    }
+    Ok(())
+}
+
+/// The library skips such a change, and then panics at the next start on a member that it lacks.
+fn changes_node_zero(entry: &Entry) -> bool {
+    entry.get_entry_type() != EntryType::EntryNormal
+        && ConfChangeV2::from_bytes(&entry.data)
+            .is_ok_and(|change| change.changes.iter().any(|single| single.node_id == 0))
 }
 
 /// Entries continue the journal after `message.index`, in ascending terms.
@@ -79,6 +129,9 @@ fn validate_entries(message: &Message) -> Result<(), &'static str> {
             || entry.term > message.term
         {
             return Err("its entries do not follow each other");
+        }
+        if changes_node_zero(entry) {
+            return Err("it changes the membership of node 0");
         }
         before = (entry.index, entry.term);
     }
