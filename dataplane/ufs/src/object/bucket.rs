@@ -536,4 +536,19 @@ mod tests {
         assert_eq!((print.mtime_ns, print.etag.as_str()), (0, "\"e\""));
         assert!(time > 0);
     }
+
+    #[test]
+    fn fuzz_headers_of_objects() {
+        let corpus = ["Wed, 21 Oct 2015 07:28:00 GMT", "bytes 0-9/100", "W/\"e\""];
+        forebay_fuzz::fuzz(&corpus, |bytes| {
+            let Ok(value) = http::HeaderValue::from_bytes(bytes) else {
+                return;
+            };
+            let _ = value.to_str().map(content_range);
+            let mut headers = HeaderMap::new();
+            headers.insert(LAST_MODIFIED, value.clone());
+            headers.insert(ETAG, value);
+            drop(identity(&headers, 5));
+        });
+    }
 }
