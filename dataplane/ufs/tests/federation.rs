@@ -88,12 +88,12 @@ struct Service {
     port: u16,
     exchanges: AtomicU32,
     /// Lifetime of what it issues, in seconds.
-    lifetime: u32,
+    lifetime: u64,
 }
 
 impl Service {
     /// Serves until the runtime of the test ends.
-    async fn start(cloud: &'static Cloud, lifetime: u32) -> Arc<Service> {
+    async fn start(cloud: &'static Cloud, lifetime: u64) -> Arc<Service> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let service = Arc::new(Service {
@@ -138,8 +138,9 @@ impl Service {
             // The first exchange meets an outage.
             (503, String::new())
         } else if is_valid {
-            let expiry =
-                jiff::Timestamp::now() + jiff::SignedDuration::from_secs(self.lifetime.into());
+            // Dates end with the year 9999.
+            let seconds = self.lifetime.min(200_000_000_000) as i64;
+            let expiry = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(seconds);
             (
                 200,
                 self.cloud
@@ -205,6 +206,17 @@ async fn credentials_are_reused_until_they_are_about_to_expire() {
         while service.exchanges.load(SeqCst) < 3 {
             assert!(started.elapsed() < Duration::from_secs(25), "{}", cloud.uri);
             requests.tick().await;
+            store.stat(b"file").await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_absurd_lifetime_does_not_overflow_the_clock() {
+    for cloud in &CLOUDS {
+        for lifetime in [1 << 40, u64::MAX] {
+            let service = Service::start(cloud, lifetime).await;
+            let store = service.store("trusted", "127.0.0.0/8");
             store.stat(b"file").await.unwrap();
         }
     }

@@ -1,6 +1,6 @@
 //! Sends the requests of credential providers to the services that issue credentials.
 
-use super::tls;
+use super::{lifetime, tls};
 use crate::{address_filter::AddressFilter, options::Options};
 use bytes::{Bytes, BytesMut};
 use forebay_types::{Code, Credentials};
@@ -103,7 +103,7 @@ impl HttpSend for IdentityServices {
             }
             body.extend_from_slice(&chunk);
         }
-        let mut answer = Response::new(body.freeze());
+        let mut answer = Response::new(lifetime::bound(&body));
         *answer.status_mut() = status;
         *answer.headers_mut() = response.headers().clone();
         Ok(answer)

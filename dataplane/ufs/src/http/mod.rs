@@ -5,5 +5,6 @@ mod connect;
 pub(crate) mod encode;
 pub(crate) mod endpoint;
 pub(crate) mod identity;
+mod lifetime;
 pub(crate) mod network;
 pub(crate) mod tls;
