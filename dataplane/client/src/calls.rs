@@ -6,7 +6,8 @@
 
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
-    convert::{code_of, operation_to_wire, status, to_any_voter},
+    convert::{code_of, status, to_any_voter},
+    operation::operation_to_wire,
     v1::{
         self, answer::What as AnswerKind, call::What as CallKind, metadata_client::MetadataClient,
     },

@@ -3,6 +3,7 @@
 pub mod access;
 pub mod convert;
 mod dirty;
+pub mod operation;
 pub mod policy;
 
 /// Version 1 of the interface.

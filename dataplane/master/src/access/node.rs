@@ -7,7 +7,7 @@ use crate::{
 };
 use forebay_meta::{Meta, StoredPolicy};
 use forebay_proto::{
-    convert::operation_from_wire,
+    operation::operation_from_wire,
     v1::{self, call::What},
 };
 use forebay_types::{

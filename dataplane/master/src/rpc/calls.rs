@@ -16,7 +16,8 @@ use crate::{
 use forebay_meta::{Command, DirEntry, Reply};
 use forebay_proto::{
     MAX_BATCH,
-    convert::{operation_from_wire, refusal},
+    convert::refusal,
+    operation::operation_from_wire,
     v1::{self, answer::What as Response, call::What as Request},
 };
 use forebay_types::{Attr, Code, Ino, Name};

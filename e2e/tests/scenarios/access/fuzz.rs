@@ -4,7 +4,7 @@ use super::{PATIENCE, Scene, node, tickets::mkdir};
 use forebay_client::{Session, seqpacket};
 use forebay_fuzz::fuzz;
 use forebay_proto::{
-    convert::operation_to_wire,
+    operation::operation_to_wire,
     v1::{self, call::What, local_request::Call},
 };
 use forebay_testkit::tls_cluster::worker;
