@@ -8,19 +8,20 @@ mod local;
 #[expect(dead_code, reason = "shared with the tests of the client")]
 mod master;
 
-use forebay_client::{LocalWorker, Master, ReadAhead, RemoteReader};
+use forebay_client::{DraftRecord, LocalWorker, Master, ReadAhead, RemoteReader};
 use forebay_fuse::{
     fs::{Failure, Fs, MountRoot},
     inodes::Backing,
     metrics::Metrics,
 };
+use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_types::{Code, Ino};
-use forebay_vfs::{Namespace, Source, Vfs};
+use forebay_vfs::{Draft, Namespace, Source, Vfs};
 use futures::FutureExt;
 use local::{Conduct, FakeLocal, bytes};
 use master::{FakeMaster, ROOT};
-use std::{fs::File, io, sync::Arc, time::Duration};
+use std::{fs::File, io, pin::pin, sync::Arc, time::Duration};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 const MIB: u64 = 1 << 20;
@@ -47,9 +48,7 @@ async fn fixture(passthrough: bool) -> Fixture {
     let tier = dir.path().join("tier");
     std::fs::create_dir(&tier).unwrap();
     let local = Arc::new(FakeLocal::new(&tier));
-    let remote = RemoteReader::new(&Dialer::new(), master.address(), &ReadAhead::new(MIB));
-    let worker = Some(local.clone() as Arc<dyn LocalWorker>);
-    let vfs = Vfs::new(namespace, worker, Arc::new(remote));
+    let vfs = vfs(&master, namespace, local.clone());
     let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
     let fs = Fs::new(vfs, MountRoot::default(), passthrough, metrics);
     Fixture {
@@ -59,6 +58,11 @@ async fn fixture(passthrough: bool) -> Fixture {
         _stop: stop.drop_guard(),
         _dir: dir,
     }
+}
+
+fn vfs(master: &FakeMaster, namespace: Namespace, local: Arc<dyn LocalWorker>) -> Vfs {
+    let remote = RemoteReader::new(&Dialer::new(), master.address(), &ReadAhead::new(MIB));
+    Vfs::new(namespace, Some(local), Arc::new(remote))
 }
 
 #[derive(Clone, Debug)]
@@ -290,4 +294,27 @@ async fn odd_names_and_attributes_have_their_own_errors() {
         f.fs.read(Ino(99), 0..1).await.unwrap_err().errno,
         Code::InvalidArgument.errno()
     );
+}
+
+#[tokio::test]
+async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
+    let f = fixture(true).await;
+    let vfs = vfs(&f.master, f.fs.namespace().clone(), f.local.clone());
+    let row = v1::DraftRow {
+        attr: Some(v1::Attr::default()),
+        name: Some("log".into()),
+        ..v1::DraftRow::default()
+    };
+    let content = tempfile::tempfile().unwrap();
+    content.set_len(100).unwrap();
+    let draft = Draft::resume_kept(DraftRecord::read(row).unwrap(), content, None, false, 0);
+    let hold = f.local.hold_next_draft();
+    let mut truncation = pin!(vfs.resize(&draft, 0));
+    assert!(truncation.as_mut().now_or_never().is_none());
+    // This worker cannot upload, but the file is copied before that.
+    vfs.store_kept(&draft).await.unwrap_err();
+    assert!(!draft.is_safe());
+    drop(hold);
+    truncation.await.unwrap();
+    assert_eq!(draft.attr().size, 0);
 }

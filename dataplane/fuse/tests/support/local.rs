@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result};
-use forebay_types::{Code, FileRef, Ino};
+use forebay_types::{Code, FileRef, Ino, MountId};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fs::File,
@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 /// The byte of a file at an offset.
 pub(crate) fn byte(ino: u64, offset: u64) -> u8 {
@@ -58,6 +58,8 @@ struct State {
     last_lease: u64,
     calls: Calls,
     written: BTreeSet<Ino>,
+    /// Delays the next draft.
+    gate: Option<oneshot::Receiver<()>>,
 }
 
 /// The worker.
@@ -91,6 +93,13 @@ impl FakeLocal {
     /// How it treats files that no test has spoken of.
     pub(crate) fn set_usual(&self, conduct: Conduct) {
         self.state().usual = conduct;
+    }
+
+    /// Delays the next draft until the result is dropped.
+    pub(crate) fn hold_next_draft(&self) -> oneshot::Sender<()> {
+        let (hold, gate) = oneshot::channel();
+        self.state().gate = Some(gate);
+        hold
     }
 
     pub(crate) fn calls(&self) -> Calls {
@@ -197,6 +206,14 @@ impl LocalWorker for FakeLocal {
             return Err(stale());
         }
         Ok(bytes(file.id.ino.0, range.start..range.end.min(file.size())).into())
+    }
+
+    async fn create_draft(&self, _: MountId) -> Result<File> {
+        let gate = self.state().gate.take();
+        if let Some(gate) = gate {
+            let _ = gate.await;
+        }
+        Ok(tempfile::tempfile_in(&self.dir).unwrap())
     }
 
     fn release(&self, lease: LeaseId) {

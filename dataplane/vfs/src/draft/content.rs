@@ -164,9 +164,9 @@ impl Vfs {
     /// Begins anew in another file. What the cache keeps, and the under store may be getting, stays as it is until the
     /// program has closed this one.
     async fn empty(&self, draft: &Draft) -> Result<()> {
-        let (record, from) = draft.record();
-        let content = self.writer()?.create_draft(record.mount).await?;
-        draft.replace_content(&from, content);
+        let content = self.writer()?.create_draft(draft.record().0.mount).await?;
+        // The content may have been copied for an upload meanwhile. The copy is replaced, too.
+        draft.state.lock().replace_content(content);
         draft.changed();
         Ok(())
     }
@@ -213,7 +213,7 @@ impl Vfs {
             copy_file(from.clone(), to.clone())
         })
         .await?;
-        draft.replace_content(&from, content);
+        draft.continue_with(&from, content);
         Ok(())
     }
 

@@ -61,6 +61,14 @@ struct State {
     streaming: Streaming,
 }
 
+impl State {
+    fn replace_content(&mut self, content: File) {
+        (self.content, self.writers) = (Arc::new(content), Arc::default());
+        self.record.adopted = false;
+        self.streaming = Streaming::NEW;
+    }
+}
+
 /// A file as the cache keeps it for the under store.
 #[derive(Clone, Debug)]
 struct Kept {
@@ -325,15 +333,12 @@ impl Draft {
         }
     }
 
-    /// Continues in another file, unless that has happened since `from` was the content.
-    fn replace_content(&self, from: &Arc<File>, content: File) {
+    /// Continues with a copy of `from`, unless the file was emptied while that was copied.
+    fn continue_with(&self, from: &Arc<File>, copy: File) {
         let mut state = self.state.lock();
-        if !Arc::ptr_eq(&state.content, from) {
-            return;
+        if Arc::ptr_eq(&state.content, from) {
+            state.replace_content(copy);
         }
-        (state.content, state.writers) = (Arc::new(content), Arc::default());
-        state.record.adopted = false;
-        state.streaming = Streaming::NEW;
     }
 
     fn content(&self) -> Arc<File> {
