@@ -3,13 +3,14 @@
 use crate::{store::Store, world::eventually};
 use forebay_testkit::s3::{Effect, Fault, Op};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use rustix::fs::{RenameFlags, renameat_with};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, RenameFlags, StatxFlags, renameat_with, statx};
 use std::{
     collections::BTreeMap,
     env,
     fs::{self, File, OpenOptions},
     io::{ErrorKind, Write},
     os::unix::fs::{FileExt, MetadataExt, PermissionsExt},
+    path::Path,
     process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
@@ -25,6 +26,28 @@ pub(crate) fn noise(seed: u64, size: usize) -> Vec<u8> {
     let mut bytes = vec![0; size];
     StdRng::seed_from_u64(seed).fill(&mut bytes[..]);
     bytes
+}
+
+/// Waits until the FUSE host has finished with a file that was written. The kernel reports the last `close` after it has
+/// returned.
+pub(crate) fn await_closed(path: &Path) {
+    eventually("the file is closed", PATIENCE, || {
+        // Without a request for the attributes, this is the node id, whose top bit marks a draft.
+        let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO);
+        found.unwrap().stx_ino < 1 << 63
+    });
+}
+
+#[test]
+fn a_file_that_is_created_for_reading_is_closed_like_any_other() {
+    for store in Store::all() {
+        let _local = store.mount();
+        let path = store.world.at("lock");
+        // As flock(1) opens it.
+        drop(rustix::fs::open(&path, OFlags::RDONLY | OFlags::CREATE, Mode::RWXU).unwrap());
+        store.assert_has("lock", "");
+        await_closed(&path);
+    }
 }
 
 #[test]
@@ -72,9 +95,7 @@ fn the_store_has_a_file_when_close_returns() {
         store.assert_has("large", [&large[..], &zeros].concat());
         assert_eq!(fs::metadata(at("large")).unwrap().len(), 40 << 20);
         // It is in the cache already.
-        eventually("the file is closed", PATIENCE, || {
-            fs::metadata(at("large")).unwrap().ino() < 1 << 63
-        });
+        await_closed(&at("large"));
         let before = store.world.server.stats();
         assert!(fs::read(at("large")).unwrap()[..large.len()] == large);
         assert_eq!((store.world.server.stats() - before).get, 0);

@@ -52,6 +52,9 @@ const MAX_BACKGROUND: u16 = 64;
 const RELEASE: Duration = Duration::from_secs(2);
 /// Inode numbers are never used again, so a generation is not needed.
 const GENERATION: Generation = Generation(0);
+/// In a file handle, above the process that opened the file: the open has created it. It counts as a writer even with
+/// `O_RDONLY`.
+const CREATED: u64 = 1 << 32;
 /// Free blocks (1 PiB) and inodes of mounts that can be written.
 const FREE: (u64, u64) = (1 << 38, 1 << 32);
 
@@ -339,7 +342,7 @@ impl Filesystem for Adapter {
         &self,
         req: &Request,
         ino: INodeNo,
-        _fh: FileHandle,
+        fh: FileHandle,
         flags: OpenFlags,
         _lock_owner: Option<LockOwner>,
         _flush: bool,
@@ -347,7 +350,7 @@ impl Filesystem for Adapter {
     ) {
         let fs = self.fs.clone();
         if is_draft(Ino(ino.0)) {
-            let writes = flags.acc_mode() != OpenAccMode::O_RDONLY;
+            let writes = flags.acc_mode() != OpenAccMode::O_RDONLY || fh.0 & CREATED != 0;
             let request = request_id(req);
             return self.serve(Op::Release, req, async move {
                 let mut released = pin!(fs.release_draft(Ino(ino.0), writes, request));
@@ -634,9 +637,10 @@ impl Filesystem for Adapter {
         self.serve(Op::Create, req, async move {
             match fs.create(Ino(parent.0), &name, access, request).await {
                 Ok(attr) => {
-                    let (attr, opener) = (stat(&attr, owner), FileHandle(opener.into()));
+                    let (attr, handle) =
+                        (stat(&attr, owner), FileHandle(CREATED | u64::from(opener)));
                     let flags = direct | FopenFlags::FOPEN_KEEP_CACHE;
-                    reply.created(&Duration::ZERO, &attr, GENERATION, opener, flags);
+                    reply.created(&Duration::ZERO, &attr, GENERATION, handle, flags);
                 }
                 // Somebody was faster: the kernel looks the name up again, and opens what is there.
                 Err(failure) if failure.errno == Code::AlreadyExists.errno() && !exclusive => {

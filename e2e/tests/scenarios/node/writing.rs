@@ -1,11 +1,9 @@
 //! Programs write to a volume while its FUSE host is replaced.
 
 use super::*;
+use crate::writing::await_closed;
 use forebay_testkit::s3::{Backend, Effect, Fault, Op};
-use std::{
-    os::unix::fs::MetadataExt,
-    process::{Child, Command, Stdio},
-};
+use std::process::{Child, Command, Stdio};
 
 /// Appends lines to a file that stays open, until a file `stop` exists; prints how many.
 const APPEND: &str = "
@@ -94,9 +92,7 @@ pub(super) fn write_while_replaced(mut node: Node, at: &Path) {
     println!("{lines} lines, {changes} changes");
     assert!(lines > 1000 && changes > 10);
     // Nothing is taken for open any more, and no conflict was seen.
-    eventually("the file is closed", PATIENCE, || {
-        fs::metadata(at.join("log")).unwrap().ino() < 1 << 63
-    });
+    await_closed(&at.join("log"));
     let log = String::from_utf8(stored(&node, "x/log")).unwrap();
     assert!(log.lines().eq((0..lines).map(|line| line.to_string())));
     assert_eq!(names(at), ["log"]);
@@ -146,9 +142,7 @@ fn an_open_that_waits_for_the_store_outlives_the_fuse_host() {
     let file = writable_volume(&node, "through").join("log");
     let append = |text: &str| python(APPEND_ONCE, &file, Path::new(text));
     assert!(append("one").wait().unwrap().success());
-    eventually("the file is closed", PATIENCE, || {
-        fs::metadata(&file).unwrap().ino() < 1 << 63
-    });
+    await_closed(&file);
     let slow = Fault::new(Effect::Hold).on(Op::Head).below("x/log");
     let slow = node.world.server.inject(slow);
     let mut writer = append(", two");
