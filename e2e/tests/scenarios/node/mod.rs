@@ -1,5 +1,7 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
+mod crash_matrix;
+mod program;
 mod provisioned;
 mod replacement;
 mod write_back;
@@ -17,7 +19,7 @@ use forebay_testkit::{
     process::{Forebay, Playground, Running},
     s3::Content,
 };
-use forebay_types::{Address, Code, Credentials, MountSpec, SyncPolicy};
+use forebay_types::{Address, Addresses, Code, Credentials, MountSpec, SyncPolicy};
 use rustix::{
     mount::{UnmountFlags, unmount},
     process::{Pid, Signal, kill_process},
@@ -61,11 +63,11 @@ fn daemon(role: &str, config: &Path) -> Running {
 
 impl Node {
     pub(crate) fn start() -> Node {
-        Node::with_workers(1)
+        Node::in_cluster(1, 1)
     }
 
     /// The first worker is that of this node.
-    fn with_workers(workers: u8) -> Node {
+    fn in_cluster(masters: u8, workers: u8) -> Node {
         let world = World::new();
         let dir = world.dir.path();
         let key = dir.join("key");
@@ -77,17 +79,18 @@ impl Node {
             .arg(dir.join("pg"))
             .args([
                 "--masters",
-                "1",
+                &masters.to_string(),
                 "--workers",
                 &workers.to_string(),
                 "--mounts",
                 "0",
             ]);
         let playground = Playground::start(command).unwrap();
-        let address = playground.role("master").next().unwrap().address.clone();
+        let addresses = playground.role("master").filter_map(|m| m.address.clone());
+        let addresses = addresses.collect::<Vec<_>>().join(",");
         let runtime = Runtime::new().unwrap();
         let _inside = runtime.enter();
-        let master = Master::new(&Dialer::new(), address.unwrap().parse::<Address>().unwrap());
+        let master = Master::new(&Dialer::new(), addresses.parse::<Addresses>().unwrap());
         let socket = dir.join("run/host.sock");
         let keeper = start_keeper(dir);
         let process = start_host(dir);

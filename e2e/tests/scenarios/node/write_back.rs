@@ -1,6 +1,7 @@
 //! `write=back` in a cluster: what was closed or synced reaches the under store, whichever part is lost.
 
 use super::{
+    program::Program,
     writing::{writable_volume, write_while_replaced},
     *,
 };
@@ -10,77 +11,35 @@ use forebay_testkit::{
     process::{Member, wait_for_end},
     s3::{Backend as _, Effect, Fault, FaultHandle, Op},
 };
-use std::{
-    io::{BufRead as _, BufReader, Write as _},
-    os::unix::fs::MetadataExt as _,
-    process::{Child, Command, Stdio},
-};
+use std::os::unix::fs::MetadataExt as _;
 use walkdir::WalkDir;
 
 /// Includes the time after which a holder takes over.
-const RECOVERY: Duration = Duration::from_mins(1);
-
-/// Python in the volume, which runs one line at a time. The test itself must not have files open while it starts processes.
-struct Program(Child);
-
-impl Program {
-    fn start(at: &Path) -> Program {
-        let script = "
-import os, sys
-os.chdir(sys.argv[1])
-def write(name, data):
-    with open(name, 'wb') as file:
-        file.write(data)
-for line in sys.stdin:
-    exec(line)
-    print(flush=True)
-";
-        let mut python = Command::new("python3");
-        Program(
-            python
-                .args(["-c", script])
-                .arg(at)
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .spawn()
-                .unwrap(),
-        )
-    }
-
-    fn run(&mut self, line: &str) {
-        writeln!(self.0.stdin.as_mut().unwrap(), "{line}").unwrap();
-        let done = BufReader::new(self.0.stdout.as_mut().unwrap())
-            .lines()
-            .next();
-        assert!(done.is_some(), "{line} failed");
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-    }
-}
+pub(super) const RECOVERY: Duration = Duration::from_mins(1);
 
 /// A node with a volume, in a cluster of two workers.
 fn start() -> (Node, PathBuf) {
-    let node = Node::with_workers(2);
+    let node = Node::in_cluster(1, 2);
     let at = writable_volume(&node, "back");
     node.await_workers();
     (node, at)
 }
 
 impl Node {
-    fn worker(&self, n: usize) -> &Member {
+    pub(super) fn worker(&self, n: usize) -> &Member {
         self.playground.role("worker").nth(n).unwrap()
     }
 
     fn gauge(&self, worker: usize, name: &str) -> u64 {
-        let (_, metrics) = get(&self.worker(worker).http, "/metrics").unwrap();
-        metric(&metrics, &format!("forebay_worker_{name}")) as u64
+        let mut answer = None;
+        eventually("the worker serves its metrics", PATIENCE, || {
+            answer = get(&self.worker(worker).http, "/metrics");
+            answer.is_some()
+        });
+        metric(&answer.unwrap().1, &format!("forebay_worker_{name}")) as u64
     }
 
-    fn await_workers(&self) {
+    pub(super) fn await_workers(&self) {
         eventually("the workers know each other", PATIENCE, || {
             (0..2).all(|n| self.gauge(n, "cluster_workers") == 2)
         });
@@ -95,17 +54,18 @@ impl Node {
     }
 
     fn restart_worker(&self, n: usize) -> Running {
+        self.restart(self.worker(n))
+    }
+
+    /// Starts a master or worker of the playground again, and waits until it serves.
+    pub(super) fn restart(&self, member: &Member) -> Running {
         let key = self.world.dir.path().join("key");
-        let command = Forebay::new("worker")
+        let command = Forebay::new(&member.role)
             .unwrap()
             .env("FOREBAY_SEAL_KEY", key.to_str().unwrap());
-        let mut worker = command
-            .arg("--config")
-            .arg(&self.worker(n).config)
-            .spawn()
-            .unwrap();
-        worker.line(PATIENCE).unwrap();
-        worker
+        let mut process = command.arg("--config").arg(&member.config).spawn().unwrap();
+        process.line(RECOVERY).unwrap();
+        process
     }
 
     /// Kills all processes of the node. The new FUSE host stands for that of another node.
@@ -132,7 +92,7 @@ impl Node {
         )
     }
 
-    fn object(&self, name: &str) -> Option<Vec<u8>> {
+    pub(super) fn object(&self, name: &str) -> Option<Vec<u8>> {
         let found = self.world.store.open(BUCKET, &format!("x/{name}")).ok()?;
         Some(found.content.bytes(0..found.meta.size).unwrap())
     }
@@ -143,10 +103,12 @@ impl Node {
         });
     }
 
+    pub(super) fn is_clean(&self) -> bool {
+        (0..2).all(|n| names(&self.cache(n, "pending")).is_empty())
+    }
+
     fn await_clean(&self) {
-        eventually("no worker has dirty files", RECOVERY, || {
-            (0..2).all(|n| names(&self.cache(n, "pending")).is_empty())
-        });
+        eventually("no worker has dirty files", RECOVERY, || self.is_clean());
     }
 
     fn dirty(&self, path: &'static str) -> Option<DirtyFiles> {

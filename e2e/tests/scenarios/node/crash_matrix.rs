@@ -1,0 +1,358 @@
+//! The crash matrix: each victim is killed during each kind of call, with `write=through` and with `write=back` and two
+//! copies. A ledger records what was acknowledged, and both the mount and the bucket must match it.
+//!
+//! Five victims, ten moments and two modes make 100 crashes with 140 SIGKILLs, because a node has three processes. The 20
+//! crashes of the store come on top. It runs in the test's process, so it drops its connections and requests instead.
+
+mod ledger;
+
+use super::{program::Program, write_back::RECOVERY, writing::writable_volume, *};
+use forebay_testkit::{
+    http::{get, metric},
+    proc::thread_states,
+    process::{Member, wait_for_end},
+    s3::{Backend as _, Effect, Fault, FaultHandle, Op, Query, S3Server},
+};
+use ledger::{Entry, MOMENTS, Mode, Moment, Tree, Victim, WITNESSES, WaitsFor};
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{SocketAddr, TcpStream},
+};
+
+fn send_signal(pid: u32, signal: Signal) -> rustix::io::Result<()> {
+    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal)
+}
+
+/// A process that is stopped until this is dropped.
+struct Stopped(u32);
+
+impl Stopped {
+    fn new(pid: u32) -> Stopped {
+        let stopped = Stopped(pid);
+        send_signal(pid, Signal::STOP).unwrap();
+        eventually("the process stops", RECOVERY, || {
+            thread_states(pid).iter().all(|state| *state == 'T')
+        });
+        stopped
+    }
+}
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        let _ = send_signal(self.0, Signal::CONT);
+    }
+}
+
+/// A cluster in which one victim crashes again and again.
+struct Cluster {
+    node: Node,
+    victim: Victim,
+    mode: Mode,
+    at: PathBuf,
+    store: SocketAddr,
+    /// The successors of the playground's processes, by their configuration.
+    restarted: BTreeMap<PathBuf, Running>,
+    kills: usize,
+    /// Crashes at which the call had not returned.
+    interrupted: usize,
+}
+
+impl Cluster {
+    fn start(victim: Victim, mode: Mode) -> Cluster {
+        let node = Node::in_cluster(if victim == Victim::Leader { 3 } else { 1 }, 2);
+        Cluster {
+            at: writable_volume(&node, &format!("{mode:?}").to_lowercase()),
+            store: node.world.server.address(),
+            node,
+            victim,
+            mode,
+            restarted: BTreeMap::new(),
+            kills: 0,
+            interrupted: 0,
+        }
+    }
+
+    /// Kills the victim during a call, recovers, and returns the entry for the ledger.
+    fn crash(&mut self, moment: &Moment) -> Entry {
+        let (victim, mode, dir) = (self.victim, self.mode, moment.name);
+        println!("victim {victim:?}, moment {dir}, mode {mode:?}");
+        self.node.await_workers();
+        let member = self.member();
+        // Connections that the victim closes keep other tests from getting its ports.
+        let ports = member.address.iter().chain([&member.http]);
+        let _ports: Vec<_> = ports.map(TcpStream::connect).collect();
+
+        let mut program = Program::start(&self.at);
+        program.run(&format!("cell = b'{dir}'; os.mkdir(cell); os.chdir(cell)"));
+        program.run(moment.prepare);
+        if moment.waits_for == WaitsFor::Store(Op::Delete) {
+            eventually("the files are stored", RECOVERY, || self.node.is_clean());
+        }
+        program.run(WITNESSES);
+
+        let (stopped, held) = self.stall(moment);
+        program.send(moment.call);
+        let mut answer = None;
+        eventually("the call waits", RECOVERY, || {
+            answer = program.try_answer();
+            let sleeps = || !thread_states(program.pid()).contains(&'R');
+            answer.is_some() || held.as_ref().map_or_else(sleeps, |held| held.hits() > 0)
+        });
+        self.interrupted += usize::from(answer.is_none());
+        self.kill(&program, &member);
+        drop((stopped, held));
+        self.recover(&member);
+
+        let mut answer = answer.or_else(|| program.answer());
+        let opens = moment.waits_for == WaitsFor::Worker;
+        assert!(
+            victim != Victim::FuseHost
+                || answer.as_deref() == Some("ok")
+                || (opens && answer.as_deref() == Some("ESTALE")),
+            "moment {dir}, mode {mode:?}: the next FUSE host answered {answer:?}"
+        );
+        if !moment.commits() && answer.as_deref() == Some("ok") {
+            answer = if victim == Victim::Program {
+                None
+            } else {
+                program.send("os.close(fd)");
+                program.answer()
+            };
+        }
+        let entry = Entry::new(victim, mode, moment, answer.as_deref() == Some("ok"));
+        println!("{}: {answer:?}", entry.label);
+        if mode == Mode::Through && entry.is_acknowledged {
+            // Without waiting, and before the end of the program closes its files.
+            assert_eq!(entry.check("bucket", &self.bucket(dir)), Ok(()));
+        }
+        program.end();
+        entry
+    }
+
+    /// The process of the playground that may be killed: the leader, or the worker of the node.
+    fn member(&self) -> Member {
+        if self.victim != Victim::Leader {
+            return self.node.worker(0).clone();
+        }
+        let mut leader = None;
+        eventually("a master leads", RECOVERY, || {
+            leader = self.node.playground.role("master").find(|master| {
+                get(&master.http, "/metrics")
+                    .is_some_and(|(_, all)| metric(&all, "forebay_master_raft_is_leader") > 0.0)
+            });
+            leader.is_some()
+        });
+        leader.unwrap().clone()
+    }
+
+    fn pid(&self, member: &Member) -> u32 {
+        let successor = self.restarted.get(&member.config);
+        successor.map_or(member.pid, Running::pid)
+    }
+
+    fn stall(&self, moment: &Moment) -> (Option<Stopped>, Option<FaultHandle>) {
+        let stop = |pid| (Some(Stopped::new(pid)), None);
+        let hold = |op| {
+            let prefix = format!("x/{}/", moment.name);
+            let fault = Fault::new(Effect::Hold).on(op).below(&prefix);
+            (None, Some(self.node.world.server.inject(fault)))
+        };
+        match moment.waits_for {
+            WaitsFor::FuseHost => stop(self.node.process.pid()),
+            WaitsFor::Worker => stop(self.pid(self.node.worker(0))),
+            WaitsFor::Copy if self.mode == Mode::Back => stop(self.pid(self.node.worker(1))),
+            WaitsFor::Copy => hold(Op::Put),
+            WaitsFor::Store(op) => hold(op),
+        }
+    }
+
+    fn kill(&mut self, program: &Program, member: &Member) {
+        let (host, keeper) = (self.node.process.pid(), self.node.keeper.pid());
+        let pids = match self.victim {
+            Victim::Program => vec![program.pid()],
+            Victim::FuseHost => vec![host],
+            Victim::Worker | Victim::Leader => vec![self.pid(member)],
+            Victim::Node => vec![host, self.pid(member), keeper],
+            Victim::Store => {
+                // Drops the server. Nobody knows the port of the substitute.
+                let world = &mut self.node.world;
+                world.server = S3Server::start(world.store.clone(), None).unwrap();
+                Vec::new()
+            }
+        };
+        for pid in pids {
+            send_signal(pid, Signal::KILL).unwrap();
+            self.kills += 1;
+        }
+    }
+
+    fn recover(&mut self, member: &Member) {
+        match self.victim {
+            Victim::Program => {}
+            Victim::FuseHost => self.node.replace_host(true),
+            Victim::Worker | Victim::Leader => self.restart(member),
+            Victim::Node => {
+                self.abort_mount();
+                self.node.keeper.kill();
+                self.restart(member);
+                self.node.keeper = start_keeper(self.node.world.dir.path());
+                self.node.replace_host(true);
+                let volume = Volume {
+                    writable: true,
+                    ..self.node.volume("1", "/ns/x")
+                };
+                eventually("the volume is attached again", RECOVERY, || {
+                    self.node.attach(&volume).is_ok()
+                });
+            }
+            Victim::Store => {
+                let (address, world) = (self.store, &mut self.node.world);
+                // A process that another test is starting may still have the old socket.
+                eventually("the store listens again", RECOVERY, || {
+                    let credentials = Some(world.credentials.clone());
+                    let server = S3Server::start_at(address, world.store.clone(), credentials);
+                    server.map(|server| world.server = server).is_ok()
+                });
+            }
+        }
+    }
+
+    fn restart(&mut self, member: &Member) {
+        wait_for_end(self.pid(member), RECOVERY).unwrap();
+        let successor = self.node.restart(member);
+        self.restarted.insert(member.config.clone(), successor);
+    }
+
+    /// Fails the calls that wait. Until then, a killed keeper cannot exit if it waits for a directory that they have locked.
+    fn abort_mount(&self) {
+        let _ = unmount(&self.at, UnmountFlags::FORCE | UnmountFlags::DETACH)
+            .or_else(|_| unmount(&self.at, UnmountFlags::DETACH));
+    }
+
+    fn bucket(&self, dir: &str) -> Tree {
+        let query = Query {
+            prefix: format!("x/{dir}/"),
+            limit: 1000,
+            ..Query::default()
+        };
+        let objects = self.node.world.store.list(BUCKET, &query).unwrap().objects;
+        let files = objects.iter().filter_map(|(key, _)| {
+            let name = key.strip_prefix(query.prefix.as_str())?;
+            let content = self.node.object(&format!("{dir}/{name}"))?;
+            let content = String::from_utf8_lossy(&content).into_owned();
+            (!name.is_empty()).then(|| (name.to_owned(), content))
+        });
+        files.collect()
+    }
+
+    fn mounted(&self, dir: &str) -> io::Result<Tree> {
+        let mut tree = Tree::new();
+        for file in fs::read_dir(self.at.join(dir))? {
+            let file = file?;
+            let name = file.file_name().to_string_lossy().into_owned();
+            if file.file_type()?.is_dir() {
+                tree.insert(format!("{name}/"), String::new());
+            } else {
+                tree.insert(name, fs::read_to_string(file.path())?);
+            }
+        }
+        Ok(tree)
+    }
+
+    /// Waits until nothing is dirty, and both the bucket and the mount have what the ledger allows.
+    fn verify(&self, entry: &Entry) {
+        let deadline = Instant::now() + RECOVERY;
+        while let Err(mismatch) = self.compare(entry) {
+            assert!(Instant::now() < deadline, "{mismatch}");
+            thread::park_timeout(Duration::from_millis(20));
+        }
+    }
+
+    fn compare(&self, entry: &Entry) -> Result<(), String> {
+        // First, because a late upload could still change the bucket.
+        let (is_clean, label) = (self.node.is_clean(), &entry.label);
+        let stored = self.bucket(entry.dir);
+        entry.check("bucket", &stored)?;
+        if !is_clean {
+            return Err(format!("{label}: a worker still has dirty files"));
+        }
+        let shown = self.mounted(entry.dir);
+        if shown.as_ref().is_ok_and(|shown| *shown == stored) {
+            return Ok(());
+        }
+        if !entry.is_acknowledged {
+            // The store may have a change that the masters learn of only with the next sync.
+            let masters = self.node.master.addresses().to_string();
+            let sync = Forebay::new("fs").unwrap().args(["sync", "-r", "--master"]);
+            let _ = sync.arg(masters).arg(format!("/ns/x/{}", entry.dir)).run();
+        }
+        Err(format!(
+            "{label}: the mount has {shown:?}, but the bucket has {stored:?}"
+        ))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        self.node.process.signal(Signal::KILL);
+        self.abort_mount();
+    }
+}
+
+/// Runs all moments in both modes, and returns the number of SIGKILLs.
+fn crash_at_every_moment(victim: Victim) -> usize {
+    let run = |mode: Mode| {
+        let (mut cluster, mut ledger) = (Cluster::start(victim, mode), Vec::new());
+        for moment in &MOMENTS {
+            let entry = cluster.crash(moment);
+            cluster.verify(&entry);
+            ledger.push(entry);
+        }
+        // Later crashes must not have undone anything.
+        for entry in &ledger {
+            cluster.verify(entry);
+        }
+        // Not all: a worker that avoids its peer after a failure writes through, so a stopped peer delays nothing.
+        let interrupted = cluster.interrupted;
+        assert!(
+            interrupted >= MOMENTS.len() / 2,
+            "victim {victim:?}, mode {mode:?}: only {interrupted} calls were under way"
+        );
+        cluster.kills
+    };
+    thread::scope(|scope| {
+        let back = scope.spawn(|| run(Mode::Back));
+        run(Mode::Through) + back.join().unwrap()
+    })
+}
+
+#[test]
+fn a_killed_program_loses_nothing() {
+    assert_eq!(crash_at_every_moment(Victim::Program), 20);
+}
+
+#[test]
+fn a_killed_fuse_host_loses_nothing() {
+    assert_eq!(crash_at_every_moment(Victim::FuseHost), 20);
+}
+
+#[test]
+fn a_killed_worker_loses_nothing() {
+    assert_eq!(crash_at_every_moment(Victim::Worker), 20);
+}
+
+#[test]
+fn a_killed_node_loses_nothing() {
+    assert_eq!(crash_at_every_moment(Victim::Node), 60);
+}
+
+#[test]
+fn a_killed_leader_loses_nothing() {
+    assert_eq!(crash_at_every_moment(Victim::Leader), 20);
+}
+
+#[test]
+fn a_crashed_store_loses_nothing() {
+    assert_eq!(crash_at_every_moment(Victim::Store), 0);
+}
