@@ -1,8 +1,11 @@
 //! What is known of a file that programs write, beside its content.
 
 use bytes::Bytes;
-use forebay_proto::v1::DraftRow;
-use forebay_types::{Attr, Fingerprint, Ino, MountId, Name};
+use forebay_proto::{
+    attr::{xattrs_from_wire, xattrs_to_wire},
+    v1::DraftRow,
+};
+use forebay_types::{Attr, Details, Fingerprint, Ino, MountId, Name, Xattrs};
 
 /// A file that programs of this node write, as another process continues with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +14,7 @@ pub struct DraftRecord {
     pub mount: MountId,
     /// The size is that of the content; the inode is 0 until the masters know the file.
     pub attr: Attr,
+    pub xattrs: Xattrs,
     /// Its directory and name; `None`: it was removed.
     pub place: Option<(Ino, Name)>,
     /// The key in the under store.
@@ -31,6 +35,7 @@ impl From<DraftRecord> for DraftRow {
         DraftRow {
             mount: record.mount.0,
             attr: Some(record.attr.into()),
+            xattrs: xattrs_to_wire(&record.xattrs),
             parent: parent.map_or(0, |parent| parent.0),
             name: name.map(|name| name.as_bytes().to_vec().into()),
             key: record.key,
@@ -58,6 +63,14 @@ impl DraftRecord {
         })
     }
 
+    /// What the masters keep of the file beside its permissions and modification time.
+    pub fn details(&self) -> Details {
+        let mut details = Details::of(&self.attr, self.xattrs.clone());
+        // After a conflict, the other version may have the same number.
+        details.serial = details.serial.filter(|_| !self.conflict);
+        details
+    }
+
     /// `None`: the row is damaged.
     pub fn read(row: DraftRow) -> Option<DraftRecord> {
         let place = match row.name {
@@ -67,6 +80,7 @@ impl DraftRecord {
         Some(DraftRecord {
             mount: MountId(row.mount),
             attr: row.attr?.into(),
+            xattrs: xattrs_from_wire(row.xattrs).ok()?,
             place,
             key: row.key,
             stored: row.stored.map(Into::into),

@@ -285,11 +285,17 @@ async fn odd_names_and_attributes_have_their_own_errors() {
     let long = f.fs.lookup(Ino(ROOT), &[b'x'; 256]).await.unwrap_err();
     assert_eq!(long.errno, Failure::NAME_TOO_LONG);
     assert_eq!(
-        f.fs.getxattr(b"user.other").unwrap_err().errno,
+        f.fs.getxattr(Ino(ROOT), b"user.other")
+            .await
+            .unwrap_err()
+            .errno,
         Failure::NO_DATA
     );
-    let master = f.fs.getxattr(b"user.forebay.master").unwrap();
-    assert_eq!(master, f.master.address().to_string());
+    let master =
+        f.fs.getxattr(Ino(ROOT), b"user.forebay.master")
+            .await
+            .unwrap();
+    assert_eq!(master, f.master.address().to_string().as_bytes());
     assert_eq!(
         f.fs.read(Ino(99), 0..1).await.unwrap_err().errno,
         Code::InvalidArgument.errno()

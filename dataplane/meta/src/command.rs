@@ -3,7 +3,7 @@
 use crate::table::warmup::{WarmupEnd, WarmupSpec};
 use bytes::Bytes;
 use forebay_types::{
-    AccessPolicy, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId, SigningKey,
+    AccessPolicy, Details, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId, SigningKey,
 };
 use serde::{Deserialize, Serialize};
 
@@ -139,13 +139,18 @@ pub enum Command {
         /// Only the first one counts.
         signing_key: SigningKey,
     },
+    /// Gives an inode that a comparison has found the details of the file that it continues.
+    SetDetails { ino: Ino, details: Details },
 }
 
 impl Command {
     /// Whether it reads and writes single rows only, and checks everything before it writes. Such commands can share an
     /// entry of the journal and a write to the store.
     pub fn is_small(&self) -> bool {
-        matches!(self, Command::Op(_) | Command::Made { .. })
+        matches!(
+            self,
+            Command::Op(_) | Command::Made { .. } | Command::SetDetails { .. }
+        )
     }
 }
 

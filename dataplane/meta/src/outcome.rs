@@ -1,6 +1,6 @@
 //! What a command did.
 
-use forebay_types::{Attr, Code, Ino, MountId, Name, SessionId};
+use forebay_types::{Attr, Code, ContentVersion, FileKind, Ino, MountId, Name, SessionId};
 use serde::{Deserialize, Serialize};
 
 /// The same on every replica.
@@ -32,6 +32,8 @@ pub enum Reply {
         code: Code,
         reason: String,
     },
+    /// [`Reply::Attr`] as earlier versions have stored it. Never returned.
+    FormerAttr(Ino, FileKind, u64, i64, u16, u32, u32, ContentVersion),
     /// The attributes of the inode that an operation has created or changed.
     Attr(Attr),
 }
@@ -49,6 +51,21 @@ pub struct Invalidated {
 }
 
 impl Outcome {
+    /// The same without variants of earlier versions.
+    pub(crate) fn upgraded(mut self) -> Outcome {
+        if let Reply::FormerAttr(ino, kind, size, mtime_ns, mode, uid, gid, version) = self.reply {
+            self.reply = Reply::Attr(Attr {
+                size,
+                mode,
+                uid,
+                gid,
+                version,
+                ..Attr::new(ino, kind, mtime_ns)
+            });
+        }
+        self
+    }
+
     pub fn refused(code: Code, reason: impl Into<String>) -> Outcome {
         let reply = Reply::Refused {
             code,

@@ -23,7 +23,9 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_kv::Read;
-use forebay_types::{Attr, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId, SessionId};
+use forebay_types::{
+    Attr, Details, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId, SessionId,
+};
 use std::{ops::ControlFlow, sync::Arc, sync::atomic::Ordering};
 
 /// Where a directory's entries come from, and how fresh they are.
@@ -116,6 +118,11 @@ impl Meta {
     /// Attributes of an inode (orphans included).
     pub fn attr(&self, ino: Ino) -> Result<Option<Attr>> {
         Ok(self.row(self.inner(ino))?.map(|row| self.shown(ino, &row)))
+    }
+
+    /// The details of an inode (orphans included), as an inode that continues it needs them.
+    pub fn details(&self, ino: Ino) -> Result<Option<Details>> {
+        Ok(self.row(self.inner(ino))?.map(|row| row.details(ino)))
     }
 
     pub fn lookup(&self, parent: Ino, name: &Name) -> Result<Option<Attr>> {
@@ -284,7 +291,13 @@ impl Meta {
             end = Some(edge);
         }
         let end = end.filter(|end| end.kind == FileKind::File && end.origin == Origin::Store);
-        Ok(end.map(|end| end.ino).filter(|ino| *ino != file))
+        let Some(successor) = end.map(|end| end.ino).filter(|ino| *ino != file) else {
+            return Ok(None);
+        };
+        // For the kernel, an inode never changes its type.
+        let special =
+            |ino| inode::get(&*now, ino).map(|row| row.and_then(|row| row.attr(ino).special));
+        Ok((special(file)? == special(successor)?).then_some(successor))
     }
 
     /// Until when an inode is kept even as an orphan (`Keep`), nanoseconds since the Unix epoch.

@@ -3,9 +3,7 @@
 use crate::v1;
 use bytes::Bytes;
 use forebay_types as types;
-use forebay_types::{
-    Address, Code, ContentVersion, FileId, FileKind, Ino, MountId, page::MAX_FILE_SIZE,
-};
+use forebay_types::{Address, Code, ContentVersion, FileId, Ino, MountId, page::MAX_FILE_SIZE};
 use tonic::{Request, Status, metadata::MetadataValue};
 
 /// Name of the metadata entry that carries the number of a [`Code`].
@@ -110,40 +108,6 @@ pub(crate) fn invalid(what: &str) -> Status {
         Code::InvalidArgument,
         format!("request lacks or garbles {what}"),
     )
-}
-
-impl From<types::Attr> for v1::Attr {
-    fn from(a: types::Attr) -> v1::Attr {
-        v1::Attr {
-            ino: a.ino.0,
-            directory: a.kind == FileKind::Directory,
-            size: a.size,
-            mtime_ns: a.mtime_ns,
-            mode: u32::from(a.mode),
-            uid: a.uid,
-            gid: a.gid,
-            version: a.version.0,
-        }
-    }
-}
-
-impl From<v1::Attr> for types::Attr {
-    fn from(a: v1::Attr) -> types::Attr {
-        types::Attr {
-            ino: Ino(a.ino),
-            kind: if a.directory {
-                FileKind::Directory
-            } else {
-                FileKind::File
-            },
-            size: a.size,
-            mtime_ns: a.mtime_ns,
-            mode: (a.mode & 0o7777) as u16,
-            uid: a.uid,
-            gid: a.gid,
-            version: ContentVersion(a.version),
-        }
-    }
 }
 
 impl From<types::Fingerprint> for v1::Fingerprint {

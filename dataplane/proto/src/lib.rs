@@ -1,6 +1,7 @@
 //! The gRPC interface: generated types, and their conversions to and from `forebay-types`.
 
 pub mod access;
+pub mod attr;
 pub mod convert;
 mod dirty;
 pub mod operation;

@@ -1,11 +1,13 @@
 //! Converts operations on the namespace to messages and back.
 
 use crate::{
+    attr::{xattrs_from_wire, xattrs_to_wire},
     convert::{invalid, status},
     v1::{self, operation::Op as WireOp},
 };
 use forebay_types::{
-    Access, Code, Fingerprint, Ino, Name, Op, RequestId, SessionId, SetAttr, page::MAX_FILE_SIZE,
+    Access, Code, Details, Fingerprint, Ino, Name, Op, RequestId, SessionId, SetAttr, XattrChange,
+    page::MAX_FILE_SIZE,
 };
 use tonic::Status;
 
@@ -21,6 +23,18 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
     let remove = |parent: Ino, name: Name| v1::RemoveRequest {
         parent: parent.0,
         name: name.into_bytes(),
+    };
+    let publish = |file, content: Fingerprint, mtime_ns, details: Details| {
+        WireOp::Publish(v1::PublishRequest {
+            file: Some(file),
+            content: Some(content.into()),
+            mtime_ns,
+            serial: details.serial.map(|serial| serial.0),
+            atime_ns: details.atime_ns,
+            ctime_ns: details.ctime_ns,
+            special: v1::Special::from(details.special).into(),
+            xattrs: xattrs_to_wire(&details.xattrs),
+        })
     };
     let op = match op {
         Op::Create {
@@ -54,18 +68,28 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
             uid: set.uid,
             gid: set.gid,
             mtime_ns: set.mtime_ns,
+            atime_ns: set.atime_ns,
         }),
+        Op::SetXattr { ino, change } => WireOp::SetXattr(v1::SetXattrRequest {
+            ino: ino.0,
+            name: change.name.into(),
+            value: change.value.map(Into::into),
+            must_exist: change.must_exist,
+        }),
+        Op::FormerPublish(parent, name, access, content, mtime_ns) => publish(
+            create(parent, name, access),
+            content,
+            mtime_ns,
+            Details::default(),
+        ),
         Op::Publish {
             parent,
             name,
             access,
             content,
             mtime_ns,
-        } => WireOp::Publish(v1::PublishRequest {
-            file: Some(create(parent, name, access)),
-            content: Some(content.into()),
-            mtime_ns,
-        }),
+            details,
+        } => publish(create(parent, name, access), content, mtime_ns, details),
     };
     let request = v1::RequestId {
         session: request.session.0,
@@ -137,9 +161,29 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
                 uid: set.uid,
                 gid: set.gid,
                 mtime_ns: set.mtime_ns,
+                atime_ns: set.atime_ns,
             },
         },
+        WireOp::SetXattr(set) => {
+            let change = XattrChange {
+                name: set.name.into(),
+                value: set.value.map(Into::into),
+                must_exist: set.must_exist,
+            };
+            // The journal need not store what no inode can have.
+            let checked = change.check();
+            checked.map_err(|error| status(error.code(), error.to_string()))?;
+            let ino = Ino(set.ino);
+            Op::SetXattr { ino, change }
+        }
         WireOp::Publish(publish) => {
+            let details = Details {
+                serial: publish.serial.map(Ino),
+                atime_ns: publish.atime_ns,
+                ctime_ns: publish.ctime_ns,
+                special: publish.special().into(),
+                xattrs: xattrs_from_wire(publish.xattrs)?,
+            };
             let file = publish.file.ok_or_else(|| invalid("file"))?;
             let content = publish.content.ok_or_else(|| invalid("fingerprint"))?;
             if content.size > MAX_FILE_SIZE || content.etag.len() > Fingerprint::MAX_ETAG {
@@ -154,6 +198,7 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
                 name: name(file.name)?,
                 content: content.into(),
                 mtime_ns: publish.mtime_ns,
+                details,
             }
         }
     };
@@ -164,6 +209,7 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
 mod tests {
     use super::*;
     use crate::convert::code_of;
+    use forebay_types::{Special, Xattrs};
 
     #[test]
     fn every_operation_survives_the_wire() {
@@ -174,6 +220,13 @@ mod tests {
             gid: 4,
         };
         let (parent, new_parent) = (Ino(7), Ino(8));
+        let change = XattrChange {
+            name: "user.a".into(),
+            value: Some(Vec::new()),
+            must_exist: Some(false),
+        };
+        let mut xattrs = Xattrs::default();
+        xattrs.change(&change).unwrap();
         let ops = [
             Op::Create {
                 parent,
@@ -207,7 +260,12 @@ mod tests {
                     uid: None,
                     gid: Some(5),
                     mtime_ns: Some(-1),
+                    atime_ns: Some(2),
                 },
+            },
+            Op::SetXattr {
+                ino: parent,
+                change,
             },
             Op::Publish {
                 parent,
@@ -219,6 +277,13 @@ mod tests {
                     etag: "\"e\"".to_owned(),
                 },
                 mtime_ns: 7,
+                details: Details {
+                    serial: Some(Ino(3)),
+                    atime_ns: Some(1),
+                    ctime_ns: None,
+                    special: Some(Special::Fifo),
+                    xattrs,
+                },
             },
         ];
         let request = RequestId {

@@ -1,12 +1,19 @@
 //! The attributes of files and directories.
 
-use crate::{ContentVersion, Ino};
+use crate::{ContentVersion, Ino, Xattrs};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FileKind {
     File,
     Directory,
+}
+
+/// The type of a special file. Its under store has an empty file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Special {
+    Fifo,
+    Socket,
 }
 
 /// What `stat` shows.
@@ -24,4 +31,77 @@ pub struct Attr {
     pub gid: u32,
     /// Version of the content; together with the inode it names bytes that never change.
     pub version: ContentVersion,
+    /// The file serial number of POSIX (`st_ino`). It stays when a client writes or renames the file, which gives it
+    /// another inode.
+    pub serial: Ino,
+    /// The access time that a client has set, nanoseconds since the Unix epoch. Reads do not change it.
+    pub atime_ns: i64,
+    /// The last change of content or attributes, nanoseconds since the Unix epoch.
+    pub ctime_ns: i64,
+    /// `st_nlink`. Subdirectories count only in directories that clients have created.
+    pub links: u16,
+    pub special: Option<Special>,
+    pub has_xattrs: bool,
+}
+
+impl Attr {
+    /// An empty inode of root, without permissions.
+    pub fn new(ino: Ino, kind: FileKind, time_ns: i64) -> Attr {
+        Attr {
+            ino,
+            kind,
+            size: 0,
+            mtime_ns: time_ns,
+            mode: 0,
+            uid: 0,
+            gid: 0,
+            version: ContentVersion(0),
+            serial: ino,
+            atime_ns: time_ns,
+            ctime_ns: time_ns,
+            links: if kind == FileKind::Directory { 2 } else { 1 },
+            special: None,
+            has_xattrs: false,
+        }
+    }
+}
+
+/// What the masters keep of a file or directory beside its permissions and modification time. An under store has none
+/// of it, so it is passed on from inode to inode. The default describes an inode that no client has changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Details {
+    /// `None`: the inode number.
+    pub serial: Option<Ino>,
+    /// `None`: the modification time.
+    pub atime_ns: Option<i64>,
+    /// `None`: the modification time.
+    pub ctime_ns: Option<i64>,
+    pub special: Option<Special>,
+    pub xattrs: Xattrs,
+}
+
+impl Details {
+    /// The details for the next inode of a file.
+    pub fn of(attr: &Attr, xattrs: Xattrs) -> Details {
+        let own = |time_ns| (time_ns != attr.mtime_ns).then_some(time_ns);
+        Details {
+            // Records of earlier versions have no number for a new file.
+            serial: Some(attr.serial).filter(|serial| serial.0 != 0),
+            atime_ns: own(attr.atime_ns),
+            ctime_ns: own(attr.ctime_ns),
+            special: attr.special,
+            xattrs,
+        }
+    }
+
+    /// Adds them to the attributes of their inode.
+    pub fn apply(&self, attr: &mut Attr) {
+        attr.serial = self.serial.unwrap_or(attr.ino);
+        attr.atime_ns = self.atime_ns.unwrap_or(attr.mtime_ns);
+        attr.ctime_ns = self.ctime_ns.unwrap_or(attr.mtime_ns);
+        // No client can hide content or names behind a special file.
+        let is_empty_file = attr.kind == FileKind::File && attr.size == 0;
+        attr.special = self.special.filter(|_| is_empty_file);
+        attr.has_xattrs = !self.xattrs.is_empty();
+    }
 }

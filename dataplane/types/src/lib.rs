@@ -20,9 +20,10 @@ pub mod principal;
 pub mod quota;
 pub mod size;
 pub mod tier;
+pub mod xattr;
 
 pub use address::{Address, Addresses};
-pub use attr::{Attr, FileKind};
+pub use attr::{Attr, Details, FileKind, Special};
 pub use bitmap::PageBitmap;
 pub use credential::{Credentials, Sealed, SealedId};
 pub use error::Code;
@@ -37,3 +38,4 @@ pub use principal::Principal;
 pub use quota::Quotas;
 pub use size::ByteSize;
 pub use tier::Medium;
+pub use xattr::{XattrChange, XattrError, Xattrs};

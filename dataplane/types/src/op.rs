@@ -1,10 +1,10 @@
 //! Operations on the namespace. They are declared here once: clients send them, the journal records them, and
 //! `forebay-meta` applies them.
 
-use crate::{Fingerprint, Ino, Name, SessionId};
+use crate::{Attr, Details, Fingerprint, Ino, Name, SessionId, XattrChange};
 use serde::{Deserialize, Serialize};
 
-/// An operation on the namespace. The journal stores it, so variants and fields are only ever appended.
+/// An operation on the namespace. The journal stores it, so variants are only ever appended, and keep their encoding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
     /// Creates an empty file in a scratch mount.
@@ -35,6 +35,8 @@ pub enum Op {
     RemoveDir { parent: Ino, name: Name },
     /// Changes the attributes of an inode.
     SetAttr { ino: Ino, set: SetAttr },
+    /// [`Op::Publish`] without details, as journals of earlier versions have it.
+    FormerPublish(Ino, Name, Access, Fingerprint, i64),
     /// Creates or replaces a file in an under store, where the client has put its content before.
     Publish {
         parent: Ino,
@@ -44,7 +46,10 @@ pub enum Op {
         content: Fingerprint,
         /// When it was written, nanoseconds since the Unix epoch.
         mtime_ns: i64,
+        details: Details,
     },
+    /// Sets or removes an extended attribute of an inode.
+    SetXattr { ino: Ino, change: XattrChange },
 }
 
 impl Op {
@@ -57,7 +62,8 @@ impl Op {
             Op::Remove { .. } => "Remove",
             Op::RemoveDir { .. } => "RemoveDir",
             Op::SetAttr { .. } => "SetAttr",
-            Op::Publish { .. } => "Publish",
+            Op::FormerPublish(..) | Op::Publish { .. } => "Publish",
+            Op::SetXattr { .. } => "SetXattr",
         }
     }
 }
@@ -73,6 +79,7 @@ pub struct Access {
 
 /// Attributes to set; those that are `None` stay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredSetAttr", into = "StoredSetAttr")]
 pub struct SetAttr {
     /// Permission bits (`0o7777`).
     pub mode: Option<u16>,
@@ -80,6 +87,64 @@ pub struct SetAttr {
     pub gid: Option<u32>,
     /// Nanoseconds since the Unix epoch.
     pub mtime_ns: Option<i64>,
+    /// Nanoseconds since the Unix epoch.
+    pub atime_ns: Option<i64>,
+}
+
+impl SetAttr {
+    /// Gives another inode the same attributes.
+    pub fn all_of(attr: &Attr) -> SetAttr {
+        SetAttr {
+            mode: Some(attr.mode),
+            uid: Some(attr.uid),
+            gid: Some(attr.gid),
+            mtime_ns: Some(attr.mtime_ns),
+            atime_ns: Some(attr.atime_ns),
+        }
+    }
+}
+
+/// Mode, user, group and times in the journal.
+#[derive(Serialize, Deserialize)]
+struct StoredSetAttr(Option<u16>, Option<u32>, Option<u32>, StoredTimes);
+
+/// The first two variants are encoded like the optional modification time of earlier versions.
+#[derive(Serialize, Deserialize)]
+enum StoredTimes {
+    None,
+    Modification(i64),
+    Access {
+        atime_ns: i64,
+        mtime_ns: Option<i64>,
+    },
+}
+
+impl From<SetAttr> for StoredSetAttr {
+    fn from(set: SetAttr) -> StoredSetAttr {
+        let times = match (set.atime_ns, set.mtime_ns) {
+            (None, None) => StoredTimes::None,
+            (None, Some(mtime_ns)) => StoredTimes::Modification(mtime_ns),
+            (Some(atime_ns), mtime_ns) => StoredTimes::Access { atime_ns, mtime_ns },
+        };
+        StoredSetAttr(set.mode, set.uid, set.gid, times)
+    }
+}
+
+impl From<StoredSetAttr> for SetAttr {
+    fn from(StoredSetAttr(mode, uid, gid, times): StoredSetAttr) -> SetAttr {
+        let (atime_ns, mtime_ns) = match times {
+            StoredTimes::None => (None, None),
+            StoredTimes::Modification(mtime_ns) => (None, Some(mtime_ns)),
+            StoredTimes::Access { atime_ns, mtime_ns } => (Some(atime_ns), mtime_ns),
+        };
+        SetAttr {
+            mode,
+            uid,
+            gid,
+            mtime_ns,
+            atime_ns,
+        }
+    }
 }
 
 /// Identifies a client's operation, so that it takes effect exactly once: the same id again returns the first outcome.

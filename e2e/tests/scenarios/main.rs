@@ -21,6 +21,7 @@ mod outage;
 mod overwritten;
 mod passthrough;
 mod playground;
+mod posix;
 mod programs;
 mod quorum;
 mod quota;

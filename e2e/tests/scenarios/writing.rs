@@ -322,6 +322,7 @@ fn what_others_store_is_seen_and_never_overwritten() {
         drop(reader);
         let mut file = OpenOptions::new().append(true).open(at("shared")).unwrap();
         file.write_all(b", and ours").unwrap();
+        let number = file.metadata().unwrap().ino();
         store.put("shared", b"theirs again");
         assert_eq!(file.sync_all().unwrap_err().raw_os_error(), Some(ESTALE));
         drop(file);
@@ -339,6 +340,8 @@ fn what_others_store_is_seen_and_never_overwritten() {
         eventually("the name leads to what the store has", PATIENCE, || {
             fs::read(at("shared")).is_ok_and(|bytes| bytes == b"theirs again")
         });
+        await_closed(&at(&kept));
+        assert_ne!(fs::metadata(at(&kept)).unwrap().ino(), number);
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{args::PutArgs, failure::Failure};
 use forebay_client::{TopologyCache, WorkerPool, call::error_of};
 use forebay_proto::v1::{LocalUpload, PutRequest};
 use forebay_rpc::Dialer;
-use forebay_types::{FileRef, Op};
+use forebay_types::{Details, FileRef, Op};
 use futures::stream;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use jiff::Timestamp;
@@ -67,6 +67,7 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
         access: entry.access(0o666),
         content: stored.into_inner().into(),
         mtime_ns: Timestamp::now().as_nanosecond() as i64,
+        details: Details::default(),
     };
     editor.apply(&entry, publish).await
 }

@@ -243,6 +243,7 @@ impl Node {
             uid: 7,
             gid: 7,
             version: 1,
+            ..v1::Attr::default()
         };
         Node {
             attr,
@@ -442,6 +443,10 @@ impl Metadata for FakeMaster {
     async fn is_current(&self, file: Request<v1::FileRef>) -> Answer<v1::IsCurrentResponse> {
         let current = self.count("stale").nodes.contains_key(&file.get_ref().ino);
         Ok(Response::new(v1::IsCurrentResponse { current }))
+    }
+
+    async fn xattrs(&self, _: Request<v1::XattrsRequest>) -> Answer<v1::XattrsResponse> {
+        Err(status(Code::Unsupported, "not needed"))
     }
 
     async fn following(&self, _: Request<v1::FollowingRequest>) -> Answer<v1::FollowingResponse> {

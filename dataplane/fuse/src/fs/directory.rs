@@ -1,6 +1,6 @@
 //! Open directories: a snapshot each, and what the kernel may still have cached of them.
 
-use forebay_types::{Attr, FileKind, Ino};
+use forebay_types::{Attr, Ino};
 use forebay_vfs::Listing;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
@@ -20,8 +20,6 @@ pub struct Row<'a> {
     pub next: u64,
     /// The inode.
     pub ino: Ino,
-    /// File or directory.
-    pub kind: FileKind,
     /// The name.
     pub name: &'a [u8],
     /// Attributes; none for `.` and `..`.
@@ -35,23 +33,19 @@ pub fn rows(listing: &Listing, root: Ino, offset: u64) -> impl Iterator<Item = R
     let outer = |ino| if ino == root { Ino::ROOT } else { ino };
     let parent = if dir == root { dir } else { parent };
     let dots = [(outer(dir), &b"."[..]), (outer(parent), &b".."[..])];
-    let dots = dots
-        .into_iter()
-        .map(|(ino, name)| (ino, FileKind::Directory, name, None));
+    let dots = dots.into_iter().map(|(ino, name)| (ino, name, None));
     let names = listing.entries.iter();
-    let names = names.map(|(name, attr)| (attr.ino, attr.kind, name.as_bytes(), Some(attr)));
+    let names = names.map(|(name, attr)| (attr.ino, name.as_bytes(), Some(attr)));
     let start = usize::try_from(offset).unwrap_or(usize::MAX);
     // `skip` over a chain of exact iterators is a jump, not a walk.
     let (skip_dots, skip_names) = (start.min(2), start.saturating_sub(2));
     let rows = dots.skip(skip_dots).chain(names.skip(skip_names));
-    rows.zip(offset + 1..)
-        .map(|((ino, kind, name, attr), next)| Row {
-            next,
-            ino,
-            kind,
-            name,
-            attr,
-        })
+    rows.zip(offset + 1..).map(|((ino, name, attr), next)| Row {
+        next,
+        ino,
+        name,
+        attr,
+    })
 }
 
 /// Directories that are open.
@@ -117,20 +111,10 @@ impl Directories {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::{ContentVersion, Name};
+    use forebay_types::{FileKind, Name};
 
     fn attr(ino: u64, kind: FileKind) -> Attr {
-        let version = ContentVersion(1);
-        Attr {
-            ino: Ino(ino),
-            kind,
-            size: 0,
-            mtime_ns: 0,
-            mode: 0,
-            uid: 0,
-            gid: 0,
-            version,
-        }
+        Attr::new(Ino(ino), kind, 0)
     }
 
     fn listing() -> Listing {

@@ -83,12 +83,10 @@ impl<B: Backing> Fs<B> {
     ) -> Result<Attr> {
         let (dir, name) = self.place(parent, name).await?;
         let stored = stored(&name).ok_or_else(too_long)?;
-        let file = self.vfs.create(dir, &stored, access).await?;
+        let file = self.vfs.create(dir, &stored, access, None).await?;
         let file = Arc::new(file);
         self.vfs.write(&file, 0, target).await?;
-        self.vfs.store(&file).await?;
-        self.vfs.hand_over(&file, file.freeze()).await;
-        let attr = file.attr();
+        let attr = self.store_new(&file).await?;
         let ino = link_ino(attr.ino);
         Ok(Attr { ino, ..attr })
     }
@@ -150,20 +148,10 @@ impl<B: Backing> Fs<B> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::ContentVersion;
 
     #[test]
     fn a_listing_shows_links_under_their_names() {
-        let attr = |ino| Attr {
-            ino: Ino(ino),
-            kind: FileKind::File,
-            size: 3,
-            mtime_ns: 0,
-            mode: 0o644,
-            uid: 0,
-            gid: 0,
-            version: ContentVersion(1),
-        };
+        let attr = |ino| Attr::new(Ino(ino), FileKind::File, 0);
         let listing = |names: &[&'static str]| {
             let entries = names.iter().zip(5..);
             let entries = entries.map(|(name, ino)| (Name::new(*name).unwrap(), attr(ino)));

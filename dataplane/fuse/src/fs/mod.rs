@@ -11,13 +11,17 @@ mod mount_root;
 pub(crate) mod ownership;
 mod quota;
 mod request;
+mod serial;
+mod touched;
 pub(crate) mod usage;
 mod write_back;
 pub(crate) mod writing;
+mod xattr;
 
 pub use failure::{Failure, Result};
 pub use mount_root::MountRoot;
 pub use request::RequestId;
+pub use xattr::{MASTER_XATTR, ROOT_XATTR};
 
 use crate::{
     inodes::{Backing, Inherited, Inode, Inodes, master_ino},
@@ -32,6 +36,7 @@ use forebay_vfs::{Data, Leased, Listing, Located, Namespace, Source, Usage, Vfs}
 use ownership::Ownership;
 use parking_lot::RwLock;
 use quota::Ledgers;
+use serial::Serials;
 use std::{
     fs::File,
     io,
@@ -42,18 +47,13 @@ use std::{
     },
     time::Duration,
 };
+use touched::Touched;
 use usage::LastUsage;
 use write_back::Pending;
 use writing::name_of;
 
 /// Idle inodes that keep their backing: each pins an open file of the worker's tiers.
 const IDLE_BACKINGS: usize = 16_384;
-
-/// The extended attribute of every inode that names the masters, so that a program finds the cluster
-/// through a mount.
-pub const MASTER_XATTR: &str = "user.forebay.master";
-/// The same for the directory of the cluster's tree that the mount shows.
-pub const ROOT_XATTR: &str = "user.forebay.root";
 
 /// The file system. `B` is what keeps a backing file registered with the kernel.
 pub struct Fs<B> {
@@ -66,6 +66,8 @@ pub struct Fs<B> {
     draft_log: Option<DraftLog>,
     /// Those that were closed, and that the under store does not have yet.
     pending: Pending,
+    serials: Serials,
+    touched: Touched,
     /// Whether programs can write.
     writable: bool,
     ownership: RwLock<Ownership>,
@@ -102,6 +104,8 @@ impl<B: Backing> Fs<B> {
             drafts: Arc::default(),
             draft_log: None,
             pending: Pending::default(),
+            serials: Serials::default(),
+            touched: Touched::default(),
             writable: false,
             ownership: RwLock::default(),
             passthrough: AtomicBool::new(passthrough),
@@ -197,7 +201,7 @@ impl<B: Backing> Fs<B> {
         }
         let numbered = |attr: Attr| Attr {
             ino: self.inodes.number(attr.ino),
-            ..attr
+            ..self.touched.show(attr)
         };
         Ok(Leased {
             value: found.value.map(numbered),
@@ -226,9 +230,16 @@ impl<B: Backing> Fs<B> {
         let known = root.cluster_ino(namespace, master_ino(ino)).await?;
         let attr = self.vfs.attr(known.value).await?;
         let mut shown = Leased {
-            value: Attr { ino, ..attr.value },
+            value: Attr {
+                ino,
+                ..self.touched.show(attr.value)
+            },
             valid: attr.valid.min(known.valid),
         };
+        if attr.value.ino != known.value && self.serials.holder(attr.value.serial) != ino {
+            // The file was replaced, and the number belongs to its successor.
+            shown.value.serial = ino;
+        }
         if self.inodes.shows_another(ino, attr.value.ino) {
             // One of the two is older. If the inode is not open, the next open shows the present content.
             self.inodes.forget(ino);
@@ -392,17 +403,6 @@ impl<B: Backing> Fs<B> {
     /// Closes a directory.
     pub fn releasedir(&self, handle: u64) {
         self.directories.close(handle);
-    }
-
-    /// An extended attribute.
-    pub fn getxattr(&self, name: &[u8]) -> Result<String> {
-        if name == MASTER_XATTR.as_bytes() {
-            return Ok(self.namespace().masters().to_string());
-        }
-        if name == ROOT_XATTR.as_bytes() {
-            return Ok(self.root.to_string());
-        }
-        Err(Failure::new(Failure::NO_DATA, "no such attribute"))
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
     request::RequestId,
 };
 use crate::inodes::{Backing, master_ino};
-use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, NameError, Op, SetAttr};
+use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, NameError, Op, SetAttr, Special};
 use forebay_vfs::{Data, Draft, Leased, Place};
 use rustix::fs::FallocateFlags;
 use std::{
@@ -75,11 +75,35 @@ impl<B: Backing> Fs<B> {
             return Ok(self.draft_attr(ino).await?.value);
         }
         let (dir, name) = self.place(parent, name).await?;
-        let draft = self.vfs.create(dir, &name, access).await?;
+        let draft = self.vfs.create(dir, &name, access, None).await?;
+        self.touched.note(dir);
         let attr = draft.attr();
         let ino = self.drafts.create(draft, request);
         self.record(ino).await;
         Ok(Attr { ino, ..attr })
+    }
+
+    /// Creates a FIFO, a socket, or an empty file, without opening it.
+    pub async fn mknod(
+        &self,
+        parent: Ino,
+        name: &[u8],
+        access: Access,
+        special: Option<Special>,
+    ) -> Result<Attr> {
+        let (dir, name) = self.place(parent, name).await?;
+        let file = Arc::new(self.vfs.create(dir, &name, access, special).await?);
+        if special.is_none() {
+            self.store_predecessors(&file).await?;
+        }
+        self.store_new(&file).await
+    }
+
+    /// Stores a new file that no program has open.
+    pub(super) async fn store_new(&self, file: &Arc<Draft>) -> Result<Attr> {
+        self.vfs.store(file).await?;
+        self.vfs.hand_over(file, file.freeze()).await;
+        Ok(file.attr())
     }
 
     /// Writes down what a successor of this process must know of a file that is written. To be called before a program
@@ -209,10 +233,10 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// Whether the under store lacks something that was written to a file.
-    pub fn is_changed(&self, ino: Ino) -> bool {
-        let draft = self.drafts.get(ino);
-        draft.is_some_and(|draft| draft.is_changed())
+    /// The serial number of a file, if the under store lacks something that was written to it.
+    pub fn changed_serial(&self, ino: Ino) -> Option<Ino> {
+        let draft = self.drafts.get(ino).filter(|draft| draft.is_changed())?;
+        Some(draft.attr().serial)
     }
 
     /// Waits until what was written to a file is safe, as its mount wants it. With `is_durable`, it survives a power cut.
@@ -336,20 +360,27 @@ impl<B: Backing> Fs<B> {
             self.record(ino).await;
             return Ok(drafts::shown(ino, &draft));
         }
-        let file = if is_draft(ino) {
-            self.drafts.file(ino).ok_or_else(|| unknown(ino))?
-        } else {
-            let ino = self.root.cluster_ino(self.namespace(), master_ino(ino));
-            ino.await?.value
-        };
+        let file = self.cluster_ino(ino).await?;
         if set == SetAttr::default() {
             let attr = self.vfs.attr(file).await?.value;
             return Ok(Attr { ino, ..attr });
+        }
+        if set.mtime_ns.is_some() {
+            self.touched.forget(file);
         }
         let set = Op::SetAttr { ino: file, set };
         let none = || Failure::of(Code::Internal, "no attributes were returned");
         let attr = self.namespace().apply(set).await?.ok_or_else(none)?;
         Ok(Attr { ino, ..attr })
+    }
+
+    /// The masters' number of what the kernel knows as `ino`.
+    pub(super) async fn cluster_ino(&self, ino: Ino) -> Result<Ino> {
+        if is_draft(ino) {
+            return self.drafts.file(ino).ok_or_else(|| unknown(ino));
+        }
+        let ino = self.root.cluster_ino(self.namespace(), master_ino(ino));
+        Ok(ino.await?.value)
     }
 
     async fn resize(&self, ino: Ino, size: u64, request: RequestId) -> Result<()> {
@@ -442,7 +473,11 @@ impl<B: Backing> Fs<B> {
         let (ino, draft) = self.drafts.at(parent, name).unzip();
         let removed = self.vfs.remove(parent, name, draft.as_ref()).await;
         self.record_all([ino]).await;
-        Ok(removed?)
+        removed?;
+        if ino.is_some() {
+            self.touched.note(parent);
+        }
+        Ok(())
     }
 
     /// Renames a file or a directory.
@@ -511,6 +546,10 @@ impl<B: Backing> Fs<B> {
             .vfs
             .rename(from, to, no_replace, draft.as_ref(), replaced.as_ref());
         renamed.await?;
+        if ino.is_some() {
+            self.touched.note(from.0);
+            self.touched.note(to.0);
+        }
         self.record_all([replaced_ino, ino]).await;
         self.remove_other(target.0, &target.1, is_link).await
     }

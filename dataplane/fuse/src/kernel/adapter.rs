@@ -18,15 +18,16 @@ use crate::{
     metrics::Op,
     mounter::Mounter,
 };
-use forebay_types::{Code, FileKind, Ino, Name, SetAttr};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, SetAttr, Special, XattrChange};
 use forebay_vfs::Leased;
 use fuser::{
-    AccessFlags, BsdFileFlags, Errno, FileHandle, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr,
-    ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl,
-    ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+    AccessFlags, BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags,
+    Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenAccMode, OpenFlags,
+    RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty,
+    ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
+    TimeOrNow, WriteFlags,
 };
-use rustix::fs::{FallocateFlags, OFlags};
+use rustix::fs::{FallocateFlags, OFlags, XattrFlags};
 use std::{
     ffi::OsStr,
     future::Future,
@@ -133,6 +134,23 @@ fn entry_lease(fs: &Fs<BackingFile>, valid: Duration) -> Duration {
     kernel_lease(valid)
 }
 
+/// The same for attributes. fuser answers a lookup with the node id as `st_ino`, and the kernel keeps the number of the last
+/// answer. So it must ask for each `stat` of a file that shows another number.
+fn attr_lease(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> Duration {
+    if fs.is_renumbered(attr) {
+        return Duration::ZERO;
+    }
+    kernel_lease(valid)
+}
+
+/// The answer to a request for attributes.
+fn numbered_stat(fs: &Fs<BackingFile>, attr: &Attr) -> FileAttr {
+    FileAttr {
+        ino: INodeNo(fs.st_ino(attr).0),
+        ..stat(attr, fs.ownership())
+    }
+}
+
 /// Counts a failure and gives its errno.
 fn errno(fs: &Fs<BackingFile>, op: Op, failure: &Failure) -> Errno {
     fs.metrics.failed(failure.errno);
@@ -149,6 +167,24 @@ fn answer(fs: &Fs<BackingFile>, op: Op, done: Result<(), Failure>, reply: ReplyE
     match done {
         Ok(()) => reply.ok(),
         Err(failure) => reply.error(errno(fs, op, &failure)),
+    }
+}
+
+/// `size`: of the program's buffer; 0 asks for the size of the answer.
+fn answer_xattr(
+    fs: &Fs<BackingFile>,
+    bytes: Result<Vec<u8>, Failure>,
+    size: u32,
+    reply: ReplyXattr,
+) {
+    match bytes {
+        Ok(bytes) if size == 0 => reply.size(bytes.len() as u32),
+        Ok(bytes) if bytes.len() > size as usize => reply.error(Errno::ERANGE),
+        Ok(bytes) => reply.data(&bytes),
+        Err(failure) if failure.errno == Failure::NO_DATA => {
+            reply.error(Errno::from_i32(failure.errno));
+        }
+        Err(failure) => reply.error(errno(fs, Op::GetXattr, &failure)),
     }
 }
 
@@ -194,6 +230,14 @@ impl Adapter {
         });
     }
 
+    fn change_xattr(&self, req: &Request, ino: INodeNo, change: XattrChange, reply: ReplyEmpty) {
+        let (fs, request) = (self.fs.clone(), request_id(req));
+        self.serve(Op::Other, req, async move {
+            let changed = fs.setxattr(Ino(ino.0), change, request).await;
+            answer(&fs, Op::Other, changed, reply);
+        });
+    }
+
     /// Answers when what was written is safe.
     fn save(&self, req: &Request, ino: Ino, is_durable: bool, reply: ReplyEmpty) {
         let fs = self.fs.clone();
@@ -210,8 +254,6 @@ impl Filesystem for Adapter {
         self.capabilities.store(capabilities, Ordering::Relaxed);
         for wanted in [
             InitFlags::FUSE_PARALLEL_DIROPS,
-            InitFlags::FUSE_DO_READDIRPLUS,
-            InitFlags::FUSE_READDIRPLUS_AUTO,
             InitFlags::FUSE_ASYNC_DIO,
             InitFlags::FUSE_HAS_IOCTL_DIR,
         ] {
@@ -224,6 +266,11 @@ impl Filesystem for Adapter {
             let _ = config.add_capabilities(InitFlags::FUSE_ATOMIC_O_TRUNC);
             // Linux 6.6 has it.
             let _ = config.add_capabilities(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
+        } else {
+            // In a writable mount, the kernel could not keep these attributes, and `d_ino` would be the node id.
+            let _ = config.add_capabilities(
+                InitFlags::FUSE_DO_READDIRPLUS | InitFlags::FUSE_READDIRPLUS_AUTO,
+            );
         }
         if self.allow_id_mapping {
             // Linux 6.12 has it.
@@ -253,7 +300,7 @@ impl Filesystem for Adapter {
                     valid,
                 }) => {
                     reply.entry_with_ttls(
-                        &kernel_lease(valid),
+                        &attr_lease(&fs, &attr, valid),
                         &entry_lease(&fs, valid),
                         &stat(&attr, owner),
                         GENERATION,
@@ -274,10 +321,12 @@ impl Filesystem for Adapter {
     }
 
     fn getattr(&self, req: &Request, ino: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
-        let (fs, owner) = (self.fs.clone(), self.fs.ownership());
+        let fs = self.fs.clone();
         self.serve(Op::GetAttr, req, async move {
             match fs.getattr(Ino(ino.0)).await {
-                Ok(attr) => reply.attr(&kernel_lease(attr.valid), &stat(&attr.value, owner)),
+                Ok(Leased { value, valid }) => {
+                    reply.attr(&attr_lease(&fs, &value, valid), &numbered_stat(&fs, &value));
+                }
                 Err(failure) => reply.error(errno(&fs, Op::GetAttr, &failure)),
             }
         });
@@ -396,10 +445,13 @@ impl Filesystem for Adapter {
             match fs.snapshot(Ino(ino.0), fh.0).await {
                 Ok((listing, _)) => {
                     for row in rows(&listing, fs.root().ino(), offset) {
-                        let kind = file_type(row.ino, row.kind);
+                        let kind = row.attr.map_or(FileType::Directory, file_type);
                         let name = OsStr::from_bytes(row.name);
-                        let ino = INodeNo(fs.inodes().number(row.ino).0);
-                        if reply.add(ino, row.next, kind, name) {
+                        let ino = fs.inodes().number(row.ino);
+                        let ino = row
+                            .attr
+                            .map_or(ino, |attr| fs.st_ino(&Attr { ino, ..*attr }));
+                        if reply.add(INodeNo(ino.0), row.next, kind, name) {
                             break;
                         }
                     }
@@ -484,15 +536,20 @@ impl Filesystem for Adapter {
         });
     }
 
-    fn getxattr(&self, _req: &Request, _ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        let started = Instant::now();
-        match self.fs.getxattr(name.as_bytes()) {
-            Ok(value) if size == 0 => reply.size(value.len() as u32),
-            Ok(value) if value.len() > size as usize => reply.error(Errno::ERANGE),
-            Ok(value) => reply.data(value.as_bytes()),
-            Err(failure) => reply.error(Errno::from_i32(failure.errno)),
-        }
-        self.fs.metrics.answered(Op::GetXattr, started.elapsed());
+    fn getxattr(&self, req: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
+        self.serve(Op::GetXattr, req, async move {
+            let value = fs.getxattr(Ino(ino.0), &name).await;
+            answer_xattr(&fs, value, size, reply);
+        });
+    }
+
+    fn listxattr(&self, req: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
+        let fs = self.fs.clone();
+        self.serve(Op::GetXattr, req, async move {
+            let names = fs.listxattr(Ino(ino.0)).await;
+            answer_xattr(&fs, names, size, reply);
+        });
     }
 
     fn ioctl(
@@ -532,7 +589,11 @@ impl Filesystem for Adapter {
             return reply.error(Errno::ENOSYS);
         }
         let ino = Ino(ino.0);
-        if self.fs.is_changed(ino) && self.mounter.stays_open(opener.0 as u32, req.pid(), ino) {
+        if let Some(serial) = self.fs.changed_serial(ino)
+            && self
+                .mounter
+                .stays_open(opener.0 as u32, req.pid(), ino, serial)
+        {
             return reply.ok();
         }
         self.save(req, ino, false, reply);
@@ -548,10 +609,6 @@ impl Filesystem for Adapter {
     // The kernel does not ask again after ENOSYS.
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply.error(Errno::ENOSYS);
-    }
-
-    fn listxattr(&self, _: &Request, _: INodeNo, _: u32, reply: ReplyXattr) {
         reply.error(Errno::ENOSYS);
     }
 
@@ -583,7 +640,7 @@ impl Filesystem for Adapter {
         uid: Option<u32>,
         gid: Option<u32>,
         size: Option<u64>,
-        _atime: Option<TimeOrNow>,
+        atime: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _ctime: Option<SystemTime>,
         _fh: Option<FileHandle>,
@@ -599,6 +656,7 @@ impl Filesystem for Adapter {
             uid,
             gid,
             mtime_ns: mtime.map(set_time_ns),
+            atime_ns: atime.map(set_time_ns),
         };
         let request = request_id(req);
         self.serve(Op::Other, req, async move {
@@ -606,7 +664,7 @@ impl Filesystem for Adapter {
                 .setattr(Ino(ino.0), size, owner.change(set), request)
                 .await
             {
-                Ok(attr) => reply.attr(&Duration::ZERO, &stat(&attr, owner)),
+                Ok(attr) => reply.attr(&Duration::ZERO, &numbered_stat(&fs, &attr)),
                 Err(failure) => reply.error(errno(&fs, Op::Other, &failure)),
             }
         });
@@ -799,30 +857,71 @@ impl Filesystem for Adapter {
         });
     }
 
-    // What under stores cannot hold.
-
-    fn mknod(&self, _: &Request, _: INodeNo, _: &OsStr, _: u32, _: u32, _: u32, reply: ReplyEntry) {
-        reply.error(Errno::EPERM);
+    fn mknod(
+        &self,
+        req: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _umask: u32,
+        _rdev: u32,
+        reply: ReplyEntry,
+    ) {
+        let special = match mode & libc::S_IFMT {
+            libc::S_IFREG => None,
+            libc::S_IFIFO => Some(Special::Fifo),
+            libc::S_IFSOCK => Some(Special::Socket),
+            // Devices.
+            _ => return reply.error(Errno::EPERM),
+        };
+        let (fs, owner, name) = (
+            self.fs.clone(),
+            self.fs.ownership(),
+            name.as_bytes().to_vec(),
+        );
+        let (access, request) = (
+            owner.create(access(req, mode), FileKind::File),
+            request_id(req),
+        );
+        self.serve(Op::Create, req, async move {
+            let made = fs.mknod(Ino(parent.0), &name, access, special).await;
+            match fs.unless_made(made, Ino(parent.0), &name, request).await {
+                Ok(attr) => reply.entry(&Duration::ZERO, &stat(&attr, owner), GENERATION),
+                Err(failure) => reply.error(errno(&fs, Op::Create, &failure)),
+            }
+        });
     }
 
+    /// Under stores have no hard links.
     fn link(&self, _: &Request, _: INodeNo, _: INodeNo, _: &OsStr, reply: ReplyEntry) {
         reply.error(Errno::EPERM);
     }
 
     fn setxattr(
         &self,
-        _: &Request,
-        _: INodeNo,
-        _: &OsStr,
-        _: &[u8],
-        _: i32,
-        _: u32,
+        req: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _position: u32,
         reply: ReplyEmpty,
     ) {
-        reply.error(Errno::ENOSYS);
+        let flags = XattrFlags::from_bits_retain(flags as u32);
+        let change = XattrChange {
+            name: name.as_bytes().to_vec(),
+            value: Some(value.to_vec()),
+            must_exist: (!flags.is_empty()).then_some(flags.contains(XattrFlags::REPLACE)),
+        };
+        self.change_xattr(req, ino, change, reply);
     }
 
-    fn removexattr(&self, _: &Request, _: INodeNo, _: &OsStr, reply: ReplyEmpty) {
-        reply.error(Errno::ENOSYS);
+    fn removexattr(&self, req: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let change = XattrChange {
+            name: name.as_bytes().to_vec(),
+            value: None,
+            must_exist: Some(true),
+        };
+        self.change_xattr(req, ino, change, reply);
     }
 }

@@ -4,7 +4,7 @@ use crate::{
     fs::{ownership::Ownership, writing::time_ns},
     inodes::is_link,
 };
-use forebay_types::{Access, Attr, ContentVersion, FileKind, Ino};
+use forebay_types::{Access, Attr, FileKind, Ino, Special};
 use fuser::{FileAttr, FileType, INodeNo, Request, TimeOrNow};
 use std::time::{Duration, SystemTime};
 
@@ -28,32 +28,34 @@ pub(super) fn set_time_ns(time: TimeOrNow) -> i64 {
     })
 }
 
-/// What `stat` shows of an inode.
-pub(super) fn stat(attr: &Attr, owner: Ownership) -> FileAttr {
-    let Access { mode, uid, gid } = owner.show(attr);
-    let nanos = Duration::from_nanos(attr.mtime_ns.unsigned_abs());
-    let epoch = SystemTime::UNIX_EPOCH;
-    let changed = if attr.mtime_ns < 0 {
+fn system_time(time_ns: i64) -> SystemTime {
+    let (epoch, nanos) = (
+        SystemTime::UNIX_EPOCH,
+        Duration::from_nanos(time_ns.unsigned_abs()),
+    );
+    let time = if time_ns < 0 {
         epoch.checked_sub(nanos)
     } else {
         epoch.checked_add(nanos)
     };
-    let changed = changed.unwrap_or(epoch);
+    time.unwrap_or(epoch)
+}
+
+/// What `stat` shows of an inode, with its node id as the number.
+pub(super) fn stat(attr: &Attr, owner: Ownership) -> FileAttr {
+    let Access { mode, uid, gid } = owner.show(attr);
+    let mtime = system_time(attr.mtime_ns);
     FileAttr {
         ino: INodeNo(attr.ino.0),
         size: attr.size,
         blocks: attr.size.div_ceil(512),
-        atime: changed,
-        mtime: changed,
-        ctime: changed,
-        crtime: changed,
-        kind: file_type(attr.ino, attr.kind),
+        atime: system_time(attr.atime_ns),
+        mtime,
+        ctime: system_time(attr.ctime_ns),
+        crtime: mtime,
+        kind: file_type(attr),
         perm: if is_link(attr.ino) { 0o777 } else { mode },
-        nlink: if attr.kind == FileKind::Directory {
-            2
-        } else {
-            1
-        },
+        nlink: attr.links.into(),
         uid,
         gid,
         rdev: 0,
@@ -62,25 +64,17 @@ pub(super) fn stat(attr: &Attr, owner: Ownership) -> FileAttr {
     }
 }
 
-pub(super) fn file_type(ino: Ino, kind: FileKind) -> FileType {
-    match kind {
-        FileKind::File if is_link(ino) => FileType::Symlink,
-        FileKind::File => FileType::RegularFile,
-        FileKind::Directory => FileType::Directory,
+pub(super) fn file_type(attr: &Attr) -> FileType {
+    match (attr.kind, attr.special) {
+        (FileKind::Directory, _) => FileType::Directory,
+        _ if is_link(attr.ino) => FileType::Symlink,
+        (_, Some(Special::Fifo)) => FileType::NamedPipe,
+        (_, Some(Special::Socket)) => FileType::Socket,
+        (_, None) => FileType::RegularFile,
     }
 }
 
 /// The entry that means "no such name".
 pub(super) fn no_entry(owner: Ownership) -> FileAttr {
-    let attr = Attr {
-        ino: Ino(0),
-        kind: FileKind::File,
-        size: 0,
-        mtime_ns: 0,
-        mode: 0,
-        uid: 0,
-        gid: 0,
-        version: ContentVersion(0),
-    };
-    stat(&attr, owner)
+    stat(&Attr::new(Ino(0), FileKind::File, 0), owner)
 }

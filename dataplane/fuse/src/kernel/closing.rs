@@ -20,22 +20,33 @@ pub(super) fn process_of(thread: u32) -> u32 {
 }
 
 /// Whether a file stays open for writing that `thread` has closed. `opener`: the process that opened it. Another one has
-/// inherited the descriptor.
-pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino) -> bool {
+/// inherited the descriptor. The kernel shows the file as its node id `ino`, or after a `stat` as its `serial` number.
+pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino, serial: Ino) -> bool {
     let process = process_of(thread);
-    opener != 0 && process != 0 && (process != opener || writes(process, ino))
+    opener != 0 && process != 0 && (process != opener || writes(process, ino, serial))
 }
 
 /// Whether a process has a descriptor to write to a file.
-fn writes(process: u32, ino: Ino) -> bool {
+fn writes(process: u32, ino: Ino, serial: Ino) -> bool {
     let Ok(descriptors) = fs::read_dir(format!("/proc/{process}/fdinfo")) else {
         return false;
     };
     let mut texts = descriptors.filter_map(|entry| fs::read_to_string(entry.ok()?.path()).ok());
     texts.any(|text| {
         let flags = field(&text, "flags:", 8).unwrap_or(0) as u32;
-        field(&text, "ino:", 10) == Some(ino.0) && flags & ACCESS != 0
+        let number = field(&text, "ino:", 10).map(Ino);
+        // A serial number may be small, and belong to a file of another file system, too.
+        let is_ours = || field(&text, "mnt_id:", 10).is_some_and(|id| is_forebay(process, id));
+        flags & ACCESS != 0 && (number == Some(ino) || (number == Some(serial) && is_ours()))
     })
+}
+
+/// Whether a mount of a process is one of Forebay.
+fn is_forebay(process: u32, mount: u64) -> bool {
+    let table = fs::read(format!("/proc/{process}/mountinfo")).unwrap_or_default();
+    let (table, id) = (String::from_utf8_lossy(&table), format!("{mount} "));
+    let mut lines = table.lines();
+    lines.any(|line| line.starts_with(&id) && line.contains(" - fuse.forebay "))
 }
 
 /// A number in a file of `/proc`.
@@ -56,10 +67,11 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let reader = File::open(file.path()).unwrap();
         let ino = Ino(reader.metadata().unwrap().ino());
-        assert!(stays_open(own, own, ino));
-        assert!(!stays_open(0, own, ino) && !stays_open(own, u32::MAX, ino));
+        assert!(stays_open(own, own, ino, ino));
+        assert!(!stays_open(0, own, ino, ino) && !stays_open(own, u32::MAX, ino, ino));
+        assert!(!stays_open(own, own, Ino(0), ino), "another file system");
         drop(file);
-        assert!(!stays_open(own, own, ino));
-        assert!(stays_open(own + 1, own, ino), "it was inherited");
+        assert!(!stays_open(own, own, ino, ino));
+        assert!(stays_open(own + 1, own, ino, ino), "it was inherited");
     }
 }

@@ -26,6 +26,7 @@ pub(super) enum Action {
         opener: u32,
         thread: u32,
         ino: Ino,
+        serial: Ino,
     },
 }
 
@@ -72,8 +73,9 @@ impl Action {
                 opener,
                 thread,
                 ino,
+                serial,
             } => (
-                Outcome::Flag(closing::stays_open(*opener, *thread, *ino)),
+                Outcome::Flag(closing::stays_open(*opener, *thread, *ino, *serial)),
                 None,
             ),
         })

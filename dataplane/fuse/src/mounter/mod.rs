@@ -99,12 +99,13 @@ impl Mounter {
     }
 
     /// Whether a file stays open for writing that a thread has closed. In doubt it does not, and is stored.
-    pub(crate) fn stays_open(&self, opener: u32, thread: u32, ino: Ino) -> bool {
+    pub(crate) fn stays_open(&self, opener: u32, thread: u32, ino: Ino, serial: Ino) -> bool {
         matches!(
             self.perform(&Action::StaysOpen {
                 opener,
                 thread,
-                ino
+                ino,
+                serial
             }),
             Ok((Outcome::Flag(true), _))
         )

@@ -7,6 +7,7 @@ use crate::{
 };
 use forebay_meta::{Meta, StoredPolicy};
 use forebay_proto::{
+    convert::code_of,
     operation::operation_from_wire,
     v1::{self, call::What},
 };
@@ -172,7 +173,7 @@ impl NodeAccess<'_> {
     /// What an operation changes.
     fn target(&self, operation: &v1::Operation) -> Result<(Need, Vec<u8>)> {
         let (request, op) = operation_from_wire(operation.clone())
-            .map_err(|status| Error::new(Code::InvalidArgument, status.message()))?;
+            .map_err(|status| Error::new(code_of(&status), status.message()))?;
         self.check_session(request.session)?;
         // What the CSI driver sets on the directories that it has just created.
         let for_everybody = SetAttr {
@@ -186,7 +187,7 @@ impl NodeAccess<'_> {
             Op::SetAttr { ino, set } if set == for_everybody && self.meta.is_shorter(ino, 0)? => {
                 (Need::Provision, self.path(ino)?)
             }
-            Op::SetAttr { ino, .. } => (Need::Write, self.path(ino)?),
+            Op::SetAttr { ino, .. } | Op::SetXattr { ino, .. } => (Need::Write, self.path(ino)?),
             Op::Rename {
                 parent, new_parent, ..
             } => {
@@ -196,6 +197,7 @@ impl NodeAccess<'_> {
             Op::Create { parent, .. }
             | Op::Remove { parent, .. }
             | Op::RemoveDir { parent, .. }
+            | Op::FormerPublish(parent, ..)
             | Op::Publish { parent, .. } => (Need::Write, self.path(parent)?),
         })
     }

@@ -274,14 +274,8 @@ mod tests {
 
     fn attr(mtime_ns: i64) -> Attr {
         Attr {
-            ino: Ino(9),
-            kind: FileKind::File,
             size: 1,
-            mtime_ns,
-            mode: 0o644,
-            uid: 0,
-            gid: 0,
-            version: forebay_types::ContentVersion(1),
+            ..Attr::new(Ino(9), FileKind::File, mtime_ns)
         }
     }
 }

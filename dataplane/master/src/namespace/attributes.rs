@@ -1,4 +1,4 @@
-//! Carries modes, owners and times over to the inodes below a renamed directory.
+//! Carries attributes over to the inodes below a renamed directory.
 //!
 //! Those inodes are new, because their keys are. The under store does not have the attributes that clients
 //! have set, but the old inodes remain for a while as orphans.
@@ -59,14 +59,14 @@ async fn visit(
         below.extend(directories);
         if !changes.is_empty() {
             proposer
-                .propose_all(changes.into_iter().map(|op| (None, Command::Op(op))))
+                .propose_all(changes.into_iter().map(|change| (None, change)))
                 .await?;
         }
     }
 }
 
 /// The changes for the successors of `entries` in the directory `dir`, and the directories among them.
-fn compare(meta: &Meta, entries: Vec<(Name, Attr)>, dir: Ino) -> Result<(Vec<Op>, Vec<Pair>)> {
+fn compare(meta: &Meta, entries: Vec<(Name, Attr)>, dir: Ino) -> Result<(Vec<Command>, Vec<Pair>)> {
     let is_set_by_client = |ino| meta.stored_mtime_ns(ino).map(|stored| stored.is_none());
     let (mut changes, mut directories) = (Vec::new(), Vec::new());
     for (name, old) in entries {
@@ -77,14 +77,15 @@ fn compare(meta: &Meta, entries: Vec<(Name, Attr)>, dir: Ino) -> Result<(Vec<Op>
         if old.kind == FileKind::Directory {
             directories.push((old.ino, ino));
         }
-        if is_set_by_client(old.ino)? && !is_set_by_client(ino)? {
-            let set = SetAttr {
-                mode: Some(old.mode),
-                uid: Some(old.uid),
-                gid: Some(old.gid),
-                mtime_ns: Some(old.mtime_ns),
-            };
-            changes.push(Op::SetAttr { ino, set });
+        if is_set_by_client(ino)? {
+            continue;
+        }
+        if is_set_by_client(old.ino)? {
+            let set = SetAttr::all_of(&old);
+            changes.push(Command::Op(Op::SetAttr { ino, set }));
+        }
+        if let Some(details) = meta.details(old.ino)? {
+            changes.push(Command::SetDetails { ino, details });
         }
     }
     Ok((changes, directories))

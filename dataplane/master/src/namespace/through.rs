@@ -123,7 +123,7 @@ impl WriteThrough {
             && let Err(error) =
                 carry_over(&self.meta, &self.sync, &self.proposer, (old, new.ino)).await
         {
-            tracing::warn!(%error, inode = %new.ino, "files below a renamed directory have lost their modes, owners and times");
+            tracing::warn!(%error, inode = %new.ino, "files below a renamed directory have lost their attributes");
         }
         Ok(reply)
     }
@@ -148,7 +148,12 @@ impl WriteThrough {
                 None => find(*new_parent, new_name)?.map(Reply::Attr),
             },
             // Programs use directories as locks: only one of them may be told that it has created it.
-            Op::Mkdir { .. } | Op::Create { .. } | Op::SetAttr { .. } | Op::Publish { .. } => None,
+            Op::Mkdir { .. }
+            | Op::Create { .. }
+            | Op::SetAttr { .. }
+            | Op::SetXattr { .. }
+            | Op::FormerPublish(..)
+            | Op::Publish { .. } => None,
         })
     }
 
@@ -168,7 +173,11 @@ impl WriteThrough {
                 let (from, to) = ((*parent, name), (*new_parent, new_name));
                 self.rename(from, to, *no_replace).await
             }
-            Op::Create { .. } | Op::SetAttr { .. } | Op::Publish { .. } => Ok(None),
+            Op::Create { .. }
+            | Op::SetAttr { .. }
+            | Op::SetXattr { .. }
+            | Op::FormerPublish(..)
+            | Op::Publish { .. } => Ok(None),
         }
     }
 
@@ -361,7 +370,11 @@ fn subject(op: &Op) -> Option<(Ino, &Name)> {
         | Op::Rename { parent, name, .. }
         | Op::Remove { parent, name }
         | Op::RemoveDir { parent, name } => Some((*parent, name)),
-        Op::Create { .. } | Op::SetAttr { .. } | Op::Publish { .. } => None,
+        Op::Create { .. }
+        | Op::SetAttr { .. }
+        | Op::SetXattr { .. }
+        | Op::FormerPublish(..)
+        | Op::Publish { .. } => None,
     }
 }
 

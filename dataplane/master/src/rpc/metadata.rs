@@ -16,10 +16,12 @@ use crate::{
     error::Error,
     leader::leadership::Leadership,
     metrics::Metrics,
+    namespace::tree::unknown,
     raft::{proposer::Proposer, watch::Hub},
 };
 use forebay_meta::{Command, Reply};
 use forebay_proto::{
+    attr::xattrs_to_wire,
     convert::{status, wants_any_voter},
     v1::{self, metadata_server::Metadata},
 };
@@ -208,6 +210,19 @@ impl Metadata for MetadataService {
         self.admit(node, file.id.ino).await?;
         let current = term.namespace.is_current(file.id.ino, false).await?;
         Ok(Response::new(v1::IsCurrentResponse { current }))
+    }
+
+    async fn xattrs(
+        &self,
+        request: Request<v1::XattrsRequest>,
+    ) -> Result<Response<v1::XattrsResponse>, Status> {
+        self.metrics.call("Xattrs");
+        let (node, ino) = (node_of(&request), Ino(request.get_ref().ino));
+        let term = self.leadership.confirmed_term().await?;
+        self.admit(node, ino).await?;
+        let details = term.namespace.meta().details(ino).map_err(Error::from)?;
+        let xattrs = xattrs_to_wire(&details.ok_or_else(|| unknown(ino))?.xattrs);
+        Ok(Response::new(v1::XattrsResponse { xattrs }))
     }
 
     async fn following(

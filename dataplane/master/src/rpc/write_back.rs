@@ -32,6 +32,7 @@ impl WriteBackService {
             )
         };
         let record = record.ok_or_else(invalid)?;
+        let details = record.details();
         let ((parent, name), meta) = (record.place.ok_or_else(invalid)?, term.namespace.meta());
         let mount = meta
             .dir_state(parent)?
@@ -45,19 +46,13 @@ impl WriteBackService {
                 .file_ref(found.ino)?
                 .is_some_and(|file| Some(file.fingerprint) == record.stored)
         {
-            let attr = record.attr;
-            let set = SetAttr {
-                mode: Some(attr.mode),
-                uid: Some(attr.uid),
-                gid: Some(attr.gid),
-                mtime_ns: Some(attr.mtime_ns),
-            };
-            self.proposer
-                .propose(Command::Op(Op::SetAttr {
-                    ino: found.ino,
-                    set,
-                }))
-                .await?;
+            let (ino, set) = (found.ino, SetAttr::all_of(&record.attr));
+            for command in [
+                Command::Op(Op::SetAttr { ino, set }),
+                Command::SetDetails { ino, details },
+            ] {
+                self.proposer.propose(command).await?;
+            }
         }
         Ok(())
     }

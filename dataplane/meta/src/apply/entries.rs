@@ -11,7 +11,6 @@ use crate::{
     table::{
         edge::{self, Edge, Origin},
         inode::{self, InodeRow, Owner, Place},
-        stamp::Stamp,
     },
 };
 use forebay_types::{FileKind, Ino, Name};
@@ -60,7 +59,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
                 updated += 1;
             }
             Step::Add => {
-                create(txn, dir, &owner, entry);
+                create(txn, dir, &owner, entry)?;
                 added += 1;
                 // No client can have cached that a name is absent from a directory that was never listed.
                 if listed {
@@ -69,7 +68,8 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
             }
             Step::Replace(edge) => {
                 txn.orphan(edge.ino)?;
-                let new = create(txn, dir, &owner, entry);
+                txn.count_name(dir, edge.kind, -1)?;
+                let new = create(txn, dir, &owner, entry)?;
                 pin::carry_over(txn, edge.ino, new)?;
                 txn.invalidate_entry(dir, &entry.name);
                 // Some clients know the file only by its number, and never look its name up again.
@@ -100,11 +100,9 @@ fn step(entry: &UfsEntry, edge: Option<Edge>, row: Option<&InodeRow>, txn: &Txn)
     match (&entry.kind, edge.kind) {
         _ if edge.origin == Origin::Mount => Step::Keep,
         (UfsKind::Directory { mtime_ns }, FileKind::Directory) => match row {
-            Some(row) if row.mtime.0 < *mtime_ns => {
-                let row = InodeRow {
-                    mtime: Stamp(*mtime_ns),
-                    ..row.clone()
-                };
+            // Attributes that a client has set stay.
+            Some(row) if row.mtime.0 < *mtime_ns && row.access.is_none() => {
+                let row = row.modified_at(*mtime_ns);
                 Step::Update { ino: edge.ino, row }
             }
             _ => Step::Keep,
@@ -124,10 +122,7 @@ fn step(entry: &UfsEntry, edge: Option<Edge>, row: Option<&InodeRow>, txn: &Txn)
                 if row.mtime.0 == *mtime_ns || row.access.is_some() {
                     return Step::Keep;
                 }
-                let row = InodeRow {
-                    mtime: Stamp(*mtime_ns),
-                    ..row.clone()
-                };
+                let row = row.modified_at(*mtime_ns);
                 Step::Update { ino: edge.ino, row }
             }
             _ => Step::Replace(edge),
@@ -172,7 +167,7 @@ fn rows_to_compare(
 }
 
 /// Creates an inode for the entry, in place of the old one.
-fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Ino {
+fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<Ino> {
     let ino = txn.state.counters.new_ino();
     let place = Place {
         parent: dir,
@@ -209,7 +204,8 @@ fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Ino {
         },
         &row,
     );
-    ino
+    txn.count_name(dir, kind, 1)?;
+    Ok(ino)
 }
 
 /// Removes names of a directory. Mount points stay, and so do the directories that lead to them, without their
@@ -248,7 +244,10 @@ pub(crate) fn remove(txn: &mut Txn, dir: Ino, names: &[Name]) -> Result<Reply, F
                 );
                 super::mount::find_ways(txn)?;
             }
-            Origin::Store | Origin::Made | Origin::Own => txn.detach(dir, name, edge)?,
+            Origin::Store | Origin::Made | Origin::Own => {
+                txn.detach(dir, name, edge)?;
+                txn.count_name(dir, edge.kind, -1)?;
+            }
         }
         if edge.kind == FileKind::File {
             // As for a replaced file.

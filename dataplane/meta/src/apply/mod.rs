@@ -12,6 +12,7 @@ use crate::{
 };
 use forebay_types::Code;
 
+mod attributes;
 mod changed;
 mod entries;
 pub(crate) mod mount;
@@ -125,6 +126,9 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             changes,
             signing_key,
         } => Ok(policy::update(txn, changes, *signing_key)),
+        Command::SetDetails { ino, details } => {
+            attributes::set_details(txn, inner(txn, *ino), details)
+        }
     }
 }
 

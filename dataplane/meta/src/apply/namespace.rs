@@ -1,6 +1,7 @@
 //! Operations of clients. Every function checks everything before it changes anything.
 
 use super::{
+    attributes::{set_attr, set_xattr, shown_access},
     changed, pin,
     txn::{Fault, Txn, refused},
 };
@@ -10,11 +11,9 @@ use crate::{
     table::{
         edge::{Edge, Origin},
         inode::{InodeRow, Owner, Place},
-        stamp::Stamp,
     },
 };
-use forebay_types::{Access, Attr, Code, FileKind, Fingerprint, Ino, Name, Op, SetAttr};
-use std::sync::Arc;
+use forebay_types::{Access, Code, Details, FileKind, Fingerprint, Ino, Name, Op, SetAttr};
 
 pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
     let inner = |txn: &Txn, ino| txn.state.counters.inner(ino);
@@ -43,12 +42,25 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
         Op::Remove { parent, name } => remove(txn, inner(txn, *parent), name),
         Op::RemoveDir { parent, name } => remove_dir(txn, inner(txn, *parent), name),
         Op::SetAttr { ino, set } => set_attr(txn, inner(txn, *ino), set),
+        Op::SetXattr { ino, change } => set_xattr(txn, inner(txn, *ino), change),
+        Op::FormerPublish(parent, name, access, content, mtime_ns) => {
+            let publish = Op::Publish {
+                parent: *parent,
+                name: name.clone(),
+                access: *access,
+                content: content.clone(),
+                mtime_ns: *mtime_ns,
+                details: Details::default(),
+            };
+            apply(txn, &publish)
+        }
         Op::Publish {
             parent,
             name,
             access,
             content,
             mtime_ns,
+            details,
         } => {
             let dir = inner(txn, *parent);
             let mount = stored(txn, dir)?.mount;
@@ -56,6 +68,7 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
                 access: Some(*access),
                 ..InodeRow::file(place(dir, name), *mtime_ns, mount, content)
             };
+            let row = row.with_extension(|extension| extension.details = details.clone());
             publish(txn, (dir, name), row)
         }
     }
@@ -83,9 +96,15 @@ pub(crate) fn made(
                 mode: Some(access.mode),
                 uid: Some(access.uid),
                 gid: Some(access.gid),
-                mtime_ns: None,
+                ..SetAttr::default()
             };
-            set_attr(txn, edge.ino, &set)
+            set_attr(txn, edge.ino, &set)?;
+            let mut row = InodeRow::clone(&*txn.known_inode(edge.ino)?);
+            if txn.is_empty(edge.ino)? {
+                row = row.with_extension(|extension| extension.subdirectories = Some(0));
+                txn.put_inode(edge.ino, row.clone());
+            }
+            Ok(Reply::Attr(row.attr(edge.ino)))
         }
         Op::Remove { parent, name } | Op::RemoveDir { parent, name }
             if txn.edge(inner(txn, *parent), name)?.is_none() =>
@@ -127,6 +146,7 @@ fn mkdir(txn: &mut Txn, dir: Ino, name: &Name, access: Access) -> Result<Reply, 
     let owner = vacant(txn, dir, name)?;
     let now_ns = txn.now_ns();
     let row = InodeRow::directory(Some(place(dir, name)), now_ns, Some(owner.child(name)));
+    let row = row.with_extension(|extension| extension.subdirectories = Some(0));
     if owner.is_scratch() {
         return hang(txn, (dir, name), row, access, Origin::Own);
     }
@@ -188,7 +208,8 @@ fn rename(
     txn.put_edge(to.0, to.1, Edge { origin, ..moved });
     let place = Some(place(to.0, to.1));
     txn.put_inode(moved.ino, InodeRow { place, ..row });
-    for (dir, name) in [from, to] {
+    for ((dir, name), change) in [(from, -1), (to, i32::from(replaced.is_none()))] {
+        txn.count_name(dir, moved.kind, change)?;
         txn.invalidate_entry(dir, name);
         txn.touch(dir)?;
     }
@@ -214,6 +235,7 @@ fn move_content(
         access: Some(shown_access(txn, &old)),
         ..InodeRow::file(place(to.0, to.1), old.mtime.0, owner.mount, content)
     };
+    let new = new.with_extension(|extension| extension.details = renamed(txn, &old, ino));
     let reply = publish(txn, to, new)?;
     if let Reply::Attr(attr) = &reply {
         pin::carry_over(txn, ino, attr.ino)?;
@@ -227,6 +249,14 @@ fn move_content(
     Ok(reply)
 }
 
+/// The details of the inode that a rename creates in place of `old`.
+fn renamed(txn: &Txn, old: &InodeRow, ino: Ino) -> Details {
+    Details {
+        ctime_ns: Some(txn.now_ns()),
+        ..old.details(ino)
+    }
+}
+
 /// Moves a directory of an under store. It gets a new inode, and what is below is found when it is listed: all keys have
 /// changed.
 fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result<Reply, Fault> {
@@ -235,6 +265,7 @@ fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result
     if let Some(replaced) = txn.edge(to.0, to.1)? {
         movable(txn, to.1, replaced)?;
         txn.detach(to.0, to.1, replaced)?;
+        txn.count_name(to.0, replaced.kind, -1)?;
     }
     let old = match moved {
         Some(edge) => {
@@ -245,10 +276,16 @@ fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result
     };
     let mtime_ns = old.as_ref().map_or(txn.now_ns(), |old| old.mtime.0);
     let owner = Some(target.child(to.1));
-    let row = InodeRow {
-        access: old.and_then(|old| old.access),
-        ..InodeRow::directory(Some(place(to.0, to.1)), mtime_ns, owner)
-    };
+    let mut row = InodeRow::directory(Some(place(to.0, to.1)), mtime_ns, owner);
+    if let Some((old, edge)) = old.zip(moved) {
+        let counted = old.extension.as_ref().and_then(|old| old.subdirectories);
+        row.access = old.access;
+        row = row.with_extension(|extension| {
+            extension.details = renamed(txn, &old, edge.ino);
+            // They are counted again when they are found.
+            extension.subdirectories = counted.map(|_| 0);
+        });
+    }
     let (ino, kind, origin) = (
         txn.state.counters.new_ino(),
         FileKind::Directory,
@@ -257,6 +294,7 @@ fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result
     let attr = row.attr(ino);
     txn.add_inode(ino, row);
     txn.put_edge(to.0, to.1, Edge { ino, kind, origin });
+    txn.count_name(to.0, kind, 1)?;
     txn.invalidate_entry(to.0, to.1);
     txn.touch(to.0)?;
     for (dir, name) in [from, to] {
@@ -274,7 +312,7 @@ fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result
 /// inode.
 fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Reply, Fault> {
     let present = txn.edge(dir, name)?;
-    let mut ino = None;
+    let (mut ino, mut is_same_file) = (None, false);
     if let Some(edge) = present {
         if edge.kind == FileKind::Directory {
             a_directory(name)?;
@@ -283,9 +321,11 @@ fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Re
         let known = txn.known_inode(edge.ino)?;
         let file = known.as_file().zip(row.as_file());
         let same = file.is_some_and(|(known, new)| known.matches(&new.fingerprint()));
-        ino = same.then_some(edge.ino);
+        let (old, new) = (known.attr(edge.ino), row.attr(Ino(0)));
+        // For the kernel, an inode never changes its type.
+        ino = (same && old.special == new.special).then_some(edge.ino);
+        is_same_file = old.serial == new.serial;
     }
-    let attr = row.attr(Ino(0));
     let ino = if let Some(ino) = ino {
         txn.put_inode(ino, row);
         txn.invalidate_inode(ino);
@@ -293,11 +333,13 @@ fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Re
     } else {
         let ino = put_content(txn, (dir, name), present, row)?;
         txn.invalidate_entry(dir, name);
-        txn.touch(dir)?;
         ino
     };
+    if !is_same_file {
+        txn.touch(dir)?;
+    }
     changed::record(txn, dir, name);
-    Ok(Reply::Attr(Attr { ino, ..attr }))
+    Ok(Reply::Attr(txn.known_inode(ino)?.attr(ino)))
 }
 
 /// Creates an inode for new content, in place of the file that had the name.
@@ -318,17 +360,6 @@ fn put_content(
     let (kind, origin) = (FileKind::File, Origin::Store);
     txn.put_edge(dir, name, Edge { ino, kind, origin });
     Ok(ino)
-}
-
-/// The permissions and the owner that `stat` shows.
-fn shown_access(txn: &Txn, row: &InodeRow) -> Access {
-    let mut attr = row.attr(Ino(0));
-    let mount = row.mount().and_then(|mount| txn.state.mounts.get(mount));
-    if let (None, Some(mount)) = (row.access, mount) {
-        mount.spec.access().apply(&mut attr);
-    }
-    let Attr { mode, uid, gid, .. } = attr;
-    Access { mode, uid, gid }
 }
 
 fn remove(txn: &mut Txn, dir: Ino, name: &Name) -> Result<Reply, Fault> {
@@ -353,34 +384,6 @@ fn remove_dir(txn: &mut Txn, dir: Ino, name: &Name) -> Result<Reply, Fault> {
     unhang(txn, &owner, (dir, name), edge)
 }
 
-fn set_attr(txn: &mut Txn, ino: Ino, set: &SetAttr) -> Result<Reply, Fault> {
-    let outer = txn.state.counters.outer(ino);
-    let row = match txn.inode(ino)? {
-        Some(row) if txn.is_attached(ino)? => row,
-        _ => return refused(Code::NotFound, format!("inode {outer} is not in the tree")),
-    };
-    // A file belongs to the mount of its directory.
-    let dir = match &row.place {
-        Some(place) if row.as_directory().is_none() => txn.known_inode(place.parent)?,
-        _ => Arc::clone(&row),
-    };
-    changeable(txn, &dir, outer)?;
-    let old = shown_access(txn, &row);
-    let row = InodeRow {
-        mtime: set.mtime_ns.map_or(row.mtime, Stamp),
-        access: Some(Access {
-            mode: set.mode.map_or(old.mode, |mode| mode & 0o7777),
-            uid: set.uid.unwrap_or(old.uid),
-            gid: set.gid.unwrap_or(old.gid),
-        }),
-        ..InodeRow::clone(&row)
-    };
-    let attr = row.attr(outer);
-    txn.put_inode(ino, row);
-    txn.invalidate_inode(ino);
-    Ok(Reply::Attr(attr))
-}
-
 /// Checks that clients may change the directory.
 fn writable(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
     let outer = txn.state.counters.outer(dir);
@@ -398,7 +401,7 @@ fn writable(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
     changeable(txn, &row, outer)
 }
 
-fn changeable(txn: &Txn, dir: &InodeRow, outer: Ino) -> Result<Owner, Fault> {
+pub(super) fn changeable(txn: &Txn, dir: &InodeRow, outer: Ino) -> Result<Owner, Fault> {
     let owner = dir.as_directory().and_then(|dir| dir.owner.as_ref());
     let is_writable = |mount| {
         let mount = txn.state.mounts.get(mount);
@@ -510,6 +513,7 @@ fn hang(
     let kind = attr.kind;
     txn.add_inode(ino, row);
     txn.put_edge(dir, name, Edge { ino, kind, origin });
+    txn.count_name(dir, kind, 1)?;
     txn.invalidate_entry(dir, name);
     txn.touch(dir)?;
     Ok(Reply::Attr(attr))
@@ -522,6 +526,7 @@ fn unhang(
     edge: Edge,
 ) -> Result<Reply, Fault> {
     txn.detach(dir, name, edge)?;
+    txn.count_name(dir, edge.kind, -1)?;
     if !owner.is_scratch() {
         changed::record(txn, dir, name);
     }

@@ -63,7 +63,7 @@ fn stored(kv: &dyn Kv, id: SessionId, sequence: u64) -> Result<Outcome> {
     let bytes = kv.get(&schema::outcome(id, sequence))?;
     let bytes = bytes
         .ok_or_else(|| Error::Damaged(format!("outcome {sequence} of session {id} is missing")))?;
-    schema::decode(&bytes, "stored outcome")
+    schema::decode(&bytes, "stored outcome").map(Outcome::upgraded)
 }
 
 /// Stores the outcome of a new request, and drops acknowledged ones.

@@ -14,7 +14,6 @@ use crate::{
         edge::{Edge, Origin},
         inode::{InodeRow, Owner, Place},
         schema,
-        stamp::Stamp,
     },
 };
 use forebay_types::{Code, FileKind, Ino, Name};
@@ -162,18 +161,28 @@ impl Txn<'_> {
         Ok(new)
     }
 
+    /// Counts a name of this kind that a directory gains (1) or loses (-1), if it counts its subdirectories.
+    pub(crate) fn count_name(&mut self, dir: Ino, kind: FileKind, change: i32) -> Result<()> {
+        if kind != FileKind::Directory {
+            return Ok(());
+        }
+        let row = self.known_inode(dir)?;
+        let extension = row.extension.as_ref();
+        if let Some(count) = extension.and_then(|extension| extension.subdirectories) {
+            let row = InodeRow::clone(&row).with_extension(|extension| {
+                extension.subdirectories = Some(count.saturating_add_signed(change));
+            });
+            self.put_inode(dir, row);
+            self.invalidate_inode(dir);
+        }
+        Ok(())
+    }
+
     /// Updates the time of a directory whose names have changed, and invalidates it.
     pub(crate) fn touch(&mut self, dir: Ino) -> Result<()> {
         let row = self.known_inode(dir)?;
-        let now = Stamp(self.now_ns());
-        if row.mtime != now {
-            self.put_inode(
-                dir,
-                InodeRow {
-                    mtime: now,
-                    ..InodeRow::clone(&row)
-                },
-            );
+        if row.mtime.0 != self.now_ns() || row.extension.is_some() {
+            self.put_inode(dir, row.modified_at(self.now_ns()));
         }
         self.invalidate_inode(dir);
         Ok(())

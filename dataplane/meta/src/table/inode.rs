@@ -1,12 +1,12 @@
 //! The inode table, and its rows in memory.
 
-use super::{etag::Etag, schema, stamp::Stamp};
-use crate::error::Result;
+use super::{etag::Etag, extension::Extension, schema, stamp::Stamp};
+use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_kv::Read;
 use forebay_types::{
-    Access, Attr, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, MountId, MountSpec,
-    Name,
+    Access, Attr, ContentVersion, Details, FileId, FileKind, FileRef, Fingerprint, Ino, MountId,
+    MountSpec, Name,
 };
 use quick_cache::{
     Weighter,
@@ -45,6 +45,9 @@ pub(crate) struct InodeRow {
     /// `None`: the default for under stores.
     pub(crate) access: Option<Access>,
     pub(crate) body: Body,
+    /// Encoded only if there is one, and read by [`decode`]. Earlier versions ignore it.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) extension: Option<Box<Extension>>,
 }
 
 /// Parent directory and own name.
@@ -133,6 +136,7 @@ impl InodeRow {
             mtime: Stamp(mtime_ns),
             access: None,
             body: Body::Directory(directory),
+            extension: None,
         }
     }
 
@@ -154,6 +158,7 @@ impl InodeRow {
             mtime: Stamp(mtime_ns),
             access: None,
             body: Body::File(file),
+            extension: None,
         }
     }
 
@@ -186,6 +191,32 @@ impl InodeRow {
         row
     }
 
+    /// Returns the row with a changed extension.
+    pub(crate) fn with_extension(mut self, change: impl FnOnce(&mut Extension)) -> InodeRow {
+        let mut extension = self.extension.take().unwrap_or_default();
+        change(&mut extension);
+        self.extension = Some(extension).filter(|extension| **extension != Extension::default());
+        self
+    }
+
+    /// Returns the row after a change of its content or names.
+    pub(crate) fn modified_at(&self, mtime_ns: i64) -> InodeRow {
+        let mut row = self.clone();
+        row.mtime = Stamp(mtime_ns);
+        if let Some(extension) = &mut row.extension {
+            extension.details.ctime_ns = None;
+        }
+        row
+    }
+
+    /// The details for an inode that continues this one, whose number is `ino`.
+    pub(crate) fn details(&self, ino: Ino) -> Details {
+        let own = self.extension.as_ref().map(|extension| &extension.details);
+        let mut details = own.cloned().unwrap_or_default();
+        details.serial.get_or_insert(ino);
+        details
+    }
+
     /// The mount that it belongs to.
     pub(crate) fn mount(&self) -> Option<MountId> {
         match &self.body {
@@ -201,17 +232,18 @@ impl InodeRow {
             Body::Directory(_) => (FileKind::Directory, DIRECTORY_ACCESS, 0, ContentVersion(0)),
         };
         let access = self.access.unwrap_or(access);
-        let mtime_ns = self.mtime.0;
-        Attr {
-            ino,
-            kind,
+        let mut attr = Attr {
             size,
-            mtime_ns,
             mode: access.mode,
             uid: access.uid,
             gid: access.gid,
             version,
+            ..Attr::new(ino, kind, self.mtime.0)
+        };
+        if let Some(extension) = &self.extension {
+            extension.apply(&mut attr);
         }
+        attr
     }
 
     fn weight(&self) -> u64 {
@@ -231,7 +263,8 @@ impl InodeRow {
                 .and_then(|owner| owner.prefix.as_ref())
                 .map_or(0, Bytes::len),
         };
-        (size_of::<InodeRow>() + OVERHEAD + place + body) as u64
+        let extension = self.extension.as_deref().map_or(0, Extension::weight);
+        (size_of::<InodeRow>() + OVERHEAD + place + body + extension) as u64
     }
 }
 
@@ -278,7 +311,12 @@ pub(crate) fn get(reader: &dyn Read, ino: Ino) -> Result<Option<InodeRow>> {
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> Result<InodeRow> {
-    schema::decode(bytes, "inode")
+    let damaged = |error| Error::Damaged(format!("inode: {error}"));
+    let (mut row, rest) = postcard::take_from_bytes::<InodeRow>(bytes).map_err(damaged)?;
+    if !rest.is_empty() {
+        row.extension = schema::decode(rest, "extension of an inode")?;
+    }
+    Ok(row)
 }
 
 /// In the order of `inos`.

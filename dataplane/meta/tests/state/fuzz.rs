@@ -3,8 +3,8 @@
 use forebay_kv::MemKv;
 use forebay_meta::{Command, Entry, Meta, Proposal, UfsEntry, UfsKind};
 use forebay_types::{
-    Access, AccessPolicy, Fingerprint, Ino, Limits, MountId, MountSpec, Name, NodePolicy, Op,
-    RequestId, SessionId, SetAttr, SigningKey, SyncPolicy, TenantLimits, Ticket,
+    Access, AccessPolicy, Details, Fingerprint, Ino, Limits, MountId, MountSpec, Name, NodePolicy,
+    Op, RequestId, SessionId, SetAttr, SigningKey, SyncPolicy, TenantLimits, Ticket, XattrChange,
 };
 use std::sync::Arc;
 
@@ -112,7 +112,23 @@ fn journal() -> Vec<Proposal> {
             access,
             content,
             mtime_ns: 1,
+            details: Details::default(),
         }),
+        Command::Op(Op::SetXattr {
+            ino: Ino(8),
+            change: XattrChange {
+                name: "user.a".into(),
+                value: Some("b".into()),
+                must_exist: None,
+            },
+        }),
+        Command::SetDetails {
+            ino: Ino(8),
+            details: Details {
+                serial: Some(Ino(3)),
+                ..Details::default()
+            },
+        },
         Command::SetPin {
             ino: Ino(5),
             pinned: true,

@@ -2,8 +2,11 @@
 
 use crate::support::*;
 use forebay_kv::Read as _;
-use forebay_meta::{Command, Outcome, Reply, UfsKind};
-use forebay_types::{Access, Attr, Code, Fingerprint, Ino, MountSpec, Op, SetAttr};
+use forebay_meta::{Command, Meta, Outcome, Proposal, Reply, UfsKind};
+use forebay_types::{
+    Access, Attr, Code, Details, Fingerprint, Ino, MountSpec, Op, RequestId, SessionId, SetAttr,
+    Special, XattrChange,
+};
 
 const ACCESS: Access = Access {
     mode: 0o640,
@@ -32,12 +35,17 @@ fn content(text: &str) -> Fingerprint {
 }
 
 fn publish(parent: Ino, text: &str, stored: &str) -> Command {
+    publish_with(parent, text, stored, Details::default())
+}
+
+fn publish_with(parent: Ino, text: &str, stored: &str, details: Details) -> Command {
     Command::Op(Op::Publish {
         parent,
         name: name(text),
         access: ACCESS,
         content: content(stored),
         mtime_ns: 77,
+        details,
     })
 }
 
@@ -275,4 +283,123 @@ fn attributes_can_be_set_and_files_need_content() {
     assert_eq!(code(&published), Code::Unsupported);
     let published = scratch.apply(publish(Ino::ROOT, "x", "1"));
     assert_eq!(code(&published), Code::ReadOnly);
+}
+
+#[test]
+fn details_pass_from_inode_to_inode_until_the_store_replaces_the_file() {
+    let mut world = writable();
+    let first = world.ino("/f");
+    let change = XattrChange {
+        name: "user.a".into(),
+        value: Some("b".into()),
+        must_exist: Some(false),
+    };
+    let set = Command::Op(Op::SetXattr { ino: first, change });
+    assert_eq!(world.apply(set.clone()).invalidated.inodes, [first]);
+    assert_eq!(code(&world.apply(set)), Code::AlreadyExists);
+    let details = world.meta.details(first).unwrap().unwrap();
+    assert_eq!(details.xattrs.get(b"user.a"), Some(&b"b"[..]));
+
+    let root = world.find("/");
+    let written = made(world.apply(publish_with(Ino::ROOT, "f", "two", details)));
+    assert_eq!(world.find("/"), root, "no name has changed");
+    let renamed = made(world.apply(Command::Made {
+        op: rename("f", "g"),
+        moved: Some((written.ino, content("two"))),
+    }));
+    assert_eq!((renamed.serial, renamed.has_xattrs), (first, true));
+    assert_eq!(
+        (renamed.mtime_ns, renamed.ctime_ns),
+        (77, second(world.index))
+    );
+    world.meta = Meta::open(world.kv.clone(), CACHE).unwrap();
+    assert_eq!(world.find("/g"), Some(renamed));
+
+    world.upsert("/", &[file("g", "three")]);
+    let replaced = world.find("/g").unwrap();
+    assert_eq!(
+        (replaced.serial, replaced.has_xattrs),
+        (replaced.ino, false)
+    );
+}
+
+#[test]
+fn a_special_file_is_empty_and_has_an_inode_of_its_own() {
+    let mut world = writable();
+    let fifo = Details {
+        special: Some(Special::Fifo),
+        ..Details::default()
+    };
+    world.upsert("/", &[file("new", "")]);
+    let found = world.ino("/new");
+    let new = made(world.apply(publish_with(Ino::ROOT, "new", "", fifo.clone())));
+    assert!(new.ino != found && new.special == fifo.special);
+    let with_content = made(world.apply(publish_with(Ino::ROOT, "f", "two", fifo)));
+    assert_eq!(with_content.special, None);
+}
+
+#[test]
+fn a_new_directory_counts_its_subdirectories() {
+    let mut world = writable();
+    let mkdir = |parent, text| {
+        let (name, access) = (name(text), ACCESS);
+        Command::Op(Op::Mkdir {
+            parent,
+            name,
+            access,
+        })
+    };
+    let links = |world: &World, path| world.find(path).unwrap().links;
+    let new = made(world.apply(mkdir(Ino::ROOT, "new"))).ino;
+    world.apply(mkdir(new, "a"));
+    world.upsert("/new", &[dir("b"), dir("c"), file("f", "1")]);
+    assert_eq!((links(&world, "/new"), links(&world, "/")), (5, 2));
+    world.upsert("/new", &[file("b", "1")]);
+    world.remove("/new", &["c", "f"]);
+    assert_eq!(links(&world, "/new"), 3);
+    world.apply(Command::Made {
+        op: rename("new", "renamed"),
+        moved: None,
+    });
+    world.load("/renamed", &[dir("a"), file("b", "1")]);
+    assert_eq!(links(&world, "/renamed"), 3);
+    assert_eq!(world.find("/renamed").unwrap().serial, new);
+}
+
+#[test]
+fn commands_and_outcomes_of_earlier_versions_are_read() {
+    let mut world = writable();
+    let ino = world.ino("/f");
+    let decode = |bytes: &[u8]| Command::Op(postcard::from_bytes(bytes).unwrap());
+    // SetAttr: the mode 0o7, and the modification time 3.
+    let set = made(world.apply(decode(&[5, ino.0 as u8, 1, 7, 0, 0, 1, 6])));
+    assert_eq!((set.mode, set.mtime_ns, set.atime_ns), (0o7, 3, 5));
+    // Publish: "n" in the root with the mode 0o7, 2 bytes, the etag "e", and the time 3.
+    let publish = decode(&[6, 1, 1, b'n', 7, 0, 0, 2, 0, 1, b'e', 6]);
+    world.apply(Command::OpenSession { client: "c".into() });
+    let request = RequestId {
+        session: SessionId(1),
+        sequence: 1,
+        acknowledged: 0,
+    };
+    let proposal = Proposal {
+        now_ns: second(world.index),
+        request: Some(request),
+        command: publish,
+    };
+    let published = made(apply_one(&world.meta, world.index + 1, &proposal));
+    assert_eq!(
+        (published.mode, published.size, published.mtime_ns),
+        (0o7, 2, 3)
+    );
+
+    // Its outcome, without invalidations.
+    let mut rows = rows(&*world.kv);
+    let outcome = rows.iter_mut().find(|(key, _)| key[0] == 0x19).unwrap();
+    outcome.1 = vec![7, published.ino.0 as u8, 0, 2, 6, 7, 0, 0, 1, 0, 0, 0];
+    let meta = Meta::open(store_of(&rows), CACHE).unwrap();
+    assert_eq!(
+        made(apply_one(&meta, world.index + 2, &proposal)),
+        published
+    );
 }

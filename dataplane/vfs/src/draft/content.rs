@@ -1,16 +1,15 @@
-//! Opens drafts, and changes their content and attributes.
+//! Opens drafts, and changes their content.
 
 use super::{Change, Draft, failed, now_ns};
 use crate::vfs::Vfs;
 use forebay_client::{Error, Result};
-use forebay_types::{
-    Access, Attr, Code, ContentVersion, FileKind, FileRef, Ino, Name, Op, SetAttr,
-};
+use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::File,
     future::ready,
+    hash::{BuildHasher as _, RandomState},
     io::{self, Seek as _},
     ops::Range,
     os::unix::fs::FileExt as _,
@@ -26,20 +25,31 @@ const EVICTIONS: usize = 16;
 
 impl Vfs {
     /// Creates a file. Masters and under store get it with [`Vfs::store`].
-    pub async fn create(&self, dir: Ino, name: &Name, access: Access) -> Result<Draft> {
+    pub async fn create(
+        &self,
+        dir: Ino,
+        name: &Name,
+        access: Access,
+        special: Option<Special>,
+    ) -> Result<Draft> {
         let file = self.namespace().new_file(dir, name).await?;
         let content = self.writer()?.create_draft(file.mount).await?;
         let attr = Attr {
-            ino: Ino(0),
-            kind: FileKind::File,
-            size: 0,
-            mtime_ns: now_ns(),
             mode: access.mode,
             uid: access.uid,
             gid: access.gid,
-            version: ContentVersion(0),
+            serial: new_serial(),
+            special,
+            ..Attr::new(Ino(0), FileKind::File, now_ns())
         };
-        Ok(Draft::new(content, file, attr, (dir, name.clone()), 1))
+        Ok(Draft::new(
+            content,
+            file,
+            attr,
+            Xattrs::default(),
+            (dir, name.clone()),
+            1,
+        ))
     }
 
     /// Opens the file with a name for writing; `truncated`: without its content. `Stale`: it was just replaced.
@@ -52,14 +62,23 @@ impl Vfs {
         if file.id.ino != attr.ino || !self.namespace().is_current(&file).await? {
             return Err(self.stale(&file));
         }
+        let xattrs = self.namespace().xattrs(&attr).await?;
         let content = self.writer()?.create_draft(file.mount).await?;
         if truncated {
             attr.mtime_ns = now_ns();
+            attr.ctime_ns = attr.mtime_ns;
         } else if file.size() > 0 {
             self.copy(&file, &share(&content)?).await?;
         }
         let place = (dir, name.clone());
-        Ok(Draft::new(content, file, attr, place, truncated.into()))
+        Ok(Draft::new(
+            content,
+            file,
+            attr,
+            xattrs,
+            place,
+            truncated.into(),
+        ))
     }
 
     async fn copy(&self, file: &FileRef, content: &Arc<File>) -> Result<()> {
@@ -216,26 +235,11 @@ impl Vfs {
         draft.continue_with(&from, content);
         Ok(())
     }
+}
 
-    /// Changes the attributes of a file that is written.
-    pub async fn set_attr(&self, draft: &Draft, set: SetAttr) -> Result<()> {
-        let ino = {
-            let mut state = draft.state.lock();
-            let attr = &mut state.record.attr;
-            attr.mode = set.mode.unwrap_or(attr.mode);
-            attr.uid = set.uid.unwrap_or(attr.uid);
-            attr.gid = set.gid.unwrap_or(attr.gid);
-            attr.mtime_ns = set.mtime_ns.unwrap_or(attr.mtime_ns);
-            attr.ino
-        };
-        // The masters get them with the content, unless they have that already.
-        if !draft.is_changed() && draft.place().is_some() {
-            self.namespace().apply(Op::SetAttr { ino, set }).await?;
-        } else if draft.is_at_rest() {
-            self.keep_draft(draft, false).await;
-        }
-        Ok(())
-    }
+/// The serial number of a file that the masters do not know yet: random, from 2^62 to 2^63. The masters' numbers are smaller.
+fn new_serial() -> Ino {
+    Ino((1 << 62) | (RandomState::new().hash_one(0) >> 2))
 }
 
 fn share(content: &File) -> Result<Arc<File>> {

@@ -3,6 +3,7 @@
 //! [`Vfs::store`] waits for the under store. In mounts with `write=back`, [`Vfs::keep_changes`] is content when the cache keeps the
 //! file in a way that outlives this process. Whoever closes such a file last has to see to it that it is stored then.
 
+mod attributes;
 mod content;
 mod keep;
 mod names;
@@ -15,7 +16,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, LocalWorker, Result};
-use forebay_types::{Attr, Code, FileRef, Fingerprint, Ino, MountId, Name, NameError};
+use forebay_types::{Attr, Code, FileRef, Fingerprint, Ino, MountId, Name, NameError, Xattrs};
 use std::{
     fs::File,
     io,
@@ -83,11 +84,19 @@ struct Kept {
 }
 
 impl Draft {
-    fn new(content: File, file: FileRef, attr: Attr, place: Place, changes: u64) -> Draft {
+    fn new(
+        content: File,
+        file: FileRef,
+        attr: Attr,
+        xattrs: Xattrs,
+        place: Place,
+        changes: u64,
+    ) -> Draft {
         let is_new = file.fingerprint == Fingerprint::default();
         let record = DraftRecord {
             mount: file.mount,
             attr,
+            xattrs,
             place: Some(place),
             key: file.key,
             stored: (!is_new).then_some(file.fingerprint),
@@ -208,7 +217,17 @@ impl Draft {
         let metadata = state.content.metadata();
         let attr = state.record.attr;
         let size = metadata.map_or(attr.size, |file| file.len());
-        Attr { size, ..attr }
+        let links = state.record.place.is_some().into();
+        Attr {
+            size,
+            links,
+            ..attr
+        }
+    }
+
+    /// The extended attributes.
+    pub fn xattrs(&self) -> Xattrs {
+        self.state.lock().record.xattrs.clone()
     }
 
     /// Its name, unless it was removed.
@@ -348,7 +367,8 @@ impl Draft {
     fn changed(&self) {
         let mut state = self.state.lock();
         state.changes += 1;
-        state.record.attr.mtime_ns = now_ns();
+        let (attr, now) = (&mut state.record.attr, now_ns());
+        (attr.mtime_ns, attr.ctime_ns) = (now, now);
     }
 
     /// Fails if what was written is not under its name.

@@ -1,6 +1,6 @@
 //! Removes and renames files and directories while drafts are open.
 
-use super::{Draft, Place, invalid};
+use super::{Draft, Place, invalid, now_ns};
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Error, Result, Upload};
 use forebay_types::{Attr, Code, FileKind, Ino, Name, Op};
@@ -175,7 +175,7 @@ impl Vfs {
         {
             let record = &mut draft.state.lock().record;
             record.place = Some((to.0, to.1.clone()));
-            record.attr.ino = target.attr.ino;
+            (record.attr.ino, record.attr.ctime_ns) = (target.attr.ino, now_ns());
             (record.key, record.stored) = (target.key, target.stored);
         }
         if !self.keep_draft(draft, false).await {
@@ -244,7 +244,7 @@ impl Vfs {
         let file = self.namespace().file_ref(ino, true).await?;
         {
             let record = &mut draft.state.lock().record;
-            record.attr.ino = ino;
+            (record.attr.ino, record.attr.ctime_ns) = (ino, now_ns());
             record.place = Some(place);
             (record.key, record.stored) = (file.key, Some(file.fingerprint));
         }

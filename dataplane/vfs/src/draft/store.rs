@@ -1,11 +1,14 @@
 //! Uploads drafts, publishes them, and passes their content to the cache.
 
-use super::{Draft, State, Streaming, now_ns};
+use super::{Draft, State, Streaming, attributes::changed_between, now_ns};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
-use forebay_types::{Access, Attr, Code, Ino, Op, SetAttr};
+use forebay_types::{Access, Code, Ino, Op};
 use std::{fs::File, sync::Arc};
+
+/// How often an upload reports attributes that a program has set meanwhile.
+const CATCH_UPS: usize = 8;
 
 impl Vfs {
     /// Lets the worker upload what is written of a large file. To be called after writes.
@@ -88,7 +91,7 @@ impl Vfs {
 
     /// Stores content that has the first `changes`. To be called in the draft's turn, while nobody writes to that content.
     async fn store_now(&self, draft: &Draft, written: Arc<File>, changes: u64) -> Result<()> {
-        let (record, _) = draft.record();
+        let (mut record, _) = draft.record();
         let started_ns = now_ns();
         let DraftRecord {
             mount,
@@ -144,6 +147,7 @@ impl Vfs {
                 let (file, kept) = (key.escape_ascii(), beside.key.escape_ascii());
                 tracing::warn!(%file, %kept, "another program has changed a file in the under store while it was written here: both are kept");
                 name = beside.place.clone().map_or(name, |(_, name)| name);
+                record.conflict = true;
                 let record = &mut draft.state.lock().record;
                 (record.place, record.key, record.conflict) = (beside.place, beside.key, true);
                 content
@@ -164,21 +168,38 @@ impl Vfs {
             },
             content,
             mtime_ns: attr.mtime_ns,
+            details: record.details(),
         };
         let published = self.namespace().apply(publish).await?;
         let ino = published.map_or(Ino(0), |attr| attr.ino);
-        let now = {
-            let mut state = draft.state.lock();
-            state.record.attr.ino = ino;
-            state.stored_changes = changes;
-            if let Some(kept) = &mut state.kept {
-                kept.since_ns = started_ns;
+        // Attributes that were set meanwhile follow before the draft counts as stored, so that later ones cannot overtake them.
+        for rounds_left in (0..CATCH_UPS).rev() {
+            let (missed, is_stored) = {
+                let mut state = draft.state.lock();
+                state.record.attr.ino = ino;
+                let before = std::mem::replace(&mut record, state.record.clone());
+                // Otherwise they come with the next content.
+                let is_last = state.changes == changes && record.place.is_some();
+                let missed = if is_last {
+                    changed_between(ino, &before, &record)
+                } else {
+                    Vec::new()
+                };
+                let is_stored = missed.is_empty() || rounds_left == 0;
+                if is_stored {
+                    state.stored_changes = changes;
+                    if let Some(kept) = &mut state.kept {
+                        kept.since_ns = started_ns;
+                    }
+                }
+                (missed, is_stored)
+            };
+            for op in missed {
+                self.namespace().apply(op).await?;
             }
-            state.record.attr
-        };
-        let set = changed_since(&attr, &now);
-        if set != SetAttr::default() && !draft.is_changed() {
-            self.namespace().apply(Op::SetAttr { ino, set }).await?;
+            if is_stored {
+                break;
+            }
         }
         draft.check()
     }
@@ -227,15 +248,5 @@ impl Vfs {
         if let Err(error) = adopted.await {
             tracing::debug!(%error, %ino, "the cache does not keep what was written");
         }
-    }
-}
-
-/// The attributes that programs have set between two moments.
-fn changed_since(before: &Attr, now: &Attr) -> SetAttr {
-    SetAttr {
-        mode: (now.mode != before.mode).then_some(now.mode),
-        uid: (now.uid != before.uid).then_some(now.uid),
-        gid: (now.gid != before.gid).then_some(now.gid),
-        mtime_ns: (now.mtime_ns != before.mtime_ns).then_some(now.mtime_ns),
     }
 }

@@ -406,21 +406,11 @@ impl MetaCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::ContentVersion;
 
     const LEASE: Duration = Duration::from_secs(10);
 
     fn attr_of(ino: u64) -> Attr {
-        Attr {
-            ino: Ino(ino),
-            kind: FileKind::File,
-            size: 1,
-            mtime_ns: 0,
-            mode: 0o444,
-            uid: 0,
-            gid: 0,
-            version: ContentVersion(1),
-        }
+        Attr::new(Ino(ino), FileKind::File, 0)
     }
 
     fn name(text: &'static str) -> Name {

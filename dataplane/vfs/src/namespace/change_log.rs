@@ -30,6 +30,7 @@ impl MetadataChange {
             | Op::Mkdir { parent, name, .. }
             | Op::Remove { parent, name }
             | Op::RemoveDir { parent, name }
+            | Op::FormerPublish(parent, name, ..)
             | Op::Publish { parent, name, .. } => entry(parent, name).into(),
             Op::Rename {
                 parent,
@@ -38,7 +39,7 @@ impl MetadataChange {
                 new_name,
                 ..
             } => [entry(parent, name), entry(new_parent, new_name)].concat(),
-            Op::SetAttr { ino, .. } => vec![MetadataChange::Inode(*ino)],
+            Op::SetAttr { ino, .. } | Op::SetXattr { ino, .. } => vec![MetadataChange::Inode(*ino)],
         }
     }
 }

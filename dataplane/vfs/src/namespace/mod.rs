@@ -28,8 +28,11 @@ use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::FirstLookup;
 use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
-use forebay_proto::v1::{self, following_request::Scope};
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Op};
+use forebay_proto::{
+    attr::xattrs_from_wire,
+    v1::{self, following_request::Scope},
+};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Op, Xattrs};
 use std::{
     future::pending,
     sync::Arc,
@@ -204,6 +207,21 @@ impl Namespace {
         };
         view.known_or(|trust| view.cache.attr(ino, trust), ask)
             .await
+    }
+
+    /// The extended attributes of an inode. They are not cached, but ready at the first poll if there are none.
+    pub async fn xattrs(&self, of: &Attr) -> Result<Xattrs> {
+        if !of.has_xattrs {
+            return Ok(Xattrs::default());
+        }
+        let (master, ino) = (&self.view.master, of.ino.0);
+        let ask = || {
+            let mut metadata = master.metadata();
+            async move { metadata.xattrs(v1::XattrsRequest { ino }).await }
+        };
+        let answer = master.retrying("extended attributes", ask).await?;
+        xattrs_from_wire(answer.into_inner().xattrs)
+            .map_err(|_| self.view.incomplete("extended attributes"))
     }
 
     /// A directory, whole. Ready at the first poll when cached.

@@ -8,7 +8,7 @@ use forebay_proto::{
     v1::{self, call::What, local_request::Call},
 };
 use forebay_testkit::tls_cluster::worker;
-use forebay_types::{Code, Fingerprint, Op, Principal, RequestId};
+use forebay_types::{Code, Details, Fingerprint, Op, Principal, RequestId, XattrChange};
 use prost::Message as _;
 use std::time::Duration;
 
@@ -93,6 +93,19 @@ fn fuzz_calls_of_a_node() {
             access,
             content,
             mtime_ns: i64::MAX,
+            details: Details {
+                serial: Some(parent),
+                atime_ns: Some(i64::MIN),
+                ..Details::default()
+            },
+        }),
+        operation(Op::SetXattr {
+            ino: parent,
+            change: XattrChange {
+                name: "user.a".into(),
+                value: Some("b".into()),
+                must_exist: Some(false),
+            },
         }),
     ];
     let mut sequence = 0;

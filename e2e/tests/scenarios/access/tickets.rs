@@ -5,7 +5,9 @@ use crate::world::eventually;
 use forebay_client::{Master, ReadAhead, RemoteReader, Session};
 use forebay_proto::v1;
 use forebay_testkit::{http, tls_cluster::worker};
-use forebay_types::{Access, Code, FileRef, Ino, Name, Op, Principal, RequestId, SetAttr};
+use forebay_types::{
+    Access, Code, FileRef, Ino, Name, Op, Principal, RequestId, SetAttr, XattrChange,
+};
 
 const DENIED: Result<(), Code> = Err(Code::PermissionDenied);
 
@@ -224,6 +226,14 @@ fn a_node_changes_its_own_writable_volumes_only() {
             parent: Ino(other),
             name: name("secret"),
         },
+        Op::SetXattr {
+            ino: Ino(other),
+            change: XattrChange {
+                name: "user.a".into(),
+                value: Some("b".into()),
+                must_exist: None,
+            },
+        },
         Op::SetAttr {
             ino: Ino(top),
             set: SetAttr {
@@ -233,6 +243,10 @@ fn a_node_changes_its_own_writable_volumes_only() {
         },
     ] {
         assert_eq!(scene.apply(&thief, op.clone()), DENIED, "{op:?}");
+    }
+    for (ino, expected) in [(own, Ok(())), (other, DENIED), (top, DENIED)] {
+        let xattrs = scene.call(async || thief.metadata().xattrs(v1::XattrsRequest { ino }).await);
+        assert_eq!(xattrs.map(drop), expected);
     }
     assert_eq!(scene.apply(&thief, rename(own, "file", own)), Ok(()));
     let reader = scene.grant("reader", "/ml/data", false);

@@ -422,9 +422,10 @@ fn a_reader_that_closes_a_file_does_not_store_half_of_it() {
 #[test]
 fn opening_with_o_trunc_sets_the_time() {
     let node = Node::start();
-    let mut program = Program::start(&writable_volume(&node, "through"));
+    let at = writable_volume(&node, "through");
+    let mut program = Program::start(&at);
     program.run("write('stamp', b''); os.utime('stamp', (1, 1))");
-    program.run("while os.stat('stamp').st_ino >> 63: pass");
+    crate::writing::await_closed(&at.join("stamp"));
     program.run("write('stamp', b''); assert os.stat('stamp').st_mtime > 1");
 }
 

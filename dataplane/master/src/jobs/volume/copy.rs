@@ -9,8 +9,8 @@ use crate::{
 };
 use forebay_meta::Reply;
 use forebay_types::{
-    Access, Attr, Code, FileId, FileKind, FileRef, Fingerprint, Ino, MountId, MountSpec, Name, Op,
-    policy::is_within,
+    Access, Attr, Code, Details, FileId, FileKind, FileRef, Fingerprint, Ino, MountId, MountSpec,
+    Name, Op, policy::is_within,
 };
 use forebay_ufs::{PART_SIZE, Precondition, transfer};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -206,6 +206,10 @@ impl Copier<'_> {
             access: self.access(attr)?,
             content: self.copy_object(&original, &key, &condition).await?,
             mtime_ns: attr.mtime_ns,
+            details: Details {
+                serial: None,
+                ..meta.details(attr.ino)?.unwrap_or_default()
+            },
         };
         let Attr { ino, version, .. } = created(&through.apply_own(publish).await?)?;
         Ok(Some([FileId { ino, version }, original.id]))

@@ -1,0 +1,32 @@
+//! The part of an inode's row that only clients cause. Most inodes come from an under store, and have none.
+
+use forebay_types::{Attr, Details};
+use serde::{Deserialize, Serialize};
+
+/// Memory for an extended attribute in addition to its bytes: two allocations and a share of a tree node.
+const XATTR_OVERHEAD: usize = 128;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extension {
+    pub(crate) details: Details,
+    /// Counted only in a directory that a client has created, because the count must start when it is empty. Mount points
+    /// and the directories that lead to them may be left out.
+    pub(crate) subdirectories: Option<u32>,
+}
+
+impl Extension {
+    /// Adds it to the attributes of its inode.
+    pub(crate) fn apply(&self, attr: &mut Attr) {
+        self.details.apply(attr);
+        if let Some(subdirectories) = self.subdirectories {
+            // As in ext4, one link stands for too many.
+            attr.links = u16::try_from(subdirectories.saturating_add(2)).unwrap_or(1);
+        }
+    }
+
+    /// Bytes in memory.
+    pub(crate) fn weight(&self) -> usize {
+        let xattrs = &self.details.xattrs;
+        size_of::<Extension>() + xattrs.bytes() + xattrs.iter().count() * XATTR_OVERHEAD
+    }
+}

@@ -1,0 +1,142 @@
+//! Converts attributes to messages and back. Those that no client has changed take no bytes.
+
+use crate::{convert::status, v1};
+use bytes::Bytes;
+use forebay_types::{Attr, ContentVersion, FileKind, Ino, Special, XattrChange, Xattrs};
+use tonic::Status;
+
+impl From<Attr> for v1::Attr {
+    fn from(a: Attr) -> v1::Attr {
+        let plain = Attr::new(a.ino, a.kind, a.mtime_ns);
+        v1::Attr {
+            ino: a.ino.0,
+            directory: a.kind == FileKind::Directory,
+            size: a.size,
+            mtime_ns: a.mtime_ns,
+            mode: u32::from(a.mode),
+            uid: a.uid,
+            gid: a.gid,
+            version: a.version.0,
+            serial: if a.serial == plain.serial {
+                0
+            } else {
+                a.serial.0
+            },
+            atime_offset_ns: a.atime_ns.wrapping_sub(a.mtime_ns),
+            ctime_offset_ns: a.ctime_ns.wrapping_sub(a.mtime_ns),
+            links: if a.links == plain.links {
+                0
+            } else {
+                a.links.into()
+            },
+            special: v1::Special::from(a.special).into(),
+            has_xattrs: a.has_xattrs,
+        }
+    }
+}
+
+impl From<v1::Attr> for Attr {
+    fn from(a: v1::Attr) -> Attr {
+        let kind = if a.directory {
+            FileKind::Directory
+        } else {
+            FileKind::File
+        };
+        let plain = Attr::new(Ino(a.ino), kind, a.mtime_ns);
+        Attr {
+            size: a.size,
+            mode: (a.mode & 0o7777) as u16,
+            uid: a.uid,
+            gid: a.gid,
+            version: ContentVersion(a.version),
+            serial: if a.serial == 0 {
+                plain.serial
+            } else {
+                Ino(a.serial)
+            },
+            atime_ns: a.mtime_ns.wrapping_add(a.atime_offset_ns),
+            ctime_ns: a.mtime_ns.wrapping_add(a.ctime_offset_ns),
+            links: if a.links == 0 {
+                plain.links
+            } else {
+                a.links as u16
+            },
+            special: a.special().into(),
+            has_xattrs: a.has_xattrs,
+            ..plain
+        }
+    }
+}
+
+impl From<Option<Special>> for v1::Special {
+    fn from(special: Option<Special>) -> v1::Special {
+        match special {
+            None => v1::Special::NotSpecial,
+            Some(Special::Fifo) => v1::Special::Fifo,
+            Some(Special::Socket) => v1::Special::Socket,
+        }
+    }
+}
+
+impl From<v1::Special> for Option<Special> {
+    fn from(special: v1::Special) -> Option<Special> {
+        match special {
+            v1::Special::NotSpecial => None,
+            v1::Special::Fifo => Some(Special::Fifo),
+            v1::Special::Socket => Some(Special::Socket),
+        }
+    }
+}
+
+/// Extended attributes, in the order of their names.
+pub fn xattrs_to_wire(xattrs: &Xattrs) -> Vec<v1::Xattr> {
+    let message = |(name, value)| v1::Xattr {
+        name: Bytes::copy_from_slice(name),
+        value: Bytes::copy_from_slice(value),
+    };
+    xattrs.iter().map(message).collect()
+}
+
+/// Back from [`xattrs_to_wire`]. Fails for attributes that no inode can have.
+pub fn xattrs_from_wire(messages: Vec<v1::Xattr>) -> Result<Xattrs, Status> {
+    let mut xattrs = Xattrs::default();
+    for v1::Xattr { name, value } in messages {
+        let change = XattrChange {
+            name: name.into(),
+            value: Some(value.into()),
+            must_exist: Some(false),
+        };
+        let added = xattrs.change(&change);
+        added.map_err(|error| status(error.code(), error.to_string()))?;
+    }
+    Ok(xattrs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attributes_survive_the_wire() {
+        let plain = Attr::new(Ino(7), FileKind::Directory, i64::MAX);
+        let of_earlier_version = v1::Attr {
+            ino: 7,
+            directory: true,
+            mtime_ns: i64::MAX,
+            ..v1::Attr::default()
+        };
+        assert_eq!(v1::Attr::from(plain), of_earlier_version);
+        let changed = Attr {
+            serial: Ino(3),
+            atime_ns: i64::MIN,
+            ctime_ns: -1,
+            links: 5,
+            special: Some(Special::Socket),
+            has_xattrs: true,
+            ..plain
+        };
+        for attr in [plain, changed] {
+            assert_eq!(Attr::from(v1::Attr::from(attr)), attr);
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Changes the attributes of drafts. The masters get them with the content, unless they have that already.
+
+use super::{Draft, State, now_ns};
+use crate::vfs::Vfs;
+use forebay_client::{DraftRecord, Error, Result};
+use forebay_types::{Ino, Op, SetAttr, XattrChange};
+use futures::future::OptionFuture;
+
+impl Vfs {
+    /// Changes the attributes of a file that is written.
+    pub async fn set_attr(&self, draft: &Draft, set: SetAttr) -> Result<()> {
+        let change = |DraftRecord { attr, .. }: &mut DraftRecord| {
+            attr.mode = set.mode.unwrap_or(attr.mode);
+            attr.uid = set.uid.unwrap_or(attr.uid);
+            attr.gid = set.gid.unwrap_or(attr.gid);
+            attr.mtime_ns = set.mtime_ns.unwrap_or(attr.mtime_ns);
+            attr.atime_ns = set.atime_ns.unwrap_or(attr.atime_ns);
+            Ok(Op::SetAttr { ino: attr.ino, set })
+        };
+        self.change_record(draft, change).await
+    }
+
+    /// Sets or removes an extended attribute of a file that is written. Fails as [`forebay_types::Xattrs::change`] does.
+    pub async fn set_xattr(&self, draft: &Draft, change: XattrChange) -> Result<()> {
+        let change = |record: &mut DraftRecord| {
+            let changed = record.xattrs.change(&change);
+            changed.map_err(|error| Error::new(error.code(), error.to_string()))?;
+            record.attr.has_xattrs = !record.xattrs.is_empty();
+            let change = XattrChange {
+                must_exist: None,
+                ..change.clone()
+            };
+            let ino = record.attr.ino;
+            Ok(Op::SetXattr { ino, change })
+        };
+        self.change_record(draft, change).await
+    }
+
+    /// `change` returns the operation that makes the same change at the masters. If they refuse it, the draft stays as it is.
+    async fn change_record(
+        &self,
+        draft: &Draft,
+        change: impl Fn(&mut DraftRecord) -> Result<Op>,
+    ) -> Result<()> {
+        let change_now = |state: &mut State| {
+            change(&mut state.record)?;
+            state.record.attr.ctime_ns = now_ns();
+            Ok::<_, Error>(())
+        };
+        // A rename gives the file another inode. There is no upload to wait for unless the file has changed.
+        let _alone = OptionFuture::from((!draft.is_changed()).then(|| draft.turn.lock())).await;
+        // Decided under the lock under which an upload ends, so that exactly one of the two reports the change.
+        let op = {
+            let mut state = draft.state.lock();
+            if state.changes == state.stored_changes && state.record.place.is_some() {
+                Some(change(&mut state.record.clone())?)
+            } else {
+                change_now(&mut state)?;
+                None
+            }
+        };
+        if let Some(op) = op {
+            self.namespace().apply(op).await?;
+            change_now(&mut draft.state.lock())?;
+        } else if draft.is_at_rest() {
+            self.keep_draft(draft, false).await;
+        }
+        Ok(())
+    }
+}
+
+/// The operations for what programs have set between two moments.
+pub(super) fn changed_between(ino: Ino, before: &DraftRecord, now: &DraftRecord) -> Vec<Op> {
+    let (old, new) = (&before.attr, &now.attr);
+    let set = SetAttr {
+        mode: (new.mode != old.mode).then_some(new.mode),
+        uid: (new.uid != old.uid).then_some(new.uid),
+        gid: (new.gid != old.gid).then_some(new.gid),
+        mtime_ns: (new.mtime_ns != old.mtime_ns).then_some(new.mtime_ns),
+        atime_ns: (new.atime_ns != old.atime_ns).then_some(new.atime_ns),
+    };
+    let set = (set != SetAttr::default()).then_some(Op::SetAttr { ino, set });
+    let xattrs = before.xattrs.changes_to(&now.xattrs).into_iter();
+    let xattrs = xattrs.map(|change| Op::SetXattr { ino, change });
+    set.into_iter().chain(xattrs).collect()
+}

@@ -1,0 +1,230 @@
+//! What POSIX says of attributes and special files, in mounts that can be written.
+
+use crate::{
+    store::Store,
+    world::eventually,
+    writing::{BACK, PATIENCE, THROUGH, await_closed},
+};
+use forebay_testkit::s3::{Effect, Fault, Op};
+use rustix::{
+    fs::{CWD, FileType, Mode, XattrFlags, getxattr, listxattr, mknodat, removexattr, setxattr},
+    io::Errno,
+};
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{Read, Write},
+    os::unix::{
+        fs::{DirEntryExt, FileTypeExt, MetadataExt},
+        net::{UnixListener, UnixStream},
+    },
+    path::Path,
+    thread,
+};
+
+fn set(path: &Path, name: &str, value: &str) {
+    setxattr(path, name, value.as_bytes(), XattrFlags::empty()).unwrap();
+}
+
+/// All extended attributes, as `name=value`.
+fn xattrs(path: &Path) -> Vec<String> {
+    let mut names = [0; 256];
+    let length = listxattr(path, &mut names).unwrap();
+    let names = str::from_utf8(&names[..length]).unwrap();
+    let pair = |name: &str| {
+        let mut value = [0; 256];
+        let length = getxattr(path, name, &mut value).unwrap();
+        format!("{name}={}", value[..length].escape_ascii())
+    };
+    names.split_terminator('\0').map(pair).collect()
+}
+
+fn append(path: &Path, text: &str) {
+    let mut file = OpenOptions::new().append(true).open(path).unwrap();
+    file.write_all(text.as_bytes()).unwrap();
+}
+
+fn ino(path: &Path) -> u64 {
+    fs::metadata(path).unwrap().ino()
+}
+
+#[test]
+fn numbers_and_extended_attributes_stay_with_a_file() {
+    for store in Store::all() {
+        store.put("dir/found", b"1");
+        store.put("dir/untouched", b"1");
+        let local = store.mount();
+        let at = |path: &str| store.world.at(path);
+        let mut open = File::create(at("dir/new")).unwrap();
+        let numbers = |paths: [&str; 4]| paths.map(|path| ino(&at(path)));
+        let before = numbers(["dir", "dir/found", "dir/new", "dir/untouched"]);
+        for path in ["dir", "dir/found", "dir/new"] {
+            set(&at(path), "user.a", path);
+        }
+        assert_eq!(store.get("dir/new"), None, "it is still written");
+        open.write_all(b"1").unwrap();
+        drop(open);
+        append(&at("dir/found"), "2");
+        fs::rename(at("dir/new"), at("dir/moved")).unwrap();
+        store.assert_has("dir/found", "12");
+        store.assert_has("dir/moved", "1");
+        fs::rename(at("dir"), at("other")).unwrap();
+        assert!(local.stop().unwrap().success());
+
+        let _local = store.mount();
+        let paths = ["other", "other/found", "other/moved", "other/untouched"];
+        assert_eq!(numbers(paths), before);
+        let listed = fs::read_dir(at("other")).unwrap();
+        let listed: Vec<_> = listed.map(|entry| entry.unwrap().ino()).collect();
+        assert_eq!(listed, before[1..]);
+        let found = paths.map(|path| xattrs(&at(path)).concat());
+        assert_eq!(
+            found,
+            ["user.a=dir", "user.a=dir/found", "user.a=dir/new", ""]
+        );
+
+        // Another file, although it has the name.
+        fs::write(at("other/temporary"), "3").unwrap();
+        let temporary = ino(&at("other/temporary"));
+        fs::rename(at("other/temporary"), at("other/found")).unwrap();
+        store.assert_has("other/found", "3");
+        await_closed(&at("other/found"));
+        assert_eq!(ino(&at("other/found")), temporary);
+        assert!(xattrs(&at("other/found")).is_empty());
+    }
+}
+
+#[test]
+fn extended_attributes_have_the_errors_of_a_disk() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("closed", b"");
+    let _local = store.mount();
+    let _open = File::create(store.world.at("open")).unwrap();
+    for path in ["closed", "open"].map(|name| store.world.at(name)) {
+        let refused = |name, length, flags| setxattr(&path, name, &vec![0; length], flags).err();
+        let (any, large) = (XattrFlags::empty(), 2_000);
+        assert_eq!(
+            refused("user.a", 1, XattrFlags::REPLACE),
+            Some(Errno::NODATA)
+        );
+        assert_eq!(refused("user.a", large, XattrFlags::CREATE), None);
+        assert_eq!(refused("user.a", 1, XattrFlags::CREATE), Some(Errno::EXIST));
+        assert_eq!(refused("user.b", large, any), Some(Errno::NOSPC));
+        assert_eq!(refused("user.b", 1 << 16, any), Some(Errno::NOSPC));
+        assert_eq!(refused("trusted.a", 1, any), Some(Errno::OPNOTSUPP));
+        assert_eq!(
+            refused("user.forebay.master", 1, any),
+            Some(Errno::OPNOTSUPP)
+        );
+        assert_eq!(getxattr(&path, "user.a", &mut [0; 9]), Err(Errno::RANGE));
+        removexattr(&path, "user.a").unwrap();
+        assert_eq!(removexattr(&path, "user.a"), Err(Errno::NODATA));
+        assert_eq!(getxattr(&path, "user.a", &mut [0; 9]), Err(Errno::NODATA));
+    }
+}
+
+#[test]
+fn extended_attributes_of_a_dirty_file_survive_its_upload_and_a_kill() {
+    let [store, _] = Store::both(BACK);
+    let mut local = store.mount();
+    let (world, at) = (&store.world, |path: &str| store.world.at(path));
+    let slow = world.server.inject(Fault::new(Effect::Hold).on(Op::Put));
+    fs::write(at("uploaded"), "1").unwrap();
+    set(&at("uploaded"), "user.old", "1");
+    eventually("the upload has started", PATIENCE, || slow.hits() > 0);
+    set(&at("uploaded"), "user.new", "2");
+    removexattr(at("uploaded"), "user.old").unwrap();
+    slow.lift();
+    await_closed(&at("uploaded"));
+
+    let denied = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    let mut dirty = File::create(at("dirty")).unwrap();
+    dirty.write_all(b"1").unwrap();
+    set(&at("dirty"), "user.a", "1");
+    drop(dirty);
+    set(&at("dirty"), "user.b", "2");
+    let number = ino(&at("dirty"));
+    local.process.kill();
+    drop(local);
+    denied.lift();
+    let _local = store.mount();
+    store.assert_has("dirty", "1");
+    await_closed(&at("dirty"));
+    assert_eq!(xattrs(&at("uploaded")), ["user.new=2"]);
+    assert_eq!(xattrs(&at("dirty")), ["user.a=1", "user.b=2"]);
+    assert_eq!(ino(&at("dirty")), number);
+}
+
+#[test]
+fn a_new_version_has_another_number_while_the_old_one_is_read() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("log", b"1");
+    let _local = store.mount();
+    let path = store.world.at("log");
+    let number = ino(&path);
+    for _ in 0..2 {
+        // This is how `tail -F` notices that it must open the file again.
+        let reader = File::open(&path).unwrap();
+        assert_eq!(reader.metadata().unwrap().ino(), number);
+        append(&path, "2");
+        await_closed(&path);
+        assert_ne!(ino(&path), number);
+        assert_eq!(reader.metadata().unwrap().ino(), number);
+        drop(reader);
+        eventually("the number is back", PATIENCE, || ino(&path) == number);
+    }
+    let _reader = File::open(&path).unwrap();
+    fs::rename(&path, store.world.at("log.1")).unwrap();
+    assert_eq!(ino(&store.world.at("log.1")), number);
+}
+
+#[test]
+fn closing_a_duplicate_after_fstat_does_not_store_a_part() {
+    let [store, _] = Store::both(THROUGH);
+    let _local = store.mount();
+    let mut file = File::create(store.world.at("new")).unwrap();
+    file.write_all(b"part").unwrap();
+    file.metadata().unwrap();
+    drop(file.try_clone().unwrap());
+    assert_eq!(store.get("new"), None);
+    drop(file);
+    store.assert_has("new", "part");
+}
+
+#[test]
+fn fifos_and_sockets_connect_programs() {
+    for store in Store::all() {
+        let local = store.mount();
+        let at = |path: &str| store.world.at(path);
+        fs::create_dir(at("run")).unwrap();
+        let mknod = |path, kind| mknodat(CWD, at(path), kind, Mode::RWXU, 0);
+        mknod("run/fifo", FileType::Fifo).unwrap();
+        mknod("run/file", FileType::RegularFile).unwrap();
+        assert_eq!(
+            mknod("run/device", FileType::CharacterDevice),
+            Err(Errno::PERM)
+        );
+        let listener = UnixListener::bind(at("run/socket")).unwrap();
+        let client = UnixStream::connect(at("run/socket")).unwrap();
+        (&client).write_all(b"x").unwrap();
+        listener.accept().unwrap().0.read_exact(&mut [0]).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| fs::write(at("run/fifo"), "through").unwrap());
+            assert_eq!(fs::read(at("run/fifo")).unwrap(), b"through");
+        });
+        drop((listener, client));
+        store.assert_has("run/fifo", "");
+        fs::rename(at("run"), at("moved")).unwrap();
+        assert!(local.stop().unwrap().success());
+
+        let _local = store.mount();
+        let entries = fs::read_dir(at("moved")).unwrap();
+        let kinds: Vec<_> = entries
+            .map(|entry| entry.unwrap().file_type().unwrap())
+            .collect();
+        assert!(kinds[0].is_fifo() && kinds[1].is_file() && kinds[2].is_socket());
+        fs::remove_dir_all(at("moved")).unwrap();
+        assert_eq!(store.keys(), [""; 0]);
+    }
+}
