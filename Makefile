@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx model programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx pjdfstest model programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -109,14 +109,22 @@ soak: build
 field: build
 	python3 e2e/field/trial.py $(BIN)/forebay $(CASES)
 
-# Random operations on a file in mounts that can be written: make fsx OPS=1000000.
-OPS ?= 20000
+# Random operations on a file, shared among four mounts that can be written: make fsx OPS=1000000.
+OPS ?= 80000
 fsx: build $(CACHE)/tools/bin/fsx
 	PATH="$(CACHE)/tools/bin:$$PATH" OPS=$(OPS) \
 	$(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --exact writing::random_operations_on_a_file_find_no_wrong_byte
 
 $(CACHE)/tools/bin/fsx:
 	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.3.2 fsx
+
+# The POSIX test suite in mounts that can be written. Needs root.
+pjdfstest: build $(CACHE)/tools/bin/pjdfstest
+	PATH="$(CACHE)/tools/bin:$$PATH" \
+	$(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --nocapture posix::pjdfstest
+
+$(CACHE)/tools/bin/pjdfstest:
+	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.2.2 pjdfstest
 
 # Random calls on a mount and on a local directory, which must agree: make model RUNS=1000. make test runs a sample.
 RUNS ?= 200

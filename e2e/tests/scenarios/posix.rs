@@ -14,10 +14,11 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{Read, Write},
     os::unix::{
-        fs::{DirEntryExt, FileTypeExt, MetadataExt},
+        fs::{DirEntryExt, FileTypeExt, MetadataExt, PermissionsExt},
         net::{UnixListener, UnixStream},
     },
     path::Path,
+    process::Command,
     thread,
 };
 
@@ -226,5 +227,85 @@ fn fifos_and_sockets_connect_programs() {
         assert!(kinds[0].is_fifo() && kinds[1].is_file() && kinds[2].is_socket());
         fs::remove_dir_all(at("moved")).unwrap();
         assert_eq!(store.keys(), [""; 0]);
+    }
+}
+
+/// The users exist on every Debian system.
+const PJDFSTEST: &str = r#"
+[features]
+posix_fallocate = {}
+rename_ctime = {}
+utime_now = {}
+utimensat = {}
+[settings]
+naptime = 0.002
+allow_remount = false
+expected_failures = []
+[dummy_auth]
+entries = [["nobody", "nogroup"], ["daemon", "daemon"]]
+"#;
+
+/// Cases of other system calls that create a hard link.
+const LINKING: [&str; 4] = [
+    "rename::preserve_metadata::",
+    "rename::to_multiply_linked::",
+    "unlink::update_ctime_success::",
+    "unlink::unchanged_ctime_failed::",
+];
+
+/// Whether a case of pjdfstest needs a hard link or a device, which no under store can hold.
+fn needs_link_or_device(case: &str) -> bool {
+    case.starts_with("link::")
+        || LINKING.iter().any(|name| case.starts_with(name))
+        || ["::block", "::char"]
+            .iter()
+            .any(|kind| case.ends_with(kind))
+}
+
+/// The POSIX test suite: `make pjdfstest`.
+#[test]
+#[ignore = "needs pjdfstest and root"]
+fn pjdfstest_passes_without_hard_links_and_devices() {
+    for store in Store::all() {
+        let dir = store.world.dir.path();
+        fs::set_permissions(dir, PermissionsExt::from_mode(0o755)).unwrap();
+        fs::write(dir.join("pjdfstest.toml"), PJDFSTEST).unwrap();
+        let local = store.mount_with(&["--allow-other"]);
+        let output = Command::new("pjdfstest")
+            .env("NO_COLOR", "1")
+            .env("RUST_BACKTRACE", "0")
+            .arg("--configuration-file")
+            .arg(dir.join("pjdfstest.toml"))
+            .arg("--path")
+            .arg(store.world.at(""))
+            .arg("--secondary-fs")
+            .arg(dir)
+            .output()
+            .unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        let (mut passed, mut skipped, mut excused, mut failed) = (0, 0, 0, Vec::new());
+        // These cases create a path of 4 KiB, and a key of S3 has at most 1 KiB.
+        let (is_bucket, mut too_long) = (!store.is_directory, 0);
+        let mut lines = text.lines().peekable();
+        while let Some(line) = lines.next() {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
+                [_, "ok"] => passed += 1,
+                [_, "skipped"] => skipped += 1,
+                [case, "FAILED"] if needs_link_or_device(case) => excused += 1,
+                [case, "FAILED"] if is_bucket && case.ends_with("::enametoolong_path") => {
+                    too_long += 1;
+                }
+                [case, "FAILED"] => failed.push(format!("{case}{}", lines.peek().unwrap_or(&""))),
+                _ => {}
+            }
+        }
+        println!(
+            "{store}: {passed} passed, {excused} need hard links or devices, {too_long} long keys, {skipped} skipped"
+        );
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(text.contains("Summary: "), "{store}: {text}{errors}");
+        assert!(failed.is_empty(), "{store}:\n{}", failed.join("\n"));
+        assert!(passed > 250, "{store}: {text}");
+        assert!(local.stop().unwrap().success());
     }
 }

@@ -8,7 +8,7 @@ use forebay_testkit::{
     process::Local,
     s3::{Backend, Query},
 };
-use std::{fs, path::PathBuf};
+use std::{fmt, fs, path::PathBuf};
 
 /// An under store, as those see it who do not use Forebay.
 pub(crate) struct Store {
@@ -16,6 +16,17 @@ pub(crate) struct Store {
     /// Otherwise a bucket.
     pub(crate) is_directory: bool,
     pub(crate) options: [&'static str; 4],
+}
+
+impl fmt::Display for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.is_directory {
+            "directory"
+        } else {
+            "bucket"
+        };
+        write!(f, "{kind}, {}", self.options[1])
+    }
 }
 
 impl Store {

@@ -541,8 +541,11 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     denied.lift();
 }
 
-/// Operations that fsx leaves out by default. Its other weights are 10.
+/// The weights are those of operations that fsx leaves out by default; its others are 10. Without the minimum size,
+/// fsx 0.3.2 calls `posix_fallocate` for 0 bytes once in 3.5 million operations, which fails on every file system.
 const FSX: &str = "
+[opsize]
+min = 1
 [weights]
 posix_fallocate = 1
 punch_hole = 1
@@ -557,23 +560,39 @@ fsync = 0.1
 #[ignore = "needs fsx"]
 fn random_operations_on_a_file_find_no_wrong_byte() {
     // fsx 0.3.2 never unmaps what it has read, so the time of a run grows with the square of its length.
-    const RUN: u64 = 5_000;
-    let operations: u64 = env::var("OPS").map_or(20_000, |text| text.parse().unwrap());
-    for store in Store::all() {
+    const RUN: u64 = 2_000;
+    let operations: u64 = env::var("OPS").map_or(80_000, |text| text.parse().unwrap());
+    let stores: Vec<_> = Store::all().collect();
+    let runs = operations.div_ceil(RUN * stores.len() as u64);
+    let test = |store: Store| {
         let local = store.mount();
         let path = store.world.at("file");
         let config = store.world.dir.path().join("fsx.toml");
         fs::write(&config, FSX).unwrap();
-        for _ in 0..operations.div_ceil(RUN) {
-            let status = Command::new("fsx")
+        for _ in 0..runs {
+            let seed: u32 = rand::random();
+            let output = Command::new("fsx")
                 .arg("-f")
                 .arg(&config)
-                .args(["-N", &RUN.to_string(), "-P"])
+                .args(["-S", &seed.to_string(), "-N", &RUN.to_string(), "-P"])
                 .args([store.world.dir.path(), &path])
-                .status();
-            assert!(status.unwrap().success());
+                .output()
+                .unwrap();
+            // The reason comes first, and then the last operations.
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let lines: Vec<_> = errors.lines().collect();
+            let (first, rest) = lines.split_at(lines.len().min(12));
+            let shown = [first, &rest[rest.len().saturating_sub(12)..]]
+                .concat()
+                .join("\n");
+            assert!(output.status.success(), "{store}, seed {seed}:\n{shown}");
         }
         store.assert_has("file", fs::read(&path).unwrap());
         assert!(local.stop().unwrap().success());
-    }
+    };
+    thread::scope(|scope| {
+        for store in stores {
+            scope.spawn(move || test(store));
+        }
+    });
 }
