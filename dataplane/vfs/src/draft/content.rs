@@ -216,17 +216,16 @@ impl Vfs {
     /// Copies the content if the cache has it as it is.
     async fn take_back(&self, draft: &Draft) -> Result<()> {
         let _alone = draft.turn.lock().await;
-        let _rest = draft.rest().await;
+        let (_rest, content) = draft.rest().await;
         if draft.record().0.adopted {
-            self.continue_in_copy(draft).await?;
+            self.continue_in_copy(draft, content).await?;
         }
         Ok(())
     }
 
-    /// Lets programs write to a copy, so that the present content stays as it is. To be called while nobody writes.
-    pub(super) async fn continue_in_copy(&self, draft: &Draft) -> Result<()> {
-        let (record, from) = draft.record();
-        let content = self.writer()?.create_draft(record.mount).await?;
+    /// Lets programs write to a copy, so that the content `from` stays as it is. To be called while nobody writes to it.
+    pub(super) async fn continue_in_copy(&self, draft: &Draft, from: Arc<File>) -> Result<()> {
+        let content = self.writer()?.create_draft(draft.record().0.mount).await?;
         let to = share(&content)?;
         self.with_room(&to, draft.attr().size, || {
             copy_file(from.clone(), to.clone())

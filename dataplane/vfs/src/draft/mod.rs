@@ -341,13 +341,15 @@ impl Draft {
         written.map_err(|error| failed("write", &error))
     }
 
-    /// Waits until nobody writes, and keeps others from writing to the present content.
-    async fn rest(&self) -> OwnedRwLockWriteGuard<()> {
+    /// Waits until nobody writes, and keeps others from writing to the present content, which it returns.
+    /// A truncation does not wait, but continues in another file.
+    async fn rest(&self) -> (OwnedRwLockWriteGuard<()>, Arc<File>) {
         loop {
             let writers = self.state.lock().writers.clone();
             let rest = writers.clone().write_owned().await;
-            if Arc::ptr_eq(&writers, &self.state.lock().writers) {
-                return rest;
+            let state = self.state.lock();
+            if Arc::ptr_eq(&writers, &state.writers) {
+                return (rest, state.content.clone());
             }
         }
     }

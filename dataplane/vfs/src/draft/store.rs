@@ -73,10 +73,17 @@ impl Vfs {
     pub async fn store_kept(&self, draft: &Draft) -> Result<()> {
         let _alone = draft.turn.lock().await;
         let kept = {
-            let _rest = draft.rest().await;
+            let (_rest, content) = draft.rest().await;
             let _keeping = draft.keeping.lock().await;
-            if draft.is_safe() {
-                self.continue_in_copy(draft).await?;
+            if !Arc::ptr_eq(&content, &draft.content()) {
+                // It was truncated meanwhile, and programs may be writing. The caller tries again.
+                return Ok(());
+            }
+            if draft
+                .kept()
+                .is_some_and(|(kept, _)| Arc::ptr_eq(&kept, &content))
+            {
+                self.continue_in_copy(draft, content).await?;
             }
             let mut state = draft.state.lock();
             state.record.maybe_stored = true;
