@@ -122,9 +122,9 @@ impl Entry {
         }
     }
 
-    /// Whether its name leads to its number.
-    fn is_shown(&self) -> bool {
-        self.writers > 0 || (self.claimed && self.since.elapsed() < CLAIMED)
+    /// Whether its name leads to its number, for a request that arrived at `asked`.
+    fn is_shown(&self, asked: Instant) -> bool {
+        self.writers > 0 || (self.claimed && asked.duration_since(self.since) < CLAIMED)
     }
 }
 
@@ -184,7 +184,7 @@ impl Table {
         }
         entry.content = Content::default();
         // Otherwise a program that was refused has not opened it yet.
-        if !entry.is_shown() {
+        if !entry.is_shown(Instant::now()) {
             self.linger(ino, Instant::now());
         }
     }
@@ -289,7 +289,7 @@ impl Drafts {
     ) -> Option<(Option<Place>, Content)> {
         let mut table = self.0.lock();
         let entry = table.get(ino)?;
-        if !writes && entry.opens == 0 && !entry.is_shown() {
+        if !writes && entry.opens == 0 && !entry.is_shown(Instant::now()) {
             return None;
         }
         table.reopen(ino);
@@ -374,14 +374,19 @@ impl Drafts {
     }
 
     /// The number that a name leads to, and what is written there. `file`: where it leads according to the masters.
+    /// `asked`: when the request arrived. A claim must not expire while the masters answer, since the kernel retries only once.
     pub(super) fn lookup(
         &self,
         dir: Ino,
         name: &Name,
         file: Option<Ino>,
+        asked: Instant,
     ) -> Option<(Ino, Content)> {
         let mut table = self.0.lock();
-        let mut shown = table.files.iter_mut().filter(|(_, entry)| entry.is_shown());
+        let mut shown = table
+            .files
+            .iter_mut()
+            .filter(|(_, entry)| entry.is_shown(asked));
         let (ino, entry) = shown.find(|(_, entry)| {
             entry.is_at(dir, name) || (entry.place.is_none() && Some(entry.file()) == file)
         })?;
@@ -468,7 +473,13 @@ mod tests {
         let drafts = Drafts::default();
         let name = |text: &'static str| Name::new(text).unwrap();
         let (a, b) = (name("a"), name("b"));
-        let find = |name, file| Some(drafts.lookup(Ino(1), name, Some(Ino(file)))?.0);
+        let find = |name, file| {
+            Some(
+                drafts
+                    .lookup(Ino(1), name, Some(Ino(file)), Instant::now())?
+                    .0,
+            )
+        };
         assert!(find(&a, 7).is_none());
         drafts.claim(Ino(7));
         assert!(find(&b, 8).is_none());
@@ -491,6 +502,19 @@ mod tests {
         drafts.close(number, true, request);
         drafts.claim(Ino(7));
         assert_eq!(find(&a, 7), Some(number));
+    }
+
+    #[test]
+    fn a_claim_holds_for_a_lookup_that_waits_for_the_masters() {
+        let (drafts, name) = (Drafts::default(), Name::new("a").unwrap());
+        let now = Instant::now();
+        let claimed = now.checked_sub(5 * CLAIMED).unwrap();
+        drafts.claim(Ino(7));
+        for entry in drafts.0.lock().files.values_mut() {
+            entry.since = claimed;
+        }
+        let find = |asked| drafts.lookup(Ino(1), &name, Some(Ino(7)), asked);
+        assert!(find(claimed + CLAIMED / 2).is_some() && find(now).is_none());
     }
 
     #[test]

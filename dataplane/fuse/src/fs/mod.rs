@@ -45,7 +45,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 use touched::Touched;
 use usage::LastUsage;
@@ -183,13 +183,13 @@ impl<B: Backing> Fs<B> {
 
     /// A name in a directory.
     pub async fn lookup(&self, parent: Ino, name: &[u8]) -> Result<Leased<Option<Attr>>> {
-        let name = name_of(name)?;
+        let (name, asked) = (name_of(name)?, Instant::now());
         let parent = self.root.cluster_ino(self.namespace(), parent).await?;
-        if let Some(attr) = self.written(parent.value, &name, None) {
+        if let Some(attr) = self.written(parent.value, &name, None, asked) {
             return Ok(now(attr));
         }
         let found = self.vfs.lookup(parent.value, &name).await?;
-        if let Some(attr) = self.written(parent.value, &name, found.value) {
+        if let Some(attr) = self.written(parent.value, &name, found.value, asked) {
             return Ok(now(attr));
         }
         if self.writable && found.value.is_none() {
@@ -210,11 +210,20 @@ impl<B: Backing> Fs<B> {
     }
 
     /// The attributes of a name if it leads to a file that is written. `found`: where it leads according to the masters.
-    pub fn written(&self, dir: Ino, name: &Name, found: Option<Attr>) -> Option<Attr> {
+    /// `asked`: when the request arrived.
+    pub fn written(
+        &self,
+        dir: Ino,
+        name: &Name,
+        found: Option<Attr>,
+        asked: Instant,
+    ) -> Option<Attr> {
         if !self.writable {
             return None;
         }
-        let (ino, content) = self.drafts.lookup(dir, name, found.map(|attr| attr.ino))?;
+        let (ino, content) = self
+            .drafts
+            .lookup(dir, name, found.map(|attr| attr.ino), asked)?;
         match content.get() {
             Some(draft) => Some(drafts::shown(ino, draft)),
             None => found.map(|attr| Attr { ino, ..attr }),

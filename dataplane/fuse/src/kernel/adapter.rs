@@ -484,8 +484,12 @@ impl Filesystem for Adapter {
                         }
                         if fs.is_writable()
                             && let Ok(name) = Name::new(row.name.to_vec())
-                            && let Some(written) =
-                                fs.written(listing.directory.ino, &name, row.attr.copied())
+                            && let Some(written) = fs.written(
+                                listing.directory.ino,
+                                &name,
+                                row.attr.copied(),
+                                Instant::now(),
+                            )
                         {
                             attr = stat(&written, owner);
                         }
