@@ -109,8 +109,8 @@ soak: build
 field: build
 	python3 e2e/field/trial.py $(BIN)/forebay $(CASES)
 
-# Random operations on a file, shared among four mounts that can be written: make fsx OPS=1000000.
-OPS ?= 80000
+# Random operations on a file, shared among five mounts that can be written: make fsx OPS=1000000.
+OPS ?= 100000
 fsx: build $(CACHE)/tools/bin/fsx
 	PATH="$(CACHE)/tools/bin:$$PATH" OPS=$(OPS) \
 	$(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --exact writing::random_operations_on_a_file_find_no_wrong_byte

@@ -8,6 +8,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "host",
         "write_back",
         "unsent",
+        "scratch",
         "certificates",
     ]
     .map(|n| format!("proto/forebay/v1/{n}.proto"));

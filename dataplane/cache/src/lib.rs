@@ -22,6 +22,7 @@ mod index;
 mod maintenance;
 mod pending;
 mod policy;
+mod scratch;
 mod status;
 mod store;
 mod tenant;

@@ -202,7 +202,10 @@ async fn start(
         worker_socket: None,
         http: None,
         allow_other: plan.allow_other,
-        writable: plan.mounts.iter().any(MountSpec::is_writable),
+        writable: plan
+            .mounts
+            .iter()
+            .any(|mount| mount.is_writable() || mount.is_scratch()),
         passthrough: true,
         keep_cores_awake: true,
         tls: None,

@@ -5,7 +5,7 @@ use forebay_proto::{
     attr::{xattrs_from_wire, xattrs_to_wire},
     v1::DraftRow,
 };
-use forebay_types::{Attr, Details, Fingerprint, Ino, MountId, Name, Xattrs};
+use forebay_types::{Attr, Details, Fingerprint, Ino, MountId, Name, SCRATCH_PREFIX, Xattrs};
 
 /// A file that programs of this node write, as another process continues with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +49,11 @@ impl From<DraftRecord> for DraftRow {
 }
 
 impl DraftRecord {
+    /// Whether its mount has no under store.
+    pub fn is_scratch(&self) -> bool {
+        self.key.starts_with(SCRATCH_PREFIX)
+    }
+
     /// The file under the name that it gets after a conflict. `None`: it has no name, or that would be too long.
     pub fn beside(&self) -> Option<DraftRecord> {
         let (parent, name) = self.place.as_ref()?;

@@ -13,7 +13,8 @@ use forebay_proto::{
     convert::{code_of, leader_of},
     v1::{
         admin_client::AdminClient, metadata_client::MetadataClient,
-        registry_client::RegistryClient, write_back_client::WriteBackClient,
+        registry_client::RegistryClient, scratch_client::ScratchClient,
+        write_back_client::WriteBackClient,
     },
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
@@ -239,6 +240,10 @@ impl Master {
 
     pub fn write_back(&self) -> WriteBackClient<Channel> {
         WriteBackClient::new(self.group.current().channel)
+    }
+
+    pub fn scratch(&self) -> ScratchClient<Channel> {
+        ScratchClient::new(self.group.current().channel)
     }
 
     pub fn admin(&self) -> AdminClient<Channel> {

@@ -3,7 +3,8 @@
 use crate::table::warmup::{WarmupEnd, WarmupSpec};
 use bytes::Bytes;
 use forebay_types::{
-    AccessPolicy, Details, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId, SigningKey,
+    AccessPolicy, Details, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId,
+    ScratchContent, SigningKey,
 };
 use serde::{Deserialize, Serialize};
 
@@ -141,6 +142,8 @@ pub enum Command {
     },
     /// Gives an inode that a comparison has found the details of the file that it continues.
     SetDetails { ino: Ino, details: Details },
+    /// Forgets contents of scratch files that their worker has deleted.
+    ForgetContents { contents: Vec<ScratchContent> },
 }
 
 impl Command {

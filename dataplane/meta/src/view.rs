@@ -24,7 +24,8 @@ use crate::{
 use bytes::Bytes;
 use forebay_kv::Read;
 use forebay_types::{
-    Attr, Details, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId, SessionId,
+    Attr, Details, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId, ScratchContent,
+    SessionId, WorkerId,
 };
 use std::{ops::ControlFlow, sync::Arc, sync::atomic::Ordering};
 
@@ -55,7 +56,7 @@ pub struct Placed {
 pub struct DirEntry {
     pub name: Name,
     pub attr: Attr,
-    /// What a worker needs to fetch the file; `None` for directories, and in scratch mounts.
+    /// What a worker needs to fetch the file; `None` for directories.
     pub file: Option<FileRef>,
 }
 
@@ -308,7 +309,7 @@ impl Meta {
             .transpose()
     }
 
-    /// `None` if there is no such file in an under store. Includes orphans.
+    /// `None` if there is no such file. Includes orphans.
     pub fn file_ref(&self, ino: Ino) -> Result<Option<FileRef>> {
         let Some(row) = self.row(ino)? else {
             return Ok(None);
@@ -322,6 +323,20 @@ impl Meta {
         Ok(parent
             .as_directory()
             .and_then(|directory| file.file_ref(ino, place, directory)))
+    }
+
+    /// Whether a file of a scratch mount has this content, or had it when the mount was removed.
+    pub fn has_content(&self, content: ScratchContent) -> Result<bool> {
+        Ok(self.kv.get(&schema::content(content))?.is_some())
+    }
+
+    /// Up to `limit` contents of scratch files that a worker must delete.
+    pub fn garbage(&self, worker: WorkerId, limit: usize) -> Result<Vec<ScratchContent>> {
+        let range = schema::garbage_on(worker);
+        let rows = self.kv.scan(range.start.as_slice()..range.end.as_slice());
+        rows.take(limit)
+            .map(|row| schema::content_of(&row?.0))
+            .collect()
     }
 
     /// Parent and name; `None` for the root, orphans and unknown inodes.

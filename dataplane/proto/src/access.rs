@@ -27,7 +27,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
             _ => false,
         },
         Principal::Worker { .. } => match service {
-            "Registry" | "Replication" => true,
+            "Registry" | "Replication" | "Scratch" => true,
             "WriteBack" => method == "Publish",
             "Metadata" => method == "ReportStale",
             "WorkerData" => method == "Read",
@@ -56,7 +56,7 @@ mod tests {
 
     /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
     /// hosts, O: the operator, -: everybody.
-    const TABLE: [(&str, &str); 19] = [
+    const TABLE: [(&str, &str); 20] = [
         ("/Admin/", "M O"),
         ("/Certificates/", "-"),
         ("/FuseHost/", ""),
@@ -69,6 +69,7 @@ mod tests {
         ("/Registry/Register", "W"),
         ("/Registry/Topology", "M W N"),
         ("/Replication/", "W"),
+        ("/Scratch/", "W"),
         ("/Unsent/", "M"),
         ("/WriteBack/Dirty", "M N"),
         ("/WriteBack/Publish", "W"),

@@ -188,6 +188,26 @@ impl From<v1::FileId> for FileId {
     }
 }
 
+impl From<types::ScratchContent> for v1::ScratchContent {
+    fn from(content: types::ScratchContent) -> v1::ScratchContent {
+        v1::ScratchContent {
+            worker: content.worker.0,
+            mount: content.mount.0,
+            id: content.id,
+        }
+    }
+}
+
+impl From<v1::ScratchContent> for types::ScratchContent {
+    fn from(content: v1::ScratchContent) -> types::ScratchContent {
+        types::ScratchContent {
+            worker: types::WorkerId(content.worker),
+            mount: MountId(content.mount),
+            id: content.id,
+        }
+    }
+}
+
 /// The same failure within a stream of answers.
 pub fn refusal(status: &Status) -> v1::Refusal {
     v1::Refusal {

@@ -24,3 +24,6 @@ pub const MAX_BATCH: usize = 1_024;
 
 /// Largest `CallBatch`, in bytes.
 pub const MAX_BATCH_BYTES: u32 = 1 << 20;
+
+/// Most contents in the lists of a `CollectRequest`, and most garbage that the masters look up for one.
+pub const MAX_COLLECTED: usize = 4_096;

@@ -24,18 +24,20 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
         parent: parent.0,
         name: name.into_bytes(),
     };
-    let publish = |file, content: Fingerprint, mtime_ns, details: Details| {
-        WireOp::Publish(v1::PublishRequest {
-            file: Some(file),
-            content: Some(content.into()),
-            mtime_ns,
-            serial: details.serial.map(|serial| serial.0),
-            atime_ns: details.atime_ns,
-            ctime_ns: details.ctime_ns,
-            special: v1::Special::from(details.special).into(),
-            xattrs: xattrs_to_wire(&details.xattrs),
-        })
-    };
+    let publish =
+        |file, content: Fingerprint, mtime_ns, details: Details, replaces: Option<Fingerprint>| {
+            WireOp::Publish(v1::PublishRequest {
+                file: Some(file),
+                content: Some(content.into()),
+                mtime_ns,
+                serial: details.serial.map(|serial| serial.0),
+                atime_ns: details.atime_ns,
+                ctime_ns: details.ctime_ns,
+                special: v1::Special::from(details.special).into(),
+                xattrs: xattrs_to_wire(&details.xattrs),
+                replaces: replaces.map(Into::into),
+            })
+        };
     let op = match op {
         Op::Create {
             parent,
@@ -81,6 +83,7 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
             content,
             mtime_ns,
             Details::default(),
+            None,
         ),
         Op::Publish {
             parent,
@@ -89,7 +92,14 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
             content,
             mtime_ns,
             details,
-        } => publish(create(parent, name, access), content, mtime_ns, details),
+            replaces,
+        } => publish(
+            create(parent, name, access),
+            content,
+            mtime_ns,
+            details,
+            replaces,
+        ),
     };
     let request = v1::RequestId {
         session: request.session.0,
@@ -186,7 +196,10 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
             };
             let file = publish.file.ok_or_else(|| invalid("file"))?;
             let content = publish.content.ok_or_else(|| invalid("fingerprint"))?;
-            if content.size > MAX_FILE_SIZE || content.etag.len() > Fingerprint::MAX_ETAG {
+            let is_impossible = |f: &v1::Fingerprint| {
+                f.size > MAX_FILE_SIZE || f.etag.len() > Fingerprint::MAX_ETAG
+            };
+            if is_impossible(&content) || publish.replaces.as_ref().is_some_and(is_impossible) {
                 return Err(status(
                     Code::InvalidArgument,
                     "no under store has a file with such a size or etag",
@@ -199,6 +212,7 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
                 content: content.into(),
                 mtime_ns: publish.mtime_ns,
                 details,
+                replaces: publish.replaces.map(Into::into),
             }
         }
     };
@@ -284,6 +298,7 @@ mod tests {
                     special: Some(Special::Fifo),
                     xattrs,
                 },
+                replaces: Some(Fingerprint::default()),
             },
         ];
         let request = RequestId {

@@ -1,6 +1,6 @@
 //! What names the bytes of a file, here and in the under store.
 
-use crate::{ContentVersion, Ino, MountId};
+use crate::{ContentVersion, Ino, MountId, SCRATCH_PREFIX, ScratchContent};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -45,7 +45,8 @@ pub struct FileRef {
     pub id: FileId,
     /// The under store that has them.
     pub mount: MountId,
-    /// The key within that under store: relative to the mount's URI, without a leading `/`.
+    /// The key within that under store: relative to the mount's URI, without a leading `/`. In a scratch mount,
+    /// [`SCRATCH_PREFIX`].
     pub key: Bytes,
     /// What the under store must still say of the key (`fingerprint.size` is the file's size).
     pub fingerprint: Fingerprint,
@@ -81,6 +82,12 @@ impl FileRef {
     /// Whether it says where the bytes can be fetched from.
     pub fn is_located(&self) -> bool {
         !self.key.is_empty()
+    }
+
+    /// Where a file of a scratch mount is, unless it is empty.
+    pub fn scratch_content(&self) -> Option<ScratchContent> {
+        let is_scratch = self.key.starts_with(SCRATCH_PREFIX);
+        is_scratch.then(|| ScratchContent::of(&self.fingerprint))?
     }
 
     /// Bytes of content.

@@ -37,7 +37,7 @@ pub enum Op {
     SetAttr { ino: Ino, set: SetAttr },
     /// [`Op::Publish`] without details, as journals of earlier versions have it.
     FormerPublish(Ino, Name, Access, Fingerprint, i64),
-    /// Creates or replaces a file in an under store, where the client has put its content before.
+    /// Creates or replaces a file. The under store has its content already; in a scratch mount, a worker.
     Publish {
         parent: Ino,
         name: Name,
@@ -47,6 +47,9 @@ pub enum Op {
         /// When it was written, nanoseconds since the Unix epoch.
         mtime_ns: i64,
         details: Details,
+        /// What must have the name in a scratch mount, or the operation fails with `AlreadyExists`. An under store has
+        /// compared that itself.
+        replaces: Option<Fingerprint>,
     },
     /// Sets or removes an extended attribute of an inode.
     SetXattr { ino: Ino, change: XattrChange },

@@ -133,6 +133,14 @@ impl Engine {
         owner: u64,
         file_ref: &FileRef,
     ) -> Result<LocalFile> {
+        if let Some(content) = self.own_scratch(file_ref) {
+            let file = self.open_scratch(content, file_ref.size()).await?;
+            let lease = self
+                .leases
+                .insert(LeasedFile::new(None, file_ref.clone(), owner, None));
+            let whole = true;
+            return Ok(LocalFile { lease, file, whole });
+        }
         let original = self.cached_original(file_ref);
         let file_ref = original.as_ref().unwrap_or(file_ref);
         let is_new = is_single_page(file_ref) && !self.store.contains(file_ref.id);
@@ -181,7 +189,7 @@ impl Engine {
         }
         let lease = self
             .leases
-            .insert(LeasedFile::new(lease, file_ref.clone(), owner, fill));
+            .insert(LeasedFile::new(Some(lease), file_ref.clone(), owner, fill));
         Ok(LocalFile {
             lease,
             file: descriptor,
@@ -221,7 +229,10 @@ impl Engine {
         let Some(leased) = self.leases.get(owner, lease) else {
             return Err(Error::new(Code::NotFound, format!("no lease {}", lease.0)));
         };
-        leased.fill(&self.filler).ensure(range, Access::LOCAL).await
+        match leased.fill(&self.filler) {
+            Some(fill) => fill.ensure(range, Access::LOCAL).await,
+            None => Ok(Ensured::Present),
+        }
     }
 
     /// Reads bytes, bypassing the cache.
@@ -249,6 +260,11 @@ impl Engine {
     }
 
     async fn fetch(self: Arc<Self>, file: Arc<FileRef>, range: Range<u64>) -> Result<Bytes> {
+        if let Some(content) = self.own_scratch(&file) {
+            return self
+                .part(&self.open_scratch(content, file.size()).await?, range)
+                .await;
+        }
         let length = (range.end - range.start) as usize;
         let mut fetch = self
             .sources
@@ -351,9 +367,9 @@ impl Engine {
     /// Caches files that will probably be read soon. What readers wait for goes first, and files beyond
     /// the limit are left out.
     pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>) {
-        let files = files
-            .into_iter()
-            .filter(|file| self.cached_original(file).is_none());
+        let files = files.into_iter().filter(|file| {
+            self.cached_original(file).is_none() && self.own_scratch(file).is_none()
+        });
         let admitted =
             files.map_while(|file| Some((file, self.ahead.clone().try_acquire_owned().ok()?)));
         let (small, large): (Vec<_>, Vec<_>) = admitted.partition(|(file, _)| is_single_page(file));
@@ -389,6 +405,13 @@ impl Engine {
         bandwidth: u64,
     ) -> Result<Loaded> {
         let (bytes, file_ref) = (file_ref.size(), Arc::new(file_ref));
+        if self.own_scratch(&file_ref).is_some() {
+            let cached_before = true;
+            return Ok(Loaded {
+                bytes,
+                cached_before,
+            });
+        }
         let lease = self
             .lease(&file_ref)
             .await

@@ -25,7 +25,8 @@ const MAX_EVENTS: usize = 1024;
 
 /// A file that a reader has open.
 pub(crate) struct LeasedFile {
-    lease: Lease,
+    /// `None` for the content of a scratch file, which is whole and is never evicted.
+    lease: Option<Lease>,
     file_ref: Arc<FileRef>,
     owner: u64,
     fill: OnceLock<FillHandle>,
@@ -33,7 +34,7 @@ pub(crate) struct LeasedFile {
 
 impl LeasedFile {
     pub(crate) fn new(
-        lease: Lease,
+        lease: Option<Lease>,
         file_ref: FileRef,
         owner: u64,
         fill: Option<FillHandle>,
@@ -47,9 +48,9 @@ impl LeasedFile {
     }
 
     /// The fill of the file; joined on first use, which never happens for a complete file.
-    pub(crate) fn fill(&self, filler: &Arc<Filler>) -> &FillHandle {
-        self.fill
-            .get_or_init(|| filler.join(self.lease.file(), &self.file_ref))
+    pub(crate) fn fill(&self, filler: &Arc<Filler>) -> Option<&FillHandle> {
+        let file = self.lease.as_ref()?.file();
+        Some(self.fill.get_or_init(|| filler.join(file, &self.file_ref)))
     }
 }
 
@@ -171,7 +172,8 @@ impl Leases {
             let all = self.shards[index].lock().held(index);
             // Without the shard's lock: the file's own lock may be held during a disk call.
             for (lease, held) in all {
-                let event = if !held.lease.file().is_served() {
+                let Some(cached) = &held.lease else { continue };
+                let event = if !cached.file().is_served() {
                     LeaseEvent::Revoked(lease)
                 } else if files.contains(&held.file_ref.id) {
                     LeaseEvent::Recalled(lease)
@@ -190,7 +192,7 @@ impl Leases {
     pub(crate) fn files(&self) -> HashMap<FileId, Arc<CachedFile>> {
         let shards = self.shards.iter().enumerate();
         let held = shards.flat_map(|(index, shard)| shard.lock().held(index));
-        held.map(|(_, held)| (held.file_ref.id, held.lease.file().clone()))
+        held.filter_map(|(_, held)| Some((held.file_ref.id, held.lease.as_ref()?.file().clone())))
             .collect()
     }
 

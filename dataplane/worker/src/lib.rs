@@ -39,6 +39,7 @@ use registration::{
     reporter::{Reporter, report_stale},
 };
 use reload::Reload;
+use scratch::Collector;
 use source::{Sources, mounted_store::opener};
 use std::{
     path::{Path, PathBuf},
@@ -63,6 +64,7 @@ pub mod metrics;
 mod pending;
 pub mod registration;
 mod reload;
+mod scratch;
 pub mod source;
 mod upload;
 
@@ -161,6 +163,7 @@ impl Worker {
             Registration::new(master.clone(), reporter)
                 .start(shutdown)
                 .await?;
+            shutdown.spawn(Collector::new(engine.clone(), master.clone()).run());
             let recovery = Recovery {
                 engine: engine.clone(),
                 master,

@@ -26,6 +26,7 @@ mod programs;
 mod quorum;
 mod quota;
 mod reading;
+mod scratch;
 mod store;
 mod store_faults;
 mod streaming;

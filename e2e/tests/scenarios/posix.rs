@@ -266,7 +266,7 @@ fn needs_link_or_device(case: &str) -> bool {
 #[test]
 #[ignore = "needs pjdfstest and root"]
 fn pjdfstest_passes_without_hard_links_and_devices() {
-    for store in Store::all() {
+    for store in Store::with_scratch() {
         let dir = store.world.dir.path();
         fs::set_permissions(dir, PermissionsExt::from_mode(0o755)).unwrap();
         fs::write(dir.join("pjdfstest.toml"), PJDFSTEST).unwrap();
@@ -285,7 +285,7 @@ fn pjdfstest_passes_without_hard_links_and_devices() {
         let text = String::from_utf8_lossy(&output.stdout);
         let (mut passed, mut skipped, mut excused, mut failed) = (0, 0, 0, Vec::new());
         // These cases create a path of 4 KiB, and a key of S3 has at most 1 KiB.
-        let (is_bucket, mut too_long) = (!store.is_directory, 0);
+        let (is_bucket, mut too_long) = (!store.is_directory && !store.is_scratch(), 0);
         let mut lines = text.lines().peekable();
         while let Some(line) = lines.next() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -4,10 +4,10 @@ use crate::store::Store;
 use std::{fs, path::Path, process::Command};
 use walkdir::WalkDir;
 
-/// Runs a script in both modes on both stores. Afterwards the store must have every file that the mount shows.
+/// Runs a script in both modes on both stores, and in scratch. Afterwards the store must have every file that the mount shows.
 fn run(interpreter: &[&str], script: &str) {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    for store in Store::all() {
+    for store in Store::with_scratch() {
         let local = store.mount();
         let (mount, disk) = (store.world.mount_point(), tempfile::tempdir().unwrap());
         let status = Command::new(interpreter[0])
@@ -24,6 +24,7 @@ fn run(interpreter: &[&str], script: &str) {
             .map(|file| (fs::read(file.path()).unwrap(), file.into_path()))
             .collect();
         assert!(local.stop().unwrap().success() && !files.is_empty());
+        let _again = store.is_scratch().then(|| store.mount());
         for (bytes, path) in files {
             store.assert_has(path.strip_prefix(&mount).unwrap().to_str().unwrap(), bytes);
         }

@@ -1,4 +1,4 @@
-//! A bucket or a directory that is mounted for writing.
+//! A bucket, a directory or a scratch mount that is mounted for writing.
 
 use crate::{
     world::{BUCKET, World, eventually},
@@ -10,6 +10,9 @@ use forebay_testkit::{
 };
 use std::{fmt, fs, path::PathBuf};
 
+/// A scratch mount has no option for its mode.
+const SCRATCH: [&str; 4] = ["--option", "sync=never", "--option", "sync=never"];
+
 /// An under store, as those see it who do not use Forebay.
 pub(crate) struct Store {
     pub(crate) world: World,
@@ -20,6 +23,9 @@ pub(crate) struct Store {
 
 impl fmt::Display for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_scratch() {
+            return f.write_str("scratch");
+        }
         let kind = if self.is_directory {
             "directory"
         } else {
@@ -34,6 +40,24 @@ impl Store {
     pub(crate) fn all() -> impl Iterator<Item = Store> {
         let modes = [THROUGH, BACK].into_iter();
         modes.flat_map(Store::both)
+    }
+
+    /// The same, and a scratch mount.
+    pub(crate) fn with_scratch() -> impl Iterator<Item = Store> {
+        Store::all().chain([Store::scratch()])
+    }
+
+    /// It has no under store, so its files can only be seen while it is mounted.
+    pub(crate) fn scratch() -> Store {
+        Store {
+            world: World::new(),
+            is_directory: false,
+            options: SCRATCH,
+        }
+    }
+
+    pub(crate) fn is_scratch(&self) -> bool {
+        self.options == SCRATCH
     }
 
     pub(crate) fn both(options: [&'static str; 4]) -> [Store; 2] {
@@ -58,6 +82,9 @@ impl Store {
 
     /// With further arguments.
     pub(crate) fn mount_with(&self, more: &[&str]) -> Local {
+        if self.is_scratch() {
+            return self.world.local_of_files("1GiB", more, &["scratch:"]);
+        }
         let options = [&self.options, more].concat();
         if self.is_directory {
             let uri = format!("file://{}", self.path("").display());
@@ -68,6 +95,9 @@ impl Store {
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<Vec<u8>> {
+        if self.is_scratch() {
+            return fs::read(self.world.at(key)).ok();
+        }
         if self.is_directory {
             return fs::read(self.path(key)).ok();
         }

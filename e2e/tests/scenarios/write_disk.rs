@@ -176,3 +176,46 @@ fn what_was_synced_survives_a_power_cut() {
         ["_SUCCESS", "closed", "model", "open", "replaced"]
     );
 }
+
+#[test]
+fn what_was_synced_in_scratch_survives_a_power_cut() {
+    let store = Store::scratch();
+    let (world, dir) = (&store.world, store.world.dir.path());
+    let [image, after] = ["image", "after"].map(|name| dir.join(name));
+    // Only the cache: the journal of the masters would flush their disk with each change.
+    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("cache")) else {
+        return;
+    };
+    let mount = || world.local_of_files("64MiB", &[], &["scratch:"]);
+    let mut local = mount();
+    let bytes = noise(1, 1 << 20);
+    let mut file = File::create(world.at("appended")).unwrap();
+    file.write_all(&bytes[1..]).unwrap();
+    file.sync_all().unwrap();
+    // A new content without `fsync`, which replaces a synced one.
+    file.write_all_at(&bytes, 0).unwrap();
+    drop(file);
+    let mut file = File::create(world.at("synced")).unwrap();
+    file.write_all(&bytes).unwrap();
+    file.sync_all().unwrap();
+    fs::write(world.at("synced later"), &bytes).unwrap();
+    crate::writing::await_closed(&world.at("synced later"));
+    File::open(world.at("synced later"))
+        .unwrap()
+        .sync_all()
+        .unwrap();
+    fs::write(world.at("closed"), &bytes).unwrap();
+    local.process.kill();
+    run(Command::new("cp").args([&image, &after])).unwrap();
+    drop((file, local, disk));
+
+    let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
+    let _local = mount();
+    for name in ["appended", "synced", "synced later"] {
+        store.assert_has(name, &bytes);
+    }
+    assert!(
+        fs::read(world.at("closed")).is_err(),
+        "it had not reached the disk"
+    );
+}

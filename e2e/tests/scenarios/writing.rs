@@ -561,8 +561,8 @@ fsync = 0.1
 fn random_operations_on_a_file_find_no_wrong_byte() {
     // fsx 0.3.2 never unmaps what it has read, so the time of a run grows with the square of its length.
     const RUN: u64 = 2_000;
-    let operations: u64 = env::var("OPS").map_or(80_000, |text| text.parse().unwrap());
-    let stores: Vec<_> = Store::all().collect();
+    let operations: u64 = env::var("OPS").map_or(100_000, |text| text.parse().unwrap());
+    let stores: Vec<_> = Store::with_scratch().collect();
     let runs = operations.div_ceil(RUN * stores.len() as u64);
     let test = |store: Store| {
         let local = store.mount();

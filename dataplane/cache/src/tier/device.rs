@@ -2,8 +2,8 @@
 //!
 //! Layout: `tier.id` (the identity, locked while a store uses the tier), `files/<2
 //! hex>/<inode>.<version>`, spread over 256 directories by the low byte of the inode,
-//! `pending/<number>` and `pending/<number>.record` for what an under store does not have yet, and
-//! `unsent/` for what no under store would take.
+//! `pending/<number>` and `pending/<number>.record` for what an under store does not have yet,
+//! `unsent/` for what no under store would take, and `scratch/` for the contents of scratch files.
 
 use crate::{
     pending::Pending,

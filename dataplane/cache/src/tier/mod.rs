@@ -2,6 +2,7 @@
 
 use crate::{
     Error, TierConfig, TierStatus, account::Accounts, maintenance::signal::Signal, policy::Policy,
+    scratch,
 };
 use admission::Capacity;
 use device::{Device, Fault};
@@ -72,6 +73,8 @@ pub(crate) struct Tier {
     pending: Mutex<HashMap<u64, u64>>,
     /// The sum of these sizes.
     pending_bytes: AtomicU64,
+    /// Bytes of the contents of scratch files.
+    scratch_bytes: AtomicU64,
     pub(crate) policy: Mutex<Box<dyn Policy>>,
     /// Shared by all tiers.
     pub(crate) accounts: Arc<Accounts>,
@@ -122,6 +125,7 @@ impl Tier {
             removed_bytes: AtomicU64::new(0),
             pending: Mutex::default(),
             pending_bytes: AtomicU64::new(0),
+            scratch_bytes: scratch::total_bytes(&config.dir).into(),
             policy: Mutex::new(policy),
             accounts,
             signal,
@@ -188,6 +192,8 @@ impl Tier {
 
     pub(crate) fn replace_device(&self, device: Device) {
         *self.device.write() = Arc::new(device);
+        self.scratch_bytes
+            .store(scratch::total_bytes(&self.dir), Release);
     }
 
     /// Handles an I/O error and converts it for the caller: a full disk lowers the limit, a broken
@@ -301,15 +307,40 @@ impl Tier {
         }
     }
 
+    /// Counts a content of a scratch file. Returns `false` if such contents would take more than three quarters of the
+    /// quota, apart from `replaces` bytes. The rest is for files that are read.
+    pub(crate) fn count_scratch(&self, bytes: u64, replaces: u64) -> bool {
+        let most = (self.quota.load(Relaxed) / 4 * 3).saturating_add(replaces);
+        let add = |total: u64| total.checked_add(bytes).filter(|total| *total <= most);
+        let is_counted = self
+            .scratch_bytes
+            .fetch_update(AcqRel, Acquire, add)
+            .is_ok();
+        if self.watermarks.is_high(self.usage()) {
+            self.signal.raise();
+        }
+        is_counted
+    }
+
+    /// The size of a sparse file on its disk may have changed since it was counted.
+    pub(crate) fn uncount_scratch(&self, bytes: u64) {
+        let subtract = |total: u64| Some(total.saturating_sub(bytes));
+        let _ = self.scratch_bytes.fetch_update(AcqRel, Acquire, subtract);
+    }
+
+    pub(crate) fn scratch_bytes(&self) -> u64 {
+        self.scratch_bytes.load(Acquire)
+    }
+
     /// Whether anybody has a file open, with or without a lease. Always `false` on file systems
     /// without leases.
     pub(crate) fn is_read(&self, id: FileId) -> bool {
         matches!(self.device().claim(id), Ok(None))
     }
 
-    /// Bytes of cached pages, of deleted files, and of those that wait for their under store.
+    /// Bytes of cached pages, of deleted files, of files that wait for their under store, and of scratch files.
     fn held(&self) -> u64 {
-        let waiting = self.pending_bytes.load(Acquire);
+        let waiting = self.pending_bytes.load(Acquire) + self.scratch_bytes();
         self.used.load(Acquire) + self.removed_bytes.load(Acquire) + waiting
     }
 

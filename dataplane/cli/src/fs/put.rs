@@ -40,10 +40,11 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
     let worker = homes
         .first()
         .ok_or_else(|| entry.failure("the cluster has no worker"))?;
+    let replaces = entry.found.map(|_| file.fingerprint);
     let to = LocalUpload {
         mount: file.mount.0,
         key: file.key,
-        replaces: entry.found.map(|_| file.fingerprint.into()),
+        replaces: replaces.clone().map(Into::into),
         is_streamed: false,
     };
 
@@ -68,6 +69,7 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
         content: stored.into_inner().into(),
         mtime_ns: Timestamp::now().as_nanosecond() as i64,
         details: Details::default(),
+        replaces,
     };
     editor.apply(&entry, publish).await
 }

@@ -139,8 +139,14 @@ impl DraftLog {
             let earlier = open(Role::Earlier)?.filter(|earlier| id(earlier) != id(&content));
             Draft::resume_kept(record, content, earlier, is_durable, since_ns)
         } else {
-            // Whatever it was, the under store may lack it.
-            Draft::resume(record, content, counts.writers.min(1))
+            // Whatever it was, the under store may lack it. The content of a scratch file is replaced before it changes.
+            let is_published = record.is_scratch() && !record.maybe_stored;
+            let changes = if is_published {
+                0
+            } else {
+                counts.writers.min(1)
+            };
+            Draft::resume(record, content, changes)
         };
         draft.set_closed(counts.pending && counts.writers <= 1);
         let mut rows = self.rows.lock();
@@ -257,8 +263,9 @@ fn encode(ino: Ino, counts: Counts, record: DraftRecord) -> DraftRow {
         writers: counts.writers,
         last: counts.last,
         renamed: counts.renamed,
-        // The cache may have it as soon as nobody writes to it.
-        adopted: record.adopted || counts.writers == 0 || counts.pending,
+        // The cache may have it as soon as nobody writes to it. A scratch file may be published at any time.
+        adopted: record.adopted || counts.writers == 0 || counts.pending || record.is_scratch(),
+        maybe_stored: record.maybe_stored || (record.is_scratch() && !record.adopted),
         pending: counts.pending,
         ..record.into()
     }

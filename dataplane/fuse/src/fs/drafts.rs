@@ -79,6 +79,8 @@ struct Entry {
     /// which knows both.
     file: Ino,
     place: Option<Place>,
+    /// `place` is that of a scratch file when it was closed. It may have been renamed since, and kept its number.
+    may_have_moved: bool,
     content: Content,
     /// How often it is open …
     opens: u64,
@@ -100,6 +102,7 @@ impl Entry {
         Entry {
             file,
             place: None,
+            may_have_moved: false,
             content,
             opens: 0,
             writers: 0,
@@ -181,6 +184,7 @@ impl Table {
         }
         if let Some(draft) = entry.content.get() {
             (entry.file, entry.place) = (draft.ino(), draft.place());
+            entry.may_have_moved = draft.is_scratch();
         }
         entry.content = Content::default();
         // Otherwise a program that was refused has not opened it yet.
@@ -201,12 +205,20 @@ impl Drafts {
         let mut table = self.0.lock();
         let lingers = |entry: &Entry| entry.opens > 0 || entry.since.elapsed() < LINGERS;
         table.files.retain(|_, entry| lingers(entry));
-        let mut files = table.files.iter().chain(&table.closed);
-        let known = files.find_map(|(ino, entry)| (entry.file() == file).then_some(*ino));
-        let ino = known.unwrap_or_else(|| table.add(Entry::new(file, Content::default())));
-        table.reopen(ino);
-        if let Some(entry) = table.files.get_mut(&ino) {
-            (entry.claimed, entry.since) = (true, Instant::now());
+        let files = table.files.iter().chain(&table.closed);
+        let known: Vec<_> = files.filter(|(_, entry)| entry.file() == file).collect();
+        // A scratch file keeps its number when another node renames it, so an open draft may have a former name.
+        let may_be_elsewhere =
+            |entry: &Entry| entry.content.get().is_some_and(|draft| draft.is_scratch());
+        let needs_another = known.iter().all(|(_, entry)| may_be_elsewhere(entry));
+        let mut inos: Vec<_> = known.into_iter().map(|(ino, _)| *ino).collect();
+        inos.extend(needs_another.then(|| table.add(Entry::new(file, Content::default()))));
+        let now = Instant::now();
+        for ino in inos {
+            table.reopen(ino);
+            if let Some(entry) = table.files.get_mut(&ino) {
+                (entry.claimed, entry.since) = (true, now);
+            }
         }
     }
 
@@ -305,7 +317,18 @@ impl Drafts {
                 draft.set_closed(false);
             }
         }
-        Some((entry.place.clone(), entry.content.clone()))
+        let opened = (entry.place.clone(), entry.content.clone());
+        if let Some(draft) = opened.1.get().filter(|draft| writes && draft.is_scratch()) {
+            // It has not moved, so the other number of its claim is not needed.
+            let spares = table
+                .files
+                .values_mut()
+                .filter(|other| other.opens == 0 && other.file == draft.ino());
+            for spare in spares {
+                spare.claimed = false;
+            }
+        }
+        Some(opened)
     }
 
     /// How often a file is open.
@@ -383,14 +406,24 @@ impl Drafts {
         asked: Instant,
     ) -> Option<(Ino, Content)> {
         let mut table = self.0.lock();
-        let mut shown = table
+        // An open file comes first, then a claim whose name is known, so that all writers get the same number.
+        let rank = |entry: &Entry| {
+            let is_unnamed =
+                (entry.place.is_none() || entry.may_have_moved) && !entry.content.initialized();
+            let is_found = if is_unnamed {
+                Some(entry.file) == file
+            } else {
+                entry.is_at(dir, name)
+            };
+            is_found.then_some((entry.opens > 0, !is_unnamed))
+        };
+        let shown = table
             .files
             .iter_mut()
             .filter(|(_, entry)| entry.is_shown(asked));
-        let (ino, entry) = shown.find(|(_, entry)| {
-            entry.is_at(dir, name) || (entry.place.is_none() && Some(entry.file()) == file)
-        })?;
-        entry.place = Some((dir, name.clone()));
+        let found = shown.filter_map(|(ino, entry)| Some((rank(entry)?, ino, entry)));
+        let (_, ino, entry) = found.max_by_key(|(rank, ..)| *rank)?;
+        (entry.place, entry.may_have_moved) = (Some((dir, name.clone())), false);
         Some((*ino, entry.content.clone()))
     }
 

@@ -242,6 +242,16 @@ impl<B: Backing> Fs<B> {
     /// Waits until what was written to a file is safe, as its mount wants it. With `is_durable`, it survives a power cut.
     pub async fn save(&self, ino: Ino, is_durable: bool) -> Result<()> {
         if !is_draft(ino) {
+            // A descriptor for reading syncs what another one has written.
+            if is_durable && let Some(inode) = self.resume(ino).await? {
+                match self.vfs.sync_scratch(inode.file()).await {
+                    // `Stale`: it was removed or replaced.
+                    Err(error) if error.code != Code::Stale => {
+                        return Err(Failure::from(error).of_saving());
+                    }
+                    _ => {}
+                }
+            }
             return Ok(());
         }
         let lost = || {
@@ -265,7 +275,12 @@ impl<B: Backing> Fs<B> {
             return Ok(());
         }
         self.store_predecessors(draft).await?;
-        Ok(self.vfs.write_through(draft).await?)
+        self.vfs.write_through(draft).await?;
+        if is_durable && draft.is_scratch() && draft.place().is_some() {
+            let file = self.namespace().file_ref(draft.ino(), true).await?;
+            self.vfs.sync_scratch(&file).await?;
+        }
+        Ok(())
     }
 
     /// Closes a file that is written.
@@ -278,7 +293,8 @@ impl<B: Backing> Fs<B> {
         } = self.drafts.counts(ino);
         let has_other_writers = writers > u64::from(writes) + u64::from(pending);
         // Half of what another program is writing must not replace a whole file.
-        let is_left_to_others = |draft: &Draft| has_other_writers && (!writes || draft.is_kept());
+        let is_left_to_others =
+            |draft: &Draft| has_other_writers && (!writes || draft.is_kept() || draft.is_scratch());
         if let Some(draft) = self
             .drafts
             .get(ino)

@@ -285,6 +285,9 @@ impl Sync {
         state: &DirState,
         replaced: bool,
     ) -> Result<()> {
+        if self.context.mounts.policy(state.mount).is_none() {
+            return Ok(());
+        }
         let compared = async {
             let compared = self.names.compare(Key::Inode(ino), Join::fresh());
             compared

@@ -12,7 +12,7 @@ use crate::{
 use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
 use forebay_types::{
-    Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name,
+    Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name, SCRATCH_PREFIX,
 };
 use std::{
     sync::{Arc, OnceLock},
@@ -251,13 +251,23 @@ impl Namespace {
         }
         let state = self.meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
         let none = || Error::new(Code::ReadOnly, "the directory only leads to mounts");
+        let mount = state.mount.ok_or_else(none)?;
+        let is_scratch = self
+            .meta
+            .mount(mount)
+            .is_some_and(|mount| mount.spec.is_scratch());
+        let prefix = if is_scratch {
+            SCRATCH_PREFIX
+        } else {
+            &state.prefix
+        };
         Ok(FileRef::new(
             FileId {
                 ino: Ino(0),
                 version: ContentVersion(0),
             },
-            state.mount.ok_or_else(none)?,
-            [&state.prefix, name.as_bytes()].concat().into(),
+            mount,
+            [prefix, name.as_bytes()].concat().into(),
             Fingerprint::default(),
         ))
     }
@@ -280,11 +290,7 @@ impl Namespace {
             Some(FileKind::Directory) => {
                 Error::new(Code::IsDirectory, format!("inode {ino} is a directory"))
             }
-            Some(FileKind::File) => {
-                let text = format!("inode {ino} is in a scratch mount, which holds no file data");
-                Error::new(Code::Unsupported, text)
-            }
-            None => unknown(ino),
+            Some(FileKind::File) | None => unknown(ino),
         })
     }
 }

@@ -10,6 +10,7 @@ mod listing;
 pub(crate) mod metadata;
 pub(crate) mod raft;
 pub(crate) mod registry;
+mod scratch;
 pub(crate) mod server;
 pub(crate) mod write_back;
 

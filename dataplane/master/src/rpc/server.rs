@@ -2,12 +2,14 @@
 
 use super::{
     admin::AdminService, hello::HelloService, leader_hint, metadata::MetadataService,
-    raft::RaftService, registry::RegistryService, write_back::WriteBackService,
+    raft::RaftService, registry::RegistryService, scratch::ScratchService,
+    write_back::WriteBackService,
 };
 use crate::{leader::leadership::Leadership, raft::transport::MAX_MESSAGE};
 use forebay_proto::v1::{
     admin_server::AdminServer, metadata_server::MetadataServer, raft_server::RaftServer,
-    registry_server::RegistryServer, write_back_server::WriteBackServer,
+    registry_server::RegistryServer, scratch_server::ScratchServer,
+    write_back_server::WriteBackServer,
 };
 use forebay_rpc::Server;
 use forebay_service::Shutdown;
@@ -34,6 +36,12 @@ pub(crate) fn serve(
         proposer: admin.proposer.clone(),
         metrics: admin.metrics.clone(),
     };
+    let scratch = ScratchService {
+        authorizer: admin.authorizer.clone(),
+        leadership: leadership.clone(),
+        proposer: admin.proposer.clone(),
+        metrics: admin.metrics.clone(),
+    };
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
         .add_service(
             MetadataServer::new(metadata)
@@ -41,6 +49,7 @@ pub(crate) fn serve(
         )
         .add_service(RegistryServer::new(registry))
         .add_service(WriteBackServer::new(write_back))
+        .add_service(ScratchServer::new(scratch))
         .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }

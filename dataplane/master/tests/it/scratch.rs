@@ -112,7 +112,7 @@ async fn clients_change_a_scratch_mount_and_nothing_else() {
     let ufs = cluster.resolve("/ufs/d").await.unwrap().ino;
     assert_eq!(refused(create(Ino(ufs), "x")).await, Code::ReadOnly);
     assert_eq!(refused(mkdir(Ino::ROOT, "x")).await, Code::ReadOnly);
-    // There are no bytes to open, and nothing to compare with.
+    // An empty file has no content, and there is nothing to compare with.
     let ino = cluster.resolve("/s/000").await.unwrap().ino;
     let open = cluster
         .calls()
@@ -122,7 +122,7 @@ async fn clients_change_a_scratch_mount_and_nothing_else() {
             ..v1::OpenFileRequest::default()
         })
         .await;
-    assert_eq!(code_of(&open.unwrap_err()), Code::Unsupported);
+    assert_eq!(open.unwrap().fingerprint, Some(v1::Fingerprint::default()));
     assert_eq!(cluster.sync("/s").await.unwrap().removed, 0);
     assert_eq!(cluster.names("/s").await, ["000", "d"]);
     cluster.stop().await;

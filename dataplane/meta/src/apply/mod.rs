@@ -21,6 +21,7 @@ mod orphan;
 pub(crate) mod pin;
 mod policy;
 mod problem;
+mod scratch;
 mod session;
 mod tree;
 pub(crate) mod txn;
@@ -126,6 +127,7 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             changes,
             signing_key,
         } => Ok(policy::update(txn, changes, *signing_key)),
+        Command::ForgetContents { contents } => Ok(scratch::forget(txn, contents)),
         Command::SetDetails { ino, details } => {
             attributes::set_details(txn, inner(txn, *ino), details)
         }

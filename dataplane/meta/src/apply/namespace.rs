@@ -2,7 +2,7 @@
 
 use super::{
     attributes::{set_attr, set_xattr, shown_access},
-    changed, pin,
+    changed, pin, scratch,
     txn::{Fault, Txn, refused},
 };
 use crate::{
@@ -51,6 +51,7 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
                 content: content.clone(),
                 mtime_ns: *mtime_ns,
                 details: Details::default(),
+                replaces: None,
             };
             apply(txn, &publish)
         }
@@ -61,14 +62,18 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             content,
             mtime_ns,
             details,
+            replaces,
         } => {
             let dir = inner(txn, *parent);
-            let mount = stored(txn, dir)?.mount;
+            let owner = writable(txn, dir)?;
             let row = InodeRow {
                 access: Some(*access),
-                ..InodeRow::file(place(dir, name), *mtime_ns, mount, content)
+                ..InodeRow::file(place(dir, name), *mtime_ns, owner.mount, content)
             };
             let row = row.with_extension(|extension| extension.details = details.clone());
+            if owner.is_scratch() {
+                scratch::admit(txn, (dir, name), &row, replaces.as_ref())?;
+            }
             publish(txn, (dir, name), row)
         }
     }
@@ -207,16 +212,14 @@ fn rename(
     let origin = Origin::Own;
     txn.put_edge(to.0, to.1, Edge { origin, ..moved });
     let place = Some(place(to.0, to.1));
+    let row = row.with_extension(|extension| extension.details.ctime_ns = Some(txn.now_ns()));
     txn.put_inode(moved.ino, InodeRow { place, ..row });
     for ((dir, name), change) in [(from, -1), (to, i32::from(replaced.is_none()))] {
         txn.count_name(dir, moved.kind, change)?;
         txn.invalidate_entry(dir, name);
         txn.touch(dir)?;
     }
-    if moved.kind == FileKind::Directory {
-        // A listing contains the parent.
-        txn.invalidate_inode(moved.ino);
-    }
+    txn.invalidate_inode(moved.ino);
     Ok(Reply::Done)
 }
 
@@ -308,9 +311,10 @@ fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result
     Ok(Reply::Attr(attr))
 }
 
-/// A client has put content under a key of an under store. The content of an inode never changes, so the name gets a new
+/// A client has stored the content of a file. The content of an inode never changes, so the name gets a new
 /// inode.
 fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Reply, Fault> {
+    let is_scratch = scratch::is_scratch(txn, &row);
     let present = txn.edge(dir, name)?;
     let (mut ino, mut is_same_file) = (None, false);
     if let Some(edge) = present {
@@ -338,7 +342,9 @@ fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Re
     if !is_same_file {
         txn.touch(dir)?;
     }
-    changed::record(txn, dir, name);
+    if !is_scratch {
+        changed::record(txn, dir, name);
+    }
     Ok(Reply::Attr(txn.known_inode(ino)?.attr(ino)))
 }
 
@@ -356,8 +362,14 @@ fn put_content(
         // Some clients know the file only by its number, and never look its name up again.
         txn.invalidate_inode(replaced.ino);
     }
+    scratch::added(txn, &row);
+    let origin = if scratch::is_scratch(txn, &row) {
+        Origin::Own
+    } else {
+        Origin::Store
+    };
     txn.add_inode(ino, row);
-    let (kind, origin) = (FileKind::File, Origin::Store);
+    let kind = FileKind::File;
     txn.put_edge(dir, name, Edge { ino, kind, origin });
     Ok(ino)
 }
@@ -428,7 +440,7 @@ fn stored(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
     if !owner.is_scratch() {
         return Ok(owner);
     }
-    let reason = "a scratch mount holds no file data";
+    let reason = "a scratch mount has no under store";
     refused(Code::Unsupported, reason)
 }
 

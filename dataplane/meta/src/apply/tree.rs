@@ -5,7 +5,7 @@
 //! replaced by a new one ([`Txn::replant`]).
 
 use super::{
-    pin,
+    pin, scratch,
     txn::{Fault, Txn, refused},
 };
 use crate::{
@@ -99,6 +99,7 @@ impl Txn<'_> {
     /// The edge of the inode must be deleted already.
     pub(crate) fn orphan(&mut self, ino: Ino) -> Result<()> {
         let old = self.known_inode(ino)?;
+        scratch::removed(self, ino, &old);
         let mut row = InodeRow::clone(&*old);
         if let Some(place) = &mut row.place {
             place.gone = true;

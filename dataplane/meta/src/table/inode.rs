@@ -6,7 +6,7 @@ use bytes::Bytes;
 use forebay_kv::Read;
 use forebay_types::{
     Access, Attr, ContentVersion, Details, FileId, FileKind, FileRef, Fingerprint, Ino, MountId,
-    MountSpec, Name,
+    MountSpec, Name, SCRATCH_PREFIX,
 };
 use quick_cache::{
     Weighter,
@@ -65,7 +65,7 @@ pub(crate) enum Body {
     Directory(Directory),
 }
 
-/// A file of an under store.
+/// A file. In a scratch mount, its etag names its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct File {
     pub(crate) size: u64,
@@ -286,17 +286,18 @@ impl File {
 
     /// `parent` is the directory that the file is or was in.
     pub(crate) fn file_ref(&self, ino: Ino, place: &Place, parent: &Directory) -> Option<FileRef> {
-        let prefix = parent.owner.as_ref()?.prefix.as_ref()?;
-        let mut key = Vec::with_capacity(prefix.len() + place.name.as_bytes().len());
-        key.extend_from_slice(prefix);
-        key.extend_from_slice(place.name.as_bytes());
+        let key = match &parent.owner.as_ref()?.prefix {
+            Some(prefix) => [prefix, place.name.as_bytes()].concat().into(),
+            // It stays the same when the file is renamed.
+            None => Bytes::from_static(SCRATCH_PREFIX),
+        };
         Some(FileRef::new(
             FileId {
                 ino,
                 version: self.version,
             },
             self.mount,
-            key.into(),
+            key,
             self.fingerprint(),
         ))
     }

@@ -3,7 +3,7 @@
 
 use crate::error::{Error, Result};
 use bytes::Bytes;
-use forebay_types::{Ino, MountId, Name, SessionId};
+use forebay_types::{Ino, MountId, Name, ScratchContent, SessionId, WorkerId};
 use serde::{Serialize, de::DeserializeOwned};
 use std::ops::Range;
 
@@ -30,6 +30,8 @@ const KEPT: u8 = 0x1d;
 const CHANGED: u8 = 0x1e;
 const POLICY: u8 = 0x1f;
 const NODE_POLICY: u8 = 0x20;
+const CONTENT: u8 = 0x21;
+const GARBAGE: u8 = 0x22;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -150,6 +152,36 @@ pub(crate) fn warmups() -> Range<Vec<u8>> {
 pub(crate) fn warmup_of(key: &[u8]) -> Result<String> {
     let name = String::from_utf8(key.get(1..).unwrap_or_default().to_vec());
     name.map_err(|error| Error::Damaged(format!("key of a warm-up: {error}")))
+}
+
+/// A content of a scratch mount that a file has.
+pub(crate) fn content(content: ScratchContent) -> Vec<u8> {
+    content_key(CONTENT, content)
+}
+
+/// A content that a file had, until its worker has deleted it.
+pub(crate) fn garbage(content: ScratchContent) -> Vec<u8> {
+    content_key(GARBAGE, content)
+}
+
+pub(crate) fn garbage_on(worker: WorkerId) -> Range<Vec<u8>> {
+    let start = tagged(GARBAGE, worker.0, 0);
+    start.clone()..successor(start)
+}
+
+pub(crate) fn content_of(key: &[u8]) -> Result<ScratchContent> {
+    Ok(ScratchContent {
+        worker: WorkerId(number(key, 1)?),
+        mount: MountId(number(key, TAGGED)? as u32),
+        id: number(key, TAGGED + 8)?,
+    })
+}
+
+fn content_key(tag: u8, content: ScratchContent) -> Vec<u8> {
+    let mut key = tagged(tag, content.worker.0, 16);
+    key.extend_from_slice(&u64::from(content.mount.0).to_be_bytes());
+    key.extend_from_slice(&content.id.to_be_bytes());
+    key
 }
 
 pub(crate) fn pin(ino: Ino) -> Vec<u8> {

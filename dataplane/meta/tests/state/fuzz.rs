@@ -113,6 +113,7 @@ fn journal() -> Vec<Proposal> {
             content,
             mtime_ns: 1,
             details: Details::default(),
+            replaces: None,
         }),
         Command::Op(Op::SetXattr {
             ino: Ino(8),

@@ -4,7 +4,8 @@ use crate::support::*;
 use forebay_kv::Read;
 use forebay_meta::{Command, Entry, Meta, Outcome, Proposal, Reply};
 use forebay_types::{
-    Access, Attr, Code, FileKind, Ino, MountSpec, Op, RequestId, SessionId, SetAttr,
+    Access, Attr, Code, Details, FileKind, Ino, MountSpec, Op, RequestId, ScratchContent,
+    SessionId, SetAttr, WorkerId,
 };
 
 const ACCESS: Access = Access {
@@ -330,4 +331,60 @@ fn a_removed_directory_was_empty_also_within_one_batch() {
     );
     let edges = world.kv.scan(&[0x11]..&[0x12]).count();
     assert_eq!(edges, 1, "only /s");
+}
+
+#[test]
+fn a_content_is_garbage_once_its_file_is_replaced_or_removed() {
+    let mut world = World::scratch();
+    let (s, mount) = (world.ino("/s"), world.origin("/s").0.unwrap());
+    let worker = WorkerId(9);
+    let [one, two, three] = [1, 2, 3].map(|id| ScratchContent { worker, mount, id });
+    let publish = |text, content: ScratchContent, replaces: Option<ScratchContent>| {
+        Command::Op(Op::Publish {
+            parent: s,
+            name: name(text),
+            access: ACCESS,
+            content: content.fingerprint(5),
+            mtime_ns: 1,
+            details: Details::default(),
+            replaces: replaces.map(|content| content.fingerprint(5)),
+        })
+    };
+    let first = made(world.apply(publish("a", one, None))).ino;
+    for conflict in [
+        publish("a", two, None),
+        publish("a", two, Some(three)),
+        publish("b", two, Some(one)),
+    ] {
+        assert_eq!(code(&world.apply(conflict)), Code::AlreadyExists);
+    }
+    let foreign = ScratchContent {
+        mount: forebay_types::MountId(1),
+        ..two
+    };
+    assert_eq!(
+        code(&world.apply(publish("b", foreign, None))),
+        Code::InvalidArgument
+    );
+    let file = world.meta.file_ref(first).unwrap().unwrap();
+    assert_eq!(file.scratch_content(), Some(one));
+    world.apply(rename(s, "a", s, "b"));
+    assert_eq!(world.meta.file_ref(first).unwrap(), Some(file));
+
+    let state = |world: &World| {
+        let known = [one, two, three].map(|content| world.meta.has_content(content).unwrap());
+        (known, world.meta.garbage(worker, 9).unwrap())
+    };
+    assert_eq!(state(&world), ([true, false, false], vec![]));
+    made(world.apply(publish("b", two, Some(one))));
+    made(world.apply(publish("c", three, None)));
+    world.apply(rename(s, "c", s, "b"));
+    assert_eq!(state(&world), ([false, false, true], vec![one, two]));
+    assert!(world.meta.garbage(WorkerId(8), 9).unwrap().is_empty());
+    world.apply(Command::ForgetContents {
+        contents: vec![one, two],
+    });
+    world.apply(remove(s, "b"));
+    assert_eq!(state(&world), ([false; 3], vec![three]));
+    assert_eq!(without_times(usages(&world.meta)), recount(&world.meta));
 }

@@ -46,6 +46,7 @@ fn publish_with(parent: Ino, text: &str, stored: &str, details: Details) -> Comm
         content: content(stored),
         mtime_ns: 77,
         details,
+        replaces: None,
     })
 }
 
@@ -280,7 +281,7 @@ fn attributes_can_be_set_and_files_need_content() {
     assert_eq!(code(&world.apply(Command::Op(create))), Code::Unsupported);
     let mut scratch = World::scratch();
     let published = scratch.apply(publish(scratch.ino("/s"), "x", "1"));
-    assert_eq!(code(&published), Code::Unsupported);
+    assert_eq!(code(&published), Code::InvalidArgument);
     let published = scratch.apply(publish(Ino::ROOT, "x", "1"));
     assert_eq!(code(&published), Code::ReadOnly);
 }

@@ -136,7 +136,8 @@ impl Vfs {
 
     /// Cuts the content, or extends it with zeros.
     pub async fn resize(&self, draft: &Draft, size: u64) -> Result<()> {
-        if size == 0 && draft.is_kept() {
+        let record = draft.record().0;
+        if size == 0 && (draft.is_kept() || (record.is_scratch() && record.adopted)) {
             return self.empty(draft).await;
         }
         let change = self.begin_change(draft).await?;

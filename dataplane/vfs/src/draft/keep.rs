@@ -68,7 +68,7 @@ impl Vfs {
     /// Has the cache keep what was written, if the mount has `write=back`. With `is_durable`, it survives a power cut.
     /// `false`: [`Vfs::write_through`] has to follow.
     pub async fn keep_changes(&self, draft: &Draft, is_durable: bool) -> Result<bool> {
-        if draft.is_changed() && self.keep_draft(draft, is_durable).await {
+        if draft.is_changed() && !draft.is_scratch() && self.keep_draft(draft, is_durable).await {
             return draft.check().map(|()| true);
         }
         Ok(false)

@@ -7,6 +7,7 @@ mod attributes;
 mod content;
 mod keep;
 mod names;
+mod scratch;
 mod store;
 mod streaming;
 
@@ -16,7 +17,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, LocalWorker, Result};
-use forebay_types::{Attr, Code, FileRef, Fingerprint, Ino, MountId, Name, NameError, Xattrs};
+use forebay_types::{Attr, Code, FileRef, Ino, MountId, Name, NameError, Xattrs};
 use std::{
     fs::File,
     io,
@@ -92,7 +93,7 @@ impl Draft {
         place: Place,
         changes: u64,
     ) -> Draft {
-        let is_new = file.fingerprint == Fingerprint::default();
+        let is_new = file.id.ino == Ino(0);
         let record = DraftRecord {
             mount: file.mount,
             attr,
@@ -228,6 +229,11 @@ impl Draft {
     /// The extended attributes.
     pub fn xattrs(&self) -> Xattrs {
         self.state.lock().record.xattrs.clone()
+    }
+
+    /// Whether its mount has no under store.
+    pub fn is_scratch(&self) -> bool {
+        self.state.lock().record.is_scratch()
     }
 
     /// Its name, unless it was removed.
@@ -373,15 +379,32 @@ impl Draft {
         (attr.mtime_ns, attr.ctime_ns) = (now, now);
     }
 
+    /// Continues under the name of `beside`, because another program has changed the file. `record` follows.
+    fn set_conflict(&self, record: &mut DraftRecord, beside: DraftRecord) {
+        let (key, name) = (
+            beside.key.escape_ascii(),
+            beside.place.as_ref().map(|(_, name)| name.to_string()),
+        );
+        tracing::warn!(%key, name, "another program has changed a file while it was written here: both versions are kept");
+        let own = &mut self.state.lock().record;
+        (own.place, own.key, own.conflict) = (beside.place.clone(), beside.key.clone(), true);
+        *record = beside;
+    }
+
     /// Fails if what was written is not under its name.
     fn check(&self) -> Result<()> {
         let state = self.state.lock();
         if !state.record.conflict {
             return Ok(());
         }
+        let name = state
+            .record
+            .place
+            .as_ref()
+            .map(|(_, name)| name.to_string());
         let text = format!(
-            "another program has changed the file in the under store: what was written here is in {}",
-            state.record.key.escape_ascii()
+            "another program has changed the file: what was written here is in '{}'",
+            name.unwrap_or_default()
         );
         Err(Error::new(Code::Stale, text))
     }

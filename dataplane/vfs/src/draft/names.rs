@@ -36,10 +36,15 @@ impl Vfs {
             self.retract(draft).await?;
         }
         let mut removed = Ok(());
-        if draft.is_none_or(|draft| draft.state.lock().record.stored.is_some()) {
+        let record = draft.map(|draft| draft.record().0);
+        let is_known = record.as_ref().is_none_or(|record| record.stored.is_some());
+        if is_known || record.is_some_and(|record| record.is_scratch() && record.maybe_stored) {
             let name = name.clone();
             let remove = self.namespace().apply(Op::Remove { parent, name });
-            removed = remove.await.map(drop);
+            removed = match remove.await {
+                Err(error) if error.code == Code::NotFound && !is_known => Ok(()),
+                removed => removed.map(drop),
+            };
         }
         let is_gone = match &removed {
             Ok(()) => true,
@@ -118,10 +123,16 @@ impl Vfs {
         if let Some(replaced) = replaced {
             self.set_removed(replaced).await;
         }
-        let (Some(draft), Some(attr)) = (draft, renamed) else {
+        let (Some(draft), place) = (draft, (to.0, to.1.clone())) else {
             return Ok(());
         };
-        self.settle(draft, (to.0, to.1.clone()), attr.ino).await
+        if let Some(attr) = renamed {
+            return self.settle(draft, place, attr.ino).await;
+        }
+        // In a scratch mount, the inode and its content stay.
+        let record = &mut draft.state.lock().record;
+        (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
+        Ok(())
     }
 
     /// Renames a file of which the under store has nothing yet: it gets the new name only. To be called in the turns of both
@@ -201,7 +212,8 @@ impl Vfs {
             start = prefix.len();
             let is_below = |draft: &Arc<Draft>| {
                 let record = draft.record().0;
-                record.mount == mount && record.key.starts_with(&prefix)
+                // The directories of a scratch mount keep their inodes.
+                !record.is_scratch() && record.mount == mount && record.key.starts_with(&prefix)
             };
             below = open.into_iter().filter(is_below).collect();
         }

@@ -4,7 +4,7 @@ use super::{Draft, State, Streaming, attributes::changed_between, now_ns};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
-use forebay_types::{Access, Code, Ino, Op};
+use forebay_types::{Access, Code, Fingerprint, Ino, Op};
 use std::{fs::File, sync::Arc};
 
 /// How often an upload reports attributes that a program has set meanwhile.
@@ -19,6 +19,7 @@ impl Vfs {
                 state.streaming = Streaming::Off;
                 StreamEvent::Aborted
             } else if state.record.place.is_some()
+                && !state.record.is_scratch()
                 && let Some(range) = state.streaming.announce()
             {
                 let (mount, key) = (state.record.mount, state.record.key.clone());
@@ -100,18 +101,62 @@ impl Vfs {
     async fn store_now(&self, draft: &Draft, written: Arc<File>, changes: u64) -> Result<()> {
         let (mut record, _) = draft.record();
         let started_ns = now_ns();
-        let DraftRecord {
-            mount,
-            attr,
-            place,
-            key,
-            stored,
-            conflict,
-            ..
-        } = record.clone();
-        let Some((parent, mut name)) = place.filter(|_| draft.is_changed()) else {
+        if !draft.is_changed() {
             return draft.check();
+        }
+        let ino = if record.is_scratch() {
+            self.publish_scratch(draft, &mut record, written, changes)
+                .await?
+        } else {
+            let content = self.upload(draft, &mut record, written).await?;
+            {
+                let mut state = draft.state.lock();
+                (state.record.stored, state.uploaded_changes) = (Some(content.clone()), changes);
+            }
+            self.publish(&record, content, None).await?
         };
+        // Attributes that were set meanwhile follow before the draft counts as stored, so that later ones cannot overtake them.
+        for rounds_left in (0..CATCH_UPS).rev() {
+            let (missed, is_stored) = {
+                let mut state = draft.state.lock();
+                state.record.attr.ino = ino;
+                let before = std::mem::replace(&mut record, state.record.clone());
+                // Otherwise they come with the next content.
+                let is_last = state.changes == changes && record.place.is_some();
+                let missed = if is_last {
+                    changed_between(ino, &before, &record)
+                } else {
+                    Vec::new()
+                };
+                let is_stored = missed.is_empty() || rounds_left == 0;
+                if is_stored {
+                    state.stored_changes = changes;
+                    if let Some(kept) = &mut state.kept {
+                        kept.since_ns = started_ns;
+                    }
+                }
+                (missed, is_stored)
+            };
+            for op in missed {
+                self.namespace().apply(op).await?;
+            }
+            if is_stored {
+                break;
+            }
+        }
+        draft.check()
+    }
+
+    /// Uploads content, and returns what the under store has then. After a conflict, `record` has another name.
+    async fn upload(
+        &self,
+        draft: &Draft,
+        record: &mut DraftRecord,
+        written: Arc<File>,
+    ) -> Result<Fingerprint> {
+        let DraftRecord {
+            mount, key, stored, ..
+        } = record.clone();
         let is_streamed = {
             let mut state = draft.state.lock();
             Arc::ptr_eq(&state.content, &written) && state.streaming.finish()
@@ -147,24 +192,26 @@ impl Vfs {
                 state.record.stored = Some(content.clone());
             }
         }
-        let content = match first {
-            Err(error) if error.code == Code::Stale && !conflict => {
+        match first {
+            Err(error) if error.code == Code::Stale && !record.conflict => {
                 let beside = record.beside().ok_or(error)?;
                 let content = upload(&written, &beside.key, None).await?;
-                let (file, kept) = (key.escape_ascii(), beside.key.escape_ascii());
-                tracing::warn!(%file, %kept, "another program has changed a file in the under store while it was written here: both are kept");
-                name = beside.place.clone().map_or(name, |(_, name)| name);
-                record.conflict = true;
-                let record = &mut draft.state.lock().record;
-                (record.place, record.key, record.conflict) = (beside.place, beside.key, true);
-                content
+                draft.set_conflict(record, beside);
+                Ok(content)
             }
-            content => content?,
-        };
-        {
-            let mut state = draft.state.lock();
-            (state.record.stored, state.uploaded_changes) = (Some(content.clone()), changes);
+            content => content,
         }
+    }
+
+    /// Gives the name in `record` a content that is stored. Returns the new inode.
+    pub(super) async fn publish(
+        &self,
+        record: &DraftRecord,
+        content: Fingerprint,
+        replaces: Option<Fingerprint>,
+    ) -> Result<Ino> {
+        let removed = || Error::new(Code::Internal, "a removed file cannot be published");
+        let ((parent, name), attr) = (record.place.clone().ok_or_else(removed)?, &record.attr);
         let publish = Op::Publish {
             parent,
             name,
@@ -176,39 +223,10 @@ impl Vfs {
             content,
             mtime_ns: attr.mtime_ns,
             details: record.details(),
+            replaces,
         };
         let published = self.namespace().apply(publish).await?;
-        let ino = published.map_or(Ino(0), |attr| attr.ino);
-        // Attributes that were set meanwhile follow before the draft counts as stored, so that later ones cannot overtake them.
-        for rounds_left in (0..CATCH_UPS).rev() {
-            let (missed, is_stored) = {
-                let mut state = draft.state.lock();
-                state.record.attr.ino = ino;
-                let before = std::mem::replace(&mut record, state.record.clone());
-                // Otherwise they come with the next content.
-                let is_last = state.changes == changes && record.place.is_some();
-                let missed = if is_last {
-                    changed_between(ino, &before, &record)
-                } else {
-                    Vec::new()
-                };
-                let is_stored = missed.is_empty() || rounds_left == 0;
-                if is_stored {
-                    state.stored_changes = changes;
-                    if let Some(kept) = &mut state.kept {
-                        kept.since_ns = started_ns;
-                    }
-                }
-                (missed, is_stored)
-            };
-            for op in missed {
-                self.namespace().apply(op).await?;
-            }
-            if is_stored {
-                break;
-            }
-        }
-        draft.check()
+        Ok(published.map_or(Ino(0), |attr| attr.ino))
     }
 
     /// Notes that the under store may soon have `content`; returns that of an earlier upload without an answer.
@@ -245,7 +263,7 @@ impl Vfs {
     async fn adopt(&self, draft: &Draft, content: Arc<File>) {
         let ino = draft.ino();
         let is_empty = content.metadata().is_ok_and(|file| file.len() == 0);
-        if draft.place().is_none() || is_empty {
+        if draft.place().is_none() || is_empty || draft.is_scratch() {
             return;
         }
         let adopted = async {

@@ -6,6 +6,7 @@ use crate::{
     engine::{Engine, step},
     fill::{Access, FillHandle, Pattern},
     source::{Fetch, Reach, schedule::Urgency},
+    upload::unreadable,
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::Lease;
@@ -43,6 +44,8 @@ enum Origin {
     },
     /// A source directly: the cache cannot take the bytes.
     Source(Box<Fetch>),
+    /// The content of a scratch file that this worker holds.
+    Scratch(Result<Arc<File>>),
 }
 
 impl ReadStream {
@@ -61,15 +64,19 @@ impl ReadStream {
             reach,
             urgent: true,
         };
-        let origin = match engine.join_fill(&file_ref).await {
-            Ok((lease, file, fill)) => Origin::Cache {
-                fill,
-                file,
-                _lease: lease,
-            },
-            Err(error) => {
-                tracing::debug!(%error, "bypassing the cache");
-                past_the_cache(&engine, &file_ref, &range, reach)
+        let origin = if let Some(content) = engine.own_scratch(&file_ref) {
+            Origin::Scratch(engine.open_scratch(content, file_ref.size()).await)
+        } else {
+            match engine.join_fill(&file_ref).await {
+                Ok((lease, file, fill)) => Origin::Cache {
+                    fill,
+                    file,
+                    _lease: lease,
+                },
+                Err(error) => {
+                    tracing::debug!(%error, "bypassing the cache");
+                    past_the_cache(&engine, &file_ref, &range, reach)
+                }
             }
         };
         ReadStream {
@@ -90,6 +97,12 @@ impl ReadStream {
     async fn next(&mut self) -> Result<Option<Bytes>> {
         if self.range.is_empty() {
             return Ok(None);
+        }
+        if let Origin::Scratch(file) = &self.origin {
+            let piece = self.range.start..step(self.range.start, self.range.end, CHUNK);
+            self.range.start = piece.end;
+            let bytes = read(&self.engine.disk, &file.clone()?, piece).await;
+            return bytes.map(Some).map_err(|error| unreadable(&error));
         }
         if let Origin::Cache { fill, file, .. } = &self.origin {
             let chunk = if fill.file().is_whole() {

@@ -200,8 +200,7 @@ fn mounted_stores(
         let new = || Arc::new(MountedStore::new(*id, spec.clone(), open.clone()));
         (*id, kept.cloned().unwrap_or_else(new))
     };
-    let stores = table.iter().filter(|(_, spec)| !spec.is_scratch());
-    stores.map(row).collect()
+    table.iter().map(row).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Fetches bytes that the cache lacks: from the file's home workers, then from the under store.
+//! Fetches bytes that the cache lacks: from the file's home workers, then from the under store. A scratch file has
+//! one source, the worker that holds it.
 //!
 //! One [`Fetch`] serves fills and uncached reads alike. When a source fails, it continues with the
 //! next one at the same offset. Permits are separate for each kind of source: a request to another
@@ -28,7 +29,7 @@ use std::{
 };
 use tokio::{
     sync::{Notify, Semaphore, watch},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 pub mod limiter;
@@ -41,6 +42,10 @@ const MAX_HOMES: usize = 2;
 const PEER_SILENCE: Duration = Duration::from_secs(5);
 /// … and is avoided for this long.
 const PEER_PENALTY: Duration = Duration::from_secs(5);
+/// How long the holder of a scratch file is retried, which is enough for its restart, …
+const HOLDER_WAIT: Duration = Duration::from_secs(10);
+/// … and how often.
+const HOLDER_RETRY: Duration = Duration::from_millis(250);
 /// How long to wait for the mount of a file to appear in the topology.
 const MOUNT_WAIT: Duration = Duration::from_secs(3);
 /// Each kind of source gets one part in this many of the memory budget.
@@ -148,6 +153,7 @@ impl Sources {
             permit: None,
             current: None,
             failed: None,
+            deadline: None,
         }
     }
 
@@ -161,6 +167,15 @@ impl Sources {
     fn steps(&self, file: &FileRef, offset: u64, reach: Reach) -> VecDeque<Step> {
         let mut steps = VecDeque::new();
         let view = self.view();
+        if let Some(content) = file.scratch_content() {
+            let holder = view
+                .topology
+                .workers
+                .iter()
+                .find(|w| w.id == content.worker);
+            steps.extend(holder.map(|w| Step::Peer(w.id, w.address.clone())));
+            return steps;
+        }
         if reach == Reach::Peers && !file.is_isolated && view.topology.workers.len() > 1 {
             let homes = view.topology.homes(file.id, offset);
             let now = Instant::now();
@@ -266,6 +281,8 @@ pub struct Fetch {
     permit: Option<Permit>,
     current: Option<(Step, Pieces)>,
     failed: Option<Error>,
+    /// Until when the holder of a scratch file is retried.
+    deadline: Option<Instant>,
 }
 
 impl Fetch {
@@ -321,6 +338,7 @@ impl Fetch {
                     let left = self.range.end - self.range.start;
                     bytes.truncate(left.min(bytes.len() as u64) as usize);
                     self.range.start += bytes.len() as u64;
+                    self.deadline = None;
                     match step {
                         Step::Peer(..) => &self.sources.metrics.bytes_from_peers,
                         Step::Origin => &self.sources.metrics.bytes_from_ufs,
@@ -350,8 +368,20 @@ impl Fetch {
     /// Asks the next source, and waits for the head of its answer. [`Fetch::next`] does so when it has to.
     pub(crate) async fn open(&mut self) -> Result<()> {
         if self.steps.is_empty() {
-            let none = || Error::new(Code::Unavailable, "no source has the file");
-            return Err(self.failed.take().unwrap_or_else(none));
+            let none = || Error::new(Code::Unavailable, "no reachable source has the file");
+            let error = self.failed.take().unwrap_or_else(none);
+            let now = Instant::now();
+            let is_late = now >= *self.deadline.get_or_insert(now + HOLDER_WAIT);
+            if self.file.scratch_content().is_none() || !error.code.is_transient() || is_late {
+                return Err(error);
+            }
+            self.permit = None;
+            self.sources.suspect();
+            sleep(HOLDER_RETRY).await;
+            self.steps = self
+                .sources
+                .steps(&self.file, self.range.start, Reach::Peers);
+            return Ok(());
         }
         self.admit().await?;
         let Some(step) = self.steps.pop_front() else {

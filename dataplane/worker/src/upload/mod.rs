@@ -77,7 +77,7 @@ impl Engine {
     /// Creates a file without a name for content of a mount that clients can change.
     pub(crate) async fn create_draft(&self, mount: MountId) -> Result<File> {
         let mounted = self.written(mount).await?;
-        if !mounted.spec().is_writable() {
+        if !mounted.spec().is_writable() && !mounted.spec().is_scratch() {
             let path = &mounted.spec().path;
             let text = format!("{path} is mounted read-only: mount it with write=through");
             return Err(Error::new(Code::ReadOnly, text));
@@ -127,7 +127,11 @@ impl Engine {
     }
 
     async fn try_upload(&self, content: &Arc<File>, to: Upload) -> Result<Fingerprint> {
-        let store = &*self.written(to.mount).await?.store().await?;
+        let mounted = self.written(to.mount).await?;
+        if mounted.spec().is_scratch() {
+            return self.keep_scratch(content, &to).await;
+        }
+        let store = &*mounted.store().await?;
         let conflict = match self.replace(store, content, &to).await {
             Err(error) if error.code == Code::Stale => error,
             stored => return stored,

@@ -98,6 +98,7 @@ fn fuzz_calls_of_a_node() {
                 atime_ns: Some(i64::MIN),
                 ..Details::default()
             },
+            replaces: None,
         }),
         operation(Op::SetXattr {
             ino: parent,

@@ -4,6 +4,7 @@ mod crash_matrix;
 mod program;
 mod provisioned;
 mod replacement;
+mod scratch;
 mod write_back;
 mod writing;
 

@@ -45,7 +45,7 @@ impl Node {
         });
     }
 
-    fn signal_worker(&self, n: usize, signal: Signal) {
+    pub(super) fn signal_worker(&self, n: usize, signal: Signal) {
         let pid = self.worker(n).pid;
         kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
         if signal == Signal::KILL {
@@ -53,7 +53,7 @@ impl Node {
         }
     }
 
-    fn restart_worker(&self, n: usize) -> Running {
+    pub(super) fn restart_worker(&self, n: usize) -> Running {
         self.restart(self.worker(n))
     }
 

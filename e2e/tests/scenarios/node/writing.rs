@@ -93,7 +93,12 @@ pub(super) fn write_while_replaced(mut node: Node, at: &Path) {
     assert!(lines > 1000 && changes > 10);
     // Nothing is taken for open any more, and no conflict was seen.
     await_closed(&at.join("log"));
-    let log = String::from_utf8(stored(&node, "x/log")).unwrap();
+    // A scratch mount has no under store.
+    let log = node.object("log").unwrap_or_else(|| {
+        assert_eq!(node.world.server.stats().put, 0);
+        fs::read(at.join("log")).unwrap()
+    });
+    let log = String::from_utf8(log).unwrap();
     assert!(log.lines().eq((0..lines).map(|line| line.to_string())));
     assert_eq!(names(at), ["log"]);
     node.detach("1");

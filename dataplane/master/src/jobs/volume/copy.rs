@@ -210,6 +210,7 @@ impl Copier<'_> {
                 serial: None,
                 ..meta.details(attr.ino)?.unwrap_or_default()
             },
+            replaces: None,
         };
         let Attr { ino, version, .. } = created(&through.apply_own(publish).await?)?;
         Ok(Some([FileId { ino, version }, original.id]))

@@ -1,0 +1,90 @@
+//! The gRPC service that lets workers delete the contents of scratch files.
+
+use crate::{
+    access::{Authorizer, worker_of},
+    error::{Error, Result, blocking},
+    leader::leadership::Leadership,
+    metrics::Metrics,
+    raft::proposer::Proposer,
+};
+use forebay_meta::{Command, Meta};
+use forebay_proto::{
+    MAX_COLLECTED,
+    v1::{self, scratch_server::Scratch},
+};
+use forebay_types::{Code, ScratchContent, WorkerId};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+pub(crate) struct ScratchService {
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+impl ScratchService {
+    async fn answer(
+        &self,
+        node: Option<String>,
+        request: v1::CollectRequest,
+    ) -> Result<v1::CollectResponse> {
+        let term = self.leadership.confirmed_term().await?;
+        self.authorizer.admit_worker(node.as_deref())?;
+        let worker = WorkerId(request.worker);
+        let is_registered = |node: String| {
+            term.workers()
+                .of_node(&node)
+                .is_some_and(|known| known.id == worker.0)
+        };
+        if request.cluster != term.cluster || !node.is_none_or(is_registered) {
+            let text = format!("worker {worker} is not registered with this cluster");
+            return Err(Error::new(Code::Unavailable, text));
+        }
+        let read = |contents: Vec<v1::ScratchContent>| {
+            contents
+                .into_iter()
+                .take(MAX_COLLECTED)
+                .map(ScratchContent::from)
+        };
+        let contents: Vec<_> = read(request.deleted)
+            .filter(|content| content.worker == worker)
+            .collect();
+        // Its tiers may have contents of an earlier worker.
+        let held = read(request.held).collect();
+        if !contents.is_empty() {
+            self.proposer
+                .propose(Command::ForgetContents { contents })
+                .await?;
+        }
+        let meta = term.namespace.meta().clone();
+        blocking(move || check(&meta, worker, held)).await?
+    }
+}
+
+fn check(meta: &Meta, worker: WorkerId, held: Vec<ScratchContent>) -> Result<v1::CollectResponse> {
+    let (mut garbage, mut unknown) = (meta.garbage(worker, MAX_COLLECTED)?, Vec::new());
+    for content in held {
+        if meta.mount(content.mount).is_none() {
+            garbage.push(content);
+        } else if !meta.has_content(content)? {
+            unknown.push(content.into());
+        }
+    }
+    let garbage = garbage.into_iter().map(Into::into).collect();
+    Ok(v1::CollectResponse { garbage, unknown })
+}
+
+#[tonic::async_trait]
+impl Scratch for ScratchService {
+    async fn collect(
+        &self,
+        request: Request<v1::CollectRequest>,
+    ) -> std::result::Result<Response<v1::CollectResponse>, Status> {
+        self.metrics.call("Collect");
+        let node = worker_of(&request);
+        Ok(Response::new(
+            self.answer(node, request.into_inner()).await?,
+        ))
+    }
+}

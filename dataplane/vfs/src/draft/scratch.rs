@@ -1,0 +1,105 @@
+//! Publishes and syncs files of scratch mounts. The worker of this node keeps the very file that was written, and the
+//! masters detect conflicts.
+
+use super::{Draft, failed};
+use crate::vfs::Vfs;
+use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_types::{Code, FileRef, Fingerprint, Ino};
+use std::{fs::File, os::unix::fs::MetadataExt as _, sync::Arc};
+
+impl Vfs {
+    /// Publishes content that has the first `changes`, and returns its inode. After a conflict, `record` has another name.
+    /// To be called in the draft's turn, while nobody writes.
+    pub(super) async fn publish_scratch(
+        &self,
+        draft: &Draft,
+        record: &mut DraftRecord,
+        written: Arc<File>,
+        changes: u64,
+    ) -> Result<Ino> {
+        {
+            let own = &mut draft.state.lock().record;
+            (own.adopted, own.maybe_stored) = (true, true);
+        }
+        let earlier = if record.maybe_stored {
+            self.published_before(record, &written).await?
+        } else {
+            None
+        };
+        let replaces = earlier.clone().or_else(|| record.stored.clone());
+        let content = if let Some(content) = earlier {
+            content
+        } else {
+            let to = Upload {
+                mount: record.mount,
+                key: record.key.clone(),
+                replaces: replaces.clone(),
+                is_streamed: false,
+            };
+            self.writer()?.upload(written, to).await?
+        };
+        let mut published = self.publish(record, content.clone(), replaces).await;
+        if published
+            .as_ref()
+            .is_err_and(|error| error.code == Code::AlreadyExists)
+            && let Some(beside) = record.beside()
+        {
+            published = self.publish(&beside, content.clone(), None).await;
+            if published.is_ok() {
+                draft.set_conflict(record, beside);
+            }
+        }
+        let ino = published?;
+        let mut state = draft.state.lock();
+        (state.record.stored, state.record.maybe_stored) = (Some(content), false);
+        state.uploaded_changes = changes;
+        Ok(ino)
+    }
+
+    /// The fingerprint of `written`, if an attempt without an answer or a predecessor of this process has published it.
+    async fn published_before(
+        &self,
+        record: &DraftRecord,
+        written: &File,
+    ) -> Result<Option<Fingerprint>> {
+        let Some((dir, name)) = &record.place else {
+            return Ok(None);
+        };
+        let ours = written
+            .metadata()
+            .map_err(|error| failed("publish", &error))?;
+        let found = self.lookup(*dir, name).await?.value;
+        let Some(found) =
+            found.filter(|found| (found.serial, found.size) == (record.attr.serial, ours.len()))
+        else {
+            return Ok(None);
+        };
+        let found = self.namespace().file_ref(found.ino, true).await?;
+        if found.size() > 0 {
+            let worker = self.writer()?;
+            let opened = worker.open(&found).await?;
+            worker.release(opened.lease);
+            let theirs = opened.file.metadata();
+            if !theirs.is_ok_and(|theirs| (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()))
+            {
+                return Ok(None);
+            }
+        }
+        Ok(Some(found.fingerprint))
+    }
+
+    /// Makes a scratch file survive a power cut, if this node holds it. Does nothing for other files.
+    pub async fn sync_scratch(&self, file: &FileRef) -> Result<()> {
+        if file.scratch_content().is_none() {
+            return Ok(());
+        }
+        let worker = self.writer()?;
+        let opened = worker.open(file).await?;
+        worker.release(opened.lease);
+        let synced = tokio::task::spawn_blocking(move || opened.file.sync_all()).await;
+        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
+        synced
+            .map_err(stopped)?
+            .map_err(|error| failed("sync", &error))
+    }
+}

@@ -1,0 +1,105 @@
+//! A scratch mount in a cluster: one worker holds a file, and all nodes use it.
+
+use super::{program::Program, writing::write_while_replaced, *};
+
+/// A volume of a new scratch mount for each worker, as on different nodes.
+fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
+    let spec = MountSpec {
+        path: "/ns/x".to_owned(),
+        uri: MountSpec::SCRATCH.to_owned(),
+        options: [].into(),
+        sync: SyncPolicy::Never,
+        credentials: None,
+    };
+    node.runtime.block_on(node.master.mount(&spec)).unwrap();
+    std::array::from_fn(|n| {
+        let socket = node.world.dir.path().join(format!("pg/w{n}.sock"));
+        let volume = Volume {
+            writable: true,
+            worker_socket: socket.to_str().unwrap().to_owned(),
+            ..node.volume(&(n + 1).to_string(), &spec.path)
+        };
+        node.attach(&volume).unwrap()
+    })
+}
+
+#[test]
+fn programs_write_on_while_the_fuse_host_is_replaced() {
+    let node = Node::start();
+    let [at] = volumes(&node);
+    write_while_replaced(node, &at);
+}
+
+#[test]
+fn another_node_reads_a_file_from_its_holder_also_across_a_restart() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    let (mut writer, mut reader) = (Program::start(&here), Program::start(&there));
+    writer.run("for name in 'abc': write(name, name.encode() * 3_000_000)");
+    eventually("the other node sees the files", PATIENCE, || {
+        names(&there).len() == 3
+    });
+    reader.run("assert open('a').read() == 'a' * 3_000_000");
+
+    node.signal_worker(0, Signal::KILL);
+    reader.run("assert open('a').read() == 'a' * 3_000_000");
+    reader.send("assert open('b').read() == 'b' * 3_000_000");
+    let _worker = node.restart_worker(0);
+    assert_eq!(reader.answer().as_deref(), Some("ok"));
+
+    // Now the other worker holds it.
+    reader.run("file = open('c', 'a'); file.write('d'); file.close()");
+    eventually("the first node sees the change", PATIENCE, || {
+        fs::metadata(here.join("c")).unwrap().len() == 3_000_001
+    });
+    writer.run("assert open('c').read() == 'c' * 3_000_000 + 'd'");
+    let held = |worker| {
+        names(
+            &node
+                .world
+                .dir
+                .path()
+                .join(format!("pg/worker-{worker}/cache/scratch")),
+        )
+        .len()
+    };
+    eventually("the old content is deleted", PATIENCE, || {
+        (held(0), held(1)) == (2, 1)
+    });
+}
+
+#[test]
+fn two_nodes_that_write_one_file_lose_neither_version() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    let (mut first, mut second) = (Program::start(&here), Program::start(&there));
+    first.run("write('file', b'old')");
+    eventually("the other node sees the file", PATIENCE, || {
+        there.join("file").exists()
+    });
+    first.run("file = open('file', 'ab', 0); file.write(b', first')");
+    second.run("file = open('file', 'ab', 0); file.write(b', second')");
+    first.run("file.close()");
+    second.send("file.close()");
+    assert_eq!(second.answer().as_deref(), Some("ESTALE"));
+    eventually("both versions are there", PATIENCE, || {
+        names(&here).len() == 2
+    });
+    let versions = names(&here)
+        .into_iter()
+        .map(|name| fs::read_to_string(here.join(name)).unwrap());
+    assert_eq!(versions.collect::<Vec<_>>(), ["old, first", "old, second"]);
+
+    // A rename keeps the inode, but the new name does not lead to the open file.
+    first.run("open_file = open('open', 'wb', 0); os.fsync(open_file.fileno())");
+    eventually("the other node sees the file", PATIENCE, || {
+        there.join("open").exists()
+    });
+    second.run("os.rename('open', 'renamed')");
+    eventually("the first node sees the rename", PATIENCE, || {
+        here.join("renamed").exists()
+    });
+    first.run("write('renamed', b'new'); assert open('renamed').read() == 'new'");
+}
