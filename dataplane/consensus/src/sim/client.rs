@@ -13,7 +13,8 @@ use super::{
 use bytes::Bytes;
 use forebay_meta::{Command, Meta, Outcome, Reply, UfsEntry, UfsKind};
 use forebay_types::{
-    Access, Code, Fingerprint, Ino, MountSpec, Name, Op, RequestId, SessionId, SyncPolicy,
+    Access, Code, Details, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId,
+    ScratchContent, SessionId, SyncPolicy, WorkerId, XattrChange,
 };
 
 /// Files of the root.
@@ -21,6 +22,12 @@ const FILES: u64 = 3;
 
 /// Registers beside the pin: those files, and as many in the scratch mount as are left.
 const REGISTERS: u64 = 5;
+
+/// The register whose file has a content and an extended attribute.
+const PUBLISHED: u64 = FILES + 1;
+
+/// The scratch mount is made after that of the root.
+const SCRATCH_MOUNT: MountId = MountId(2);
 
 /// The scratch mount, in the root.
 const SCRATCH: &str = "scratch";
@@ -434,6 +441,9 @@ impl Wish {
                 ino: Ino::ROOT,
                 pinned: false,
             },
+            Wish::Write { key, value } if key == PUBLISHED => {
+                Command::Op(publish(scratch, value, now_ns))
+            }
             Wish::Write { key, value } if key > FILES => Command::Op(Op::Create {
                 parent: scratch,
                 name: name(key),
@@ -496,6 +506,38 @@ pub(crate) fn scratch(meta: &Meta) -> forebay_meta::Result<Option<Ino>> {
     let name = Name::new(SCRATCH).expect("a good name");
     let attr = meta.lookup(Ino::ROOT, &name)?;
     Ok(attr.map(|attr| attr.ino))
+}
+
+/// Like `Create`, this is refused if the name is taken.
+fn publish(scratch: Ino, value: u64, now_ns: i64) -> Op {
+    let content = ScratchContent {
+        worker: WorkerId(1),
+        mount: SCRATCH_MOUNT,
+        id: value,
+    };
+    let mut details = Details {
+        serial: Some(Ino(value)),
+        ..Details::default()
+    };
+    let change = XattrChange {
+        name: "user.value".into(),
+        value: Some(value.to_string().into()),
+        must_exist: None,
+    };
+    details.xattrs.change(&change).expect("a small attribute");
+    Op::Publish {
+        parent: scratch,
+        name: name(PUBLISHED),
+        access: Access {
+            mode: 0o644,
+            uid: value as u32,
+            gid: 0,
+        },
+        content: content.fingerprint(1),
+        mtime_ns: now_ns,
+        details,
+        replaces: None,
+    }
 }
 
 fn name(key: u64) -> Name {
