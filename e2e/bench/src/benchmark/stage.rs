@@ -43,23 +43,35 @@ impl Stage {
         memory: Option<u64>,
         options: &[&str],
     ) -> anyhow::Result<()> {
+        self.mount_uri(&format!("s3://{BUCKET}"), quota, memory, options)
+    }
+
+    /// The same for another URI.
+    pub(super) fn mount_uri(
+        &mut self,
+        uri: &str,
+        quota: u64,
+        memory: Option<u64>,
+        options: &[&str],
+    ) -> anyhow::Result<()> {
         let mount_point = self.scratch.make("mount")?;
         let data = self.scratch.make("data")?;
         let cache = self.scratch.make("cache")?;
         let mut command = Forebay::new("local")?
-            .s3(&self.server.endpoint, Some(&self.server.credentials))
             .arg("--data-dir")
             .arg(data)
             .arg("--tier")
             // A quota that is never reached: nothing is evicted while something is measured.
             .arg(format!("SSD={}:{}", cache.display(), quota + (1 << 30)));
+        if uri.starts_with("s3:") {
+            command = command.s3(&self.server.endpoint, Some(&self.server.credentials));
+        }
         if let Some(memory) = memory {
             command = command.arg("--memory").arg(memory.to_string());
         }
         for option in options {
             command = command.args(["--option", option]);
         }
-        let uri = format!("s3://{BUCKET}");
         self.local = Some(Local::start(command, &mount_point, [uri])?);
         Ok(())
     }

@@ -84,7 +84,7 @@ pub enum Outcome {
 /// One row.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    name: &'static str,
+    name: String,
     what: String,
     unit: Unit,
     target: Target,
@@ -114,9 +114,9 @@ struct Round {
 
 impl Row {
     /// A row that compares rates.
-    pub(super) fn ratio(name: &'static str, what: &str, unit: Unit, target: f64) -> Row {
+    pub(super) fn ratio(name: &str, what: &str, unit: Unit, target: f64) -> Row {
         Row {
-            name,
+            name: name.to_owned(),
             what: what.to_owned(),
             unit,
             target: Target::Ratio(target),
@@ -126,13 +126,7 @@ impl Row {
     }
 
     /// A figure that must not exceed a limit.
-    pub(super) fn bound(
-        name: &'static str,
-        what: &str,
-        unit: Unit,
-        figure: f64,
-        limit: f64,
-    ) -> Row {
+    pub(super) fn bound(name: &str, what: &str, unit: Unit, figure: f64, limit: f64) -> Row {
         Row {
             target: Target::AtMost(limit),
             ..Row::figure(name, what, unit, figure)
@@ -140,13 +134,7 @@ impl Row {
     }
 
     /// A figure that must reach a limit.
-    pub(super) fn least(
-        name: &'static str,
-        what: &str,
-        unit: Unit,
-        figure: f64,
-        limit: f64,
-    ) -> Row {
+    pub(super) fn least(name: &str, what: &str, unit: Unit, figure: f64, limit: f64) -> Row {
         Row {
             target: Target::AtLeast(limit),
             ..Row::figure(name, what, unit, figure)
@@ -154,9 +142,9 @@ impl Row {
     }
 
     /// A figure for information.
-    pub(super) fn figure(name: &'static str, what: &str, unit: Unit, figure: f64) -> Row {
+    pub(super) fn figure(name: &str, what: &str, unit: Unit, figure: f64) -> Row {
         Row {
-            name,
+            name: name.to_owned(),
             what: what.to_owned(),
             unit,
             target: Target::None,
@@ -166,6 +154,12 @@ impl Row {
                 ours: figure,
             }],
         }
+    }
+
+    /// The same with a least figure as its target.
+    pub(super) fn reaching(mut self, least: f64) -> Row {
+        self.target = Target::AtLeast(least);
+        self
     }
 
     /// What others reach.
@@ -251,7 +245,7 @@ pub(super) fn print(rows: &[Row]) {
             Outcome::Info => "",
         };
         table.add_row([
-            row.name,
+            row.name.as_str(),
             &row.what,
             &show(row.native()),
             &show(row.ours()),

@@ -1,4 +1,4 @@
-//! Rows of writing: `write=back` against the native directory, `write=through` against the same uploads without Forebay.
+//! Rows of writing: `write=back` and scratch against the native directory, `write=through` against the same uploads without Forebay.
 
 use super::{
     Row, Scale,
@@ -19,60 +19,86 @@ const WRITERS: u64 = 16;
 const FILES: u64 = 800;
 
 pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
-    let mut rows = back(scale, say)?;
+    let bucket = format!("s3://{BUCKET}");
+    let mut rows = on_disk(
+        ("write-back", "write=back"),
+        &bucket,
+        &["write=back"],
+        scale,
+        say,
+    )?;
+    rows.extend(on_disk(
+        ("scratch", "scratch"),
+        "scratch:",
+        &[],
+        scale,
+        say,
+    )?);
     rows.extend(through(scale, say)?);
     rows.push(memory(scale, say)?);
     Ok(rows)
 }
 
-fn back(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+/// Rows of a mode in which `close` waits for no under store. `id` starts their names, and `mode` their descriptions.
+fn on_disk(
+    (id, mode): (&str, &str),
+    uri: &str,
+    options: &[&str],
+    scale: &Scale,
+    say: &dyn Fn(&str),
+) -> anyhow::Result<Vec<Row>> {
     let mut stage = Stage::new(6 * scale.large)?;
     let native = stage.scratch.make("native")?;
-    stage.mount_with(8 * scale.large, None, &["write=back"])?;
+    stage.mount_uri(uri, 8 * scale.large, None, options)?;
     let sides = [&native, &stage.mount_point()];
     let mut large = Row::ratio(
-        "write-back-large",
-        "write=back: a large file in 1 MiB writes, until close returns",
+        &format!("{id}-large"),
+        &format!("{mode}: a large file in 1 MiB writes, until close returns"),
         Unit::MibPerS,
         0.8,
     )
     .peers("Curvine 385 MB/s");
     let mut random = Row::ratio(
-        "write-back-random",
-        "write=back: 4 KiB random writes into it",
+        &format!("{id}-random"),
+        &format!("{mode}: 4 KiB random writes into it"),
         Unit::PerS,
         0.8,
     );
     let mut small = [1, 4].map(|writers| {
         let (name, peers) = match writers {
-            1 => ("write-back-small", "Curvine 620/s"),
-            _ => ("write-back-small-4", "Curvine 953/s"),
+            1 => (format!("{id}-small"), "Curvine 620/s"),
+            _ => (format!("{id}-small-4"), "Curvine 953/s"),
         };
         let what =
-            format!("write=back: create, write 4 KiB, close; {writers} at a time in one directory");
-        let row = Row::ratio(name, &what, Unit::FilesPerS, 0.0).peers(peers);
+            format!("{mode}: create, write 4 KiB, close; {writers} at a time in one directory");
+        let row = Row::ratio(&name, &what, Unit::FilesPerS, 0.0)
+            .reaching(1_000.0)
+            .peers(peers);
         (writers, row)
     });
+    // First, because the disk is busy for a while after a large file, and a commit has to wait for it.
+    say(&format!("{mode}, small files"));
+    for _ in 0..scale.rounds {
+        for (writers, row) in &mut small {
+            let [native, ours] = sides.map(|side| {
+                let rate = op::write_files(side, FILES.min(scale.files), 4096, *writers)?;
+                remove_files(side).map(|()| rate)
+            });
+            row.round(native?, ours?);
+        }
+    }
     for round in 1..=scale.rounds {
-        say(&format!("write=back, round {round} of {}", scale.rounds));
-        let mut figures = [[0.0; 4]; 2];
+        say(&format!("{mode}, round {round} of {}", scale.rounds));
+        let mut figures = [[0.0; 2]; 2];
         for (side, figures) in sides.into_iter().zip(&mut figures) {
             let file = side.join("large");
             figures[0] = op::write_large(&file, scale.large)?;
             figures[1] = op::random_writes(&file, scale.random)?;
             fs::remove_file(&file)?;
-            for (figure, (writers, _)) in figures[2..].iter_mut().zip(&small) {
-                let files = FILES.min(scale.files);
-                *figure = op::write_files(side, files, 4096, *writers)?;
-                remove_files(side)?;
-            }
         }
         let [native, ours] = figures;
         large.round(native[0], ours[0]);
         random.round(native[1], ours[1]);
-        for (at, (_, row)) in (2..).zip(&mut small) {
-            row.round(native[at], ours[at]);
-        }
     }
     stage.finish()?;
     let small = small.into_iter().map(|(_, row)| row);
