@@ -323,6 +323,8 @@ impl Store {
             self.index.write(&batch)?;
             state.recorded |= pinned;
             state.pinned = pinned;
+            // A pin overrides an earlier `free` that still waits for readers.
+            state.free_on_release &= !pinned;
             (Arc::clone(&state.tier), state.pages.bytes(file.size()))
         };
         let mut order = tier.policy.lock();

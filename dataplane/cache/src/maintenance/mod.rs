@@ -62,8 +62,8 @@ impl Store {
         let freed = std::mem::take(&mut *self.released.lock());
         for file in freed {
             let mut state = file.state.lock();
-            // If it was leased again, it comes back here after that.
-            if state.leases == 0 && !state.busy {
+            // If it was leased again, it comes back here after that. If it was pinned since, it stays.
+            if state.free_on_release && state.leases == 0 && !state.busy {
                 retired.extend(state.retire(&file));
             }
         }

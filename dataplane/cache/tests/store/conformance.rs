@@ -402,6 +402,19 @@ fn a_writer_given_up_gives_its_room_back() {
 }
 
 #[test]
+fn a_pin_overrides_a_free_that_waits_for_a_reader() {
+    let fixture = Fixture::new(&disk(), 4 * MIB);
+    let store = fixture.open();
+    put(&store, id(1), MIB).unwrap();
+    let lease = store.lease(&store.get(id(1)).unwrap());
+    store.free(id(1));
+    drop(lease);
+    store.set_pinned(id(1), true).unwrap();
+    store.maintain();
+    assert!(store.get(id(1)).unwrap().is_whole());
+}
+
+#[test]
 fn pins_survive_a_reopen() {
     let fixture = Fixture::new(&disk(), 4 * MIB);
     let store = fixture.open();
