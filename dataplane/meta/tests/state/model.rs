@@ -421,9 +421,11 @@ fn compare(
             .unwrap_or(if child.is_dir() { 0o755 } else { 0o644 });
         assert_eq!(attr.mode, mode, "mode of {path}");
         match &child.body {
-            Body::File(_, content) if content.is_empty() => {
+            Body::File(mount, content) if content.is_empty() => {
                 assert_eq!((attr.kind, attr.size), (FileKind::File, 0));
-                assert_eq!(world.meta.file_ref(attr.ino).unwrap(), None);
+                // The key of a scratch file names no path, so that a rename does not change it.
+                let file = world.meta.file_ref(attr.ino).unwrap().unwrap();
+                assert_eq!((file.mount, &file.key[..]), (*mount, &b"/"[..]));
                 files.insert(attr.ino, 0);
             }
             Body::File(mount, content) => {
