@@ -1,4 +1,4 @@
-//! Extended attributes: those that programs set, which the masters keep, and two that describe the mount.
+//! Extended attributes. The masters keep user-defined attributes; two built-in ones describe the mount.
 
 use super::{Failure, Fs, Result, request::RequestId};
 use crate::inodes::Backing;

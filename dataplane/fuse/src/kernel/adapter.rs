@@ -170,6 +170,14 @@ fn answer(fs: &Fs<BackingFile>, op: Op, done: Result<(), Failure>, reply: ReplyE
     }
 }
 
+/// The reply to a request that creates a name without opening it.
+fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: ReplyEntry) {
+    match made {
+        Ok(attr) => reply.entry(&Duration::ZERO, &stat(&attr, fs.ownership()), GENERATION),
+        Err(failure) => reply.error(errno(fs, op, &failure)),
+    }
+}
+
 /// `size`: of the program's buffer; 0 asks for the size of the answer.
 fn answer_xattr(
     fs: &Fs<BackingFile>,
@@ -778,21 +786,16 @@ impl Filesystem for Adapter {
         _umask: u32,
         reply: ReplyEntry,
     ) {
-        let (fs, owner, name) = (
-            self.fs.clone(),
-            self.fs.ownership(),
-            name.as_bytes().to_vec(),
-        );
+        let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
         let (access, request) = (
-            owner.create(access(req, mode), FileKind::Directory),
+            fs.ownership()
+                .create(access(req, mode), FileKind::Directory),
             request_id(req),
         );
         self.serve(Op::Other, req, async move {
             let made = fs.mkdir(Ino(parent.0), &name, access).await;
-            match fs.unless_made(made, Ino(parent.0), &name, request).await {
-                Ok(attr) => reply.entry(&Duration::ZERO, &stat(&attr, owner), GENERATION),
-                Err(failure) => reply.error(errno(&fs, Op::Other, &failure)),
-            }
+            let made = fs.unless_made(made, Ino(parent.0), &name, request).await;
+            answer_made(&fs, Op::Other, made, reply);
         });
     }
 
@@ -804,19 +807,13 @@ impl Filesystem for Adapter {
         target: &Path,
         reply: ReplyEntry,
     ) {
-        let (fs, owner, name) = (
-            self.fs.clone(),
-            self.fs.ownership(),
-            name.as_bytes().to_vec(),
-        );
+        let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
         let (target, access) = (target.as_os_str().as_bytes().to_vec(), access(req, 0o644));
         let request = request_id(req);
         self.serve(Op::Other, req, async move {
             let made = fs.symlink(Ino(parent.0), &name, &target, access).await;
-            match fs.unless_made(made, Ino(parent.0), &name, request).await {
-                Ok(attr) => reply.entry(&Duration::ZERO, &stat(&attr, owner), GENERATION),
-                Err(failure) => reply.error(errno(&fs, Op::Other, &failure)),
-            }
+            let made = fs.unless_made(made, Ino(parent.0), &name, request).await;
+            answer_made(&fs, Op::Other, made, reply);
         });
     }
 
@@ -878,21 +875,15 @@ impl Filesystem for Adapter {
             // Devices.
             _ => return reply.error(Errno::EPERM),
         };
-        let (fs, owner, name) = (
-            self.fs.clone(),
-            self.fs.ownership(),
-            name.as_bytes().to_vec(),
-        );
+        let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
         let (access, request) = (
-            owner.create(access(req, mode), FileKind::File),
+            fs.ownership().create(access(req, mode), FileKind::File),
             request_id(req),
         );
         self.serve(Op::Create, req, async move {
             let made = fs.mknod(Ino(parent.0), &name, access, special).await;
-            match fs.unless_made(made, Ino(parent.0), &name, request).await {
-                Ok(attr) => reply.entry(&Duration::ZERO, &stat(&attr, owner), GENERATION),
-                Err(failure) => reply.error(errno(&fs, Op::Create, &failure)),
-            }
+            let made = fs.unless_made(made, Ino(parent.0), &name, request).await;
+            answer_made(&fs, Op::Create, made, reply);
         });
     }
 
