@@ -8,10 +8,10 @@ use std::{
     collections::BTreeMap,
     env,
     fs::{self, File, OpenOptions},
-    io::{ErrorKind, Write},
+    io::{ErrorKind, Read, Write},
     os::unix::fs::{FileExt, MetadataExt, PermissionsExt},
     path::Path,
-    process::Command,
+    process::{Command, Stdio},
     sync::atomic::{AtomicBool, Ordering},
     thread,
     time::{Duration, SystemTime},
@@ -492,6 +492,38 @@ fn a_file_can_be_read_while_it_is_truncated() {
         }
         truncating.join().unwrap().unwrap();
     });
+}
+
+/// The kernel releases a file after `close` has returned, so nothing may rely on a release that is still to come.
+#[test]
+fn a_truncation_by_path_is_stored_without_a_later_close() {
+    for store in Store::both(THROUGH) {
+        let _local = store.mount();
+        let path = store.world.at("file");
+        fs::write(&path, b"whole").unwrap();
+        // Another process holds it open, since each child of this one would flush an inherited descriptor.
+        let mut holder = Command::new("python3")
+            .args([
+                "-c",
+                "import sys; f = open(sys.argv[1], 'r+'); print(flush=True); sys.stdin.read()",
+            ])
+            .arg(&path)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        holder
+            .stdout
+            .as_mut()
+            .unwrap()
+            .read_exact(&mut [0])
+            .unwrap();
+        let mut python = Command::new("python3");
+        python.args(["-c", "import os, sys; os.truncate(sys.argv[1], 2)"]);
+        assert!(python.arg(&path).status().unwrap().success());
+        store.assert_has("file", b"wh");
+        assert!(holder.wait().unwrap().success());
+    }
 }
 
 #[test]

@@ -358,16 +358,17 @@ impl<B: Backing> Fs<B> {
         Ok(Leased { value, valid })
     }
 
-    /// Changes attributes, and the size of a file.
+    /// Changes attributes, and the size of a file. `by_path`: the program has no descriptor, so no `close` follows.
     pub async fn setattr(
         &self,
         ino: Ino,
         size: Option<u64>,
         set: SetAttr,
+        by_path: bool,
         request: RequestId,
     ) -> Result<Attr> {
         if let Some(size) = size {
-            self.resize(ino, size, request).await?;
+            self.resize(ino, size, by_path, request).await?;
         }
         if let Some(draft) = self.drafts.get(ino) {
             if set != SetAttr::default() {
@@ -399,17 +400,12 @@ impl<B: Backing> Fs<B> {
         Ok(ino.await?.value)
     }
 
-    async fn resize(&self, ino: Ino, size: u64, request: RequestId) -> Result<()> {
-        if let Some(draft) = self.drafts.get(ino) {
+    async fn resize(&self, ino: Ino, size: u64, by_path: bool, request: RequestId) -> Result<()> {
+        if !by_path && let Some(draft) = self.drafts.get(ino) {
             self.charge(&draft, size).await?;
-            self.vfs.resize(&draft, size).await?;
-            if draft.is_kept() && draft.is_closed() {
-                // By its path: nobody will close it.
-                self.save_draft(&draft, false).await?;
-            }
-            return Ok(());
+            return Ok(self.vfs.resize(&draft, size).await?);
         }
-        // By its path, which no program has open for writing.
+        // Opens, truncates and closes the file, even if it counts as open: the kernel releases it after `close` has returned.
         if !is_draft(ino) {
             return Err(self.claim(ino));
         }

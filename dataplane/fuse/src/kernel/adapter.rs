@@ -655,7 +655,7 @@ impl Filesystem for Adapter {
         atime: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _ctime: Option<SystemTime>,
-        _fh: Option<FileHandle>,
+        fh: Option<FileHandle>,
         _crtime: Option<SystemTime>,
         _chgtime: Option<SystemTime>,
         _bkuptime: Option<SystemTime>,
@@ -673,7 +673,7 @@ impl Filesystem for Adapter {
         let request = request_id(req);
         self.serve(Op::Other, req, async move {
             match fs
-                .setattr(Ino(ino.0), size, owner.change(set), request)
+                .setattr(Ino(ino.0), size, owner.change(set), fh.is_none(), request)
                 .await
             {
                 Ok(attr) => reply.attr(&Duration::ZERO, &numbered_stat(&fs, &attr)),
