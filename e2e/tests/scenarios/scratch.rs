@@ -212,3 +212,27 @@ fn kills_lose_nothing_that_was_acknowledged() {
         });
     }
 }
+
+#[test]
+fn a_start_without_the_mount_does_not_delete_its_files() {
+    let store = Store::scratch();
+    let (local, world) = (store.mount(), &store.world);
+    fs::write(world.at("file"), "only copy").unwrap();
+    assert!(local.stop().unwrap().success());
+    let other = world
+        .with_store("local")
+        .arg("--data-dir")
+        .arg(world.dir.path().join("state"));
+    let refused = other
+        .arg(world.mount_point())
+        .arg(format!("s3://{BUCKET}"))
+        .run()
+        .unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        !refused.status.success() && said.contains("exist nowhere else"),
+        "{said}"
+    );
+    let _local = store.mount();
+    store.assert_has("file", "only copy");
+}

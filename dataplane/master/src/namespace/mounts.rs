@@ -67,7 +67,17 @@ impl Mounts {
             .partition(|m| !m.reachable && replaces(&have, &m.spec));
         let wanted = delayed.iter().chain(&opened).map(|m| m.spec.clone());
         let wanted: Vec<MountSpec> = wanted.collect();
-        for mount in obsolete(&have, &wanted) {
+        let obsolete = obsolete(&have, &wanted);
+        for (id, Mount { spec, .. }) in have.iter().filter(|(id, _)| obsolete.contains(id)) {
+            if spec.is_scratch() && self.meta.usage(*id).is_some_and(|usage| usage.files > 0) {
+                let text = format!(
+                    "the scratch mount at {} has files that exist nowhere else: start with it and delete them, or use another data directory",
+                    spec.path
+                );
+                return Err(Error::new(Code::NotEmpty, text));
+            }
+        }
+        for mount in obsolete {
             proposer.propose(Command::Unmount { mount }).await?;
         }
         for spec in missing(&self.meta.mounts(), &wanted) {
