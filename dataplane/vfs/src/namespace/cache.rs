@@ -8,6 +8,7 @@
 //! for callers that accept [`Trust::Known`]. So do answers whose lease has expired.
 
 use super::{
+    absent::Absent,
     bounded::{Cached, EntryKey, KnownFile, Lease, Weight, bounded, split},
     change_log::{ChangeLog, MetadataChange},
     listing::{Leased, Listing},
@@ -16,7 +17,7 @@ use forebay_types::{Attr, FileKind, FileRef, Ino, Name};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::{
-    collections::HashSet,
+    collections::{HashSet, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -28,6 +29,9 @@ use std::{
 const MISSES: [u32; 4] = [4, 16, 64, 256];
 /// Misses further apart than this do not add up.
 const MISS_WINDOW: Duration = Duration::from_secs(30);
+
+/// Changing directories of which absent names are remembered, in up to 300 KB each.
+const CHANGING: usize = 16;
 
 /// The lease of what never changes.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
@@ -77,6 +81,8 @@ pub(super) struct MetaCache {
     listings: Cache<Ino, Cached<Arc<Listing>>, Weight>,
     files: Cache<Ino, Cached<KnownFile>, Weight>,
     misses: Cache<Ino, Misses>,
+    /// The most recent first.
+    absent: Mutex<VecDeque<(Ino, Cached<Absent>)>>,
     /// A copy of that in `order`, for readers.
     epoch: AtomicU64,
     order: Mutex<Order>,
@@ -93,6 +99,7 @@ impl MetaCache {
             listings: bounded(listings, 1),
             files: bounded(files, 8),
             misses: Cache::new(4_096),
+            absent: Mutex::default(),
             epoch: AtomicU64::new(0),
             order: Mutex::new(Order {
                 changes: ChangeLog::default(),
@@ -139,7 +146,9 @@ impl MetaCache {
                 valid: listing.valid,
             });
         }
-        let entry = self.entries.get(&EntryKey(parent, name))?;
+        let Some(entry) = self.entries.get(&EntryKey(parent, name)) else {
+            return self.absent(parent, name, trust);
+        };
         let entry = self.trusted(entry, trust)?;
         let Some(child) = entry.value else {
             return Some(Leased {
@@ -152,6 +161,51 @@ impl MetaCache {
             value: Some(attr.value),
             valid: entry.valid.min(attr.valid),
         })
+    }
+
+    /// The answer for a name that was not in the last listing of its directory, and has not changed since.
+    fn absent(&self, parent: Ino, name: &Name, trust: Trust) -> Option<Leased<Option<Attr>>> {
+        let Trust::Leased(_) = trust else { return None };
+        let all = self.absent.lock();
+        let (_, known) = all
+            .iter()
+            .find(|(dir, known)| *dir == parent && known.value.contains(name))?;
+        let (until, epoch) = (known.until, known.epoch);
+        self.trusted(
+            Cached {
+                value: None,
+                until,
+                epoch,
+            },
+            trust,
+        )
+    }
+
+    /// Drops the listing of a directory in which a name has changed, but remembers which others are absent.
+    fn change_name(&self, parent: Ino, name: &Name) {
+        let mut all = self.absent.lock();
+        if let Some((
+            _,
+            Cached {
+                value,
+                until,
+                epoch,
+            },
+        )) = self.listings.remove(&parent)
+            && let Some(value) = Absent::beside(value.entries.iter().map(|(name, _)| name))
+        {
+            all.retain(|(dir, _)| *dir != parent);
+            all.push_front((
+                parent,
+                Cached {
+                    value,
+                    until,
+                    epoch,
+                },
+            ));
+            all.truncate(CHANGING);
+        }
+        all.retain_mut(|(dir, known)| *dir != parent || known.value.change(name));
     }
 
     pub(super) fn attr(&self, ino: Ino, trust: Trust) -> Option<Leased<Attr>> {
@@ -256,6 +310,11 @@ impl MetaCache {
         if listing.is_some_and(|l| l.value.find(name) != attr) {
             self.listings.remove(&parent);
         }
+        if attr.is_some() {
+            // Its invalidation may still be under way.
+            let mut all = self.absent.lock();
+            all.retain_mut(|(dir, known)| *dir != parent || known.value.change(name));
+        }
         self.put(mark, lease, now, affects, |lease| {
             if let Some(attr) = attr {
                 self.attrs.insert(attr.ino, lease.on(attr));
@@ -289,6 +348,7 @@ impl MetaCache {
         now: Instant,
     ) -> Leased<Arc<Listing>> {
         let dir = listing.directory.ino;
+        self.absent.lock().retain(|(other, _)| *other != dir);
         let value = match self.listings.peek(&dir) {
             Some(kept) if *kept.value == listing => kept.value,
             _ => Arc::new(listing),
@@ -360,7 +420,7 @@ impl MetaCache {
             match change {
                 MetadataChange::Entry(parent, name) => {
                     self.entries.remove(&EntryKey(*parent, name));
-                    self.listings.remove(parent);
+                    self.change_name(*parent, name);
                 }
                 MetadataChange::Inode(ino) => {
                     self.attrs.remove(ino);
@@ -613,5 +673,30 @@ mod tests {
         assert_eq!(cache.missed(Ino(1), now + MISS_WINDOW), First);
         cache.set_large(Ino(1));
         assert_eq!(cache.missed(Ino(1), now + 2 * MISS_WINDOW), Other);
+    }
+
+    #[test]
+    fn other_names_stay_absent_when_one_changes() {
+        let (cache, now, dir) = (cache(), Instant::now(), Ino(1));
+        let listing = Listing {
+            directory: attr_of(1),
+            parent: dir,
+            entries: vec![(name("old"), attr_of(2))],
+        };
+        cache.put_listing(cache.mark(), listing, LEASE, now);
+        for new in ["a", "b"] {
+            cache.invalidate(&[
+                MetadataChange::Entry(dir, name(new)),
+                MetadataChange::Inode(dir),
+            ]);
+        }
+        let is_absent = |text, at| cache.lookup(dir, &name(text), Trust::Leased(at)).is_some();
+        assert_eq!(
+            ["old", "a", "b", "c"].map(|text| is_absent(text, now)),
+            [false, false, false, true]
+        );
+        assert!(!is_absent("c", now + LEASE));
+        cache.distrust_all();
+        assert!(!is_absent("c", now));
     }
 }

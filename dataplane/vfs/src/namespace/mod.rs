@@ -8,6 +8,7 @@
 //! [`cache`] keeps the answers, [`change_log`] keeps out those that a change has overtaken, [`fetch`] asks the
 //! masters, [`watch`] follows the stream; [`view`] is what they share.
 
+mod absent;
 mod bounded;
 mod cache;
 mod change_log;

@@ -1,0 +1,39 @@
+//! Which names a directory does not have, after its listing was invalidated. Pure.
+//!
+//! Every new file is looked up first, and changes its directory. The masters report each new name, so all others are
+//! still absent, and a program that creates many files need not ask for them.
+
+use forebay_types::Name;
+use std::{
+    collections::HashSet,
+    hash::{BuildHasher as _, RandomState},
+};
+
+/// Most names that are remembered of a directory.
+const MAX_NAMES: usize = 28_000;
+
+/// The hashes of all names that a directory may have.
+pub(super) struct Absent {
+    hasher: RandomState,
+    possible: HashSet<u64>,
+}
+
+impl Absent {
+    /// `None`: there are too many names.
+    pub(super) fn beside<'a>(names: impl ExactSizeIterator<Item = &'a Name>) -> Option<Absent> {
+        let hasher = RandomState::new();
+        let possible =
+            (names.len() < MAX_NAMES).then(|| names.map(|name| hasher.hash_one(name)).collect())?;
+        Some(Absent { hasher, possible })
+    }
+
+    /// Notes a name that has changed. `false`: that is one too many, and nothing is known any more.
+    pub(super) fn change(&mut self, name: &Name) -> bool {
+        self.possible.insert(self.hasher.hash_one(name));
+        self.possible.len() <= MAX_NAMES
+    }
+
+    pub(super) fn contains(&self, name: &Name) -> bool {
+        !self.possible.contains(&self.hasher.hash_one(name))
+    }
+}
