@@ -55,7 +55,12 @@ impl Engine {
         loop {
             let (store, content) = (self.store.clone(), content.clone());
             let keep = move || store.keep_scratch(&content, name, replaces, is_durable);
-            match self.disk.blocking(keep).await {
+            let kept = if is_durable {
+                self.disk.blocking(keep).await
+            } else {
+                self.disk.run(keep).await
+            };
+            match kept {
                 Ok(()) => return Ok(name.fingerprint(size)),
                 Err(error) if error.code() != Code::NoSpace => {
                     return Err(Error::new(error.code(), chain(&error)));

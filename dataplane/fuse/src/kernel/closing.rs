@@ -4,16 +4,19 @@
 //! file, duplicates the descriptor and closes the original before anything is written.
 
 use forebay_types::Ino;
-use std::fs;
+use std::{
+    fs::{self, File},
+    io::Read as _,
+    path::Path,
+};
 
 /// Access mode in the flags of a descriptor; 0: only reading.
 const ACCESS: u32 = 3;
 
 /// The process of a thread; 0 if it cannot be seen.
 pub(super) fn process_of(thread: u32) -> u32 {
-    let status = fs::read_to_string(format!("/proc/{thread}/status"));
+    let status = read_start(format!("/proc/{thread}/status"));
     let process = status
-        .ok()
         .and_then(|status| field(&status, "Tgid:", 10))
         .unwrap_or(0);
     process as u32
@@ -31,7 +34,7 @@ fn writes(process: u32, ino: Ino, serial: Ino) -> bool {
     let Ok(descriptors) = fs::read_dir(format!("/proc/{process}/fdinfo")) else {
         return false;
     };
-    let mut texts = descriptors.filter_map(|entry| fs::read_to_string(entry.ok()?.path()).ok());
+    let mut texts = descriptors.filter_map(|entry| read_start(entry.ok()?.path()));
     texts.any(|text| {
         let flags = field(&text, "flags:", 8).unwrap_or(0) as u32;
         let number = field(&text, "ino:", 10).map(Ino);
@@ -49,8 +52,15 @@ fn is_forebay(process: u32, mount: u64) -> bool {
     lines.any(|line| line.starts_with(&id) && line.contains(" - fuse.forebay "))
 }
 
+/// The first lines of a file of `/proc`, with one `read` instead of eight.
+fn read_start(path: impl AsRef<Path>) -> Option<String> {
+    let mut start = [0; 512];
+    let length = File::open(path).ok()?.read(&mut start).ok()?;
+    Some(String::from_utf8_lossy(&start[..length]).into_owned())
+}
+
 /// A number in a file of `/proc`.
-fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
+pub(super) fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
     let mut lines = text.lines();
     let value = lines.find_map(|line| line.strip_prefix(name))?;
     u64::from_str_radix(value.trim(), radix).ok()
