@@ -1,6 +1,6 @@
 //! Opens drafts, and changes their content.
 
-use super::{Change, Draft, failed, now_ns};
+use super::{Change, Draft, failed, now_ns, write_at};
 use crate::vfs::Vfs;
 use forebay_client::{Error, Result};
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
@@ -12,7 +12,6 @@ use std::{
     hash::{BuildHasher as _, RandomState},
     io::{self, Seek as _},
     ops::Range,
-    os::unix::fs::FileExt as _,
     sync::Arc,
 };
 
@@ -90,11 +89,7 @@ impl Vfs {
         let pieces = pieces.map(|offset| async move {
             let piece = self.read(original.handle(), offset..offset + PIECE).await?;
             let write = || {
-                ready(
-                    content
-                        .write_all_at(&piece, offset)
-                        .map_err(|error| failed("write", &error)),
-                )
+                ready(write_at(content, offset, &piece).map_err(|error| failed("write", &error)))
             };
             self.with_room(content, PIECE, write).await
         });

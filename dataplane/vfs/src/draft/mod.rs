@@ -340,7 +340,7 @@ impl Draft {
     }
 
     fn write(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
-        let written = change.content.write_all_at(bytes, offset);
+        let written = write_at(&change.content, offset, bytes);
         let end = offset.saturating_add(bytes.len() as u64);
         self.state.lock().streaming.wrote(offset..end);
         self.changed();
@@ -430,6 +430,16 @@ impl Vfs {
         let length = new.key.len() - nobody.as_bytes().len();
         Ok((new.mount, new.key.slice(..length)))
     }
+}
+
+/// Writes in pieces of 64 KiB. The page cache makes each write one folio, and ext4 of Linux 6.16 and later visits all its
+/// blocks for every later write into it: 18 µs instead of 4 for a folio of 1 MiB.
+fn write_at(content: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    const PIECE: usize = 64 << 10;
+    let mut pieces = bytes.chunks(PIECE).enumerate();
+    pieces.try_for_each(|(number, piece)| {
+        content.write_all_at(piece, offset.saturating_add((number * PIECE) as u64))
+    })
 }
 
 fn invalid(error: NameError) -> Error {
