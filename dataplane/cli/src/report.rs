@@ -6,7 +6,9 @@ use crate::{
     failure::Failure,
     output,
 };
-use forebay_proto::v1::{Mount, MountUsage, ReportRequest, ReportResponse, WorkerCounters};
+use forebay_proto::v1::{
+    BackgroundRename, Mount, MountUsage, ReportRequest, ReportResponse, WorkerCounters,
+};
 use forebay_rpc::Dialer;
 
 pub(crate) async fn run(dialer: &Dialer, args: ReportArgs) -> Result<(), Failure> {
@@ -166,6 +168,9 @@ fn print_mounts(report: &ReportResponse) {
         if let Some(dirty) = &usage.dirty {
             println!("{}: {}", mount.path, shown(dirty.to_string().as_bytes()));
         }
+        for rename in &usage.renames {
+            println!("{}: {}", mount.path, shown(&rename_progress(rename)));
+        }
         if usage.stale_since_ns > 0 {
             println!(
                 "{}: under store unreachable since {}; names and attributes may be outdated",
@@ -174,6 +179,35 @@ fn print_mounts(report: &ReportResponse) {
             );
         }
     }
+}
+
+fn rename_progress(rename: &BackgroundRename) -> Vec<u8> {
+    let BackgroundRename {
+        copied, deleted, ..
+    } = rename;
+    let done = if rename.is_copied {
+        format!("{deleted} of {copied} old objects deleted")
+    } else {
+        format!("{copied} objects copied")
+    };
+    let failing = if rename.error.is_empty() {
+        ""
+    } else {
+        "; retrying after: "
+    };
+    let rest = format!(
+        " since {}: {done}{failing}{}",
+        output::time(rename.since_ns),
+        rename.error
+    );
+    [
+        b"renaming ".as_slice(),
+        &rename.from,
+        b" to ",
+        &rename.to,
+        rest.as_bytes(),
+    ]
+    .concat()
 }
 
 /// The mounts with their usage, sorted by path.
@@ -245,6 +279,10 @@ fn json(report: &ReportResponse) -> serde_json::Value {
                 "files": dirty.files, "bytes": dirty.bytes, "since_ns": dirty.oldest_ns,
                 "failed_files": dirty.failed, "error": dirty.error,
             })),
+            "renames": usage.renames.iter().map(|rename| serde_json::json!({
+                "from": shown(&rename.from), "to": shown(&rename.to), "since_ns": rename.since_ns,
+                "copied": rename.copied, "deleted": rename.deleted, "error": rename.error,
+            })).collect::<Vec<_>>(),
             "cached_bytes": usage.cached_bytes,
             "unique_bytes": usage.unique_bytes,
             "cached_share": ratio(usage.unique_bytes, usage.bytes),

@@ -3,11 +3,12 @@
 use crate::Error;
 use backon::ExponentialBuilder;
 use forebay_proto::convert::code_of;
-use forebay_types::{Address, error::chain};
+use forebay_types::{Address, Code, error::chain};
 use std::{
     hash::{BuildHasher, RandomState},
     time::Duration,
 };
+use tokio::time::sleep;
 use tonic::Status;
 
 /// Backoff from 20 ms to 1 s with jitter, 12 times: a call is retried for 10 to 15 seconds, which
@@ -46,6 +47,20 @@ pub fn error_of(to: &Address, what: &str, status: &Status) -> Error {
         };
     }
     Error::new(code_of(status), format!("{what} at {to}: {reason}"))
+}
+
+/// Repeats a request for as long as a background rename is in its way. The masters report one that fails as `Busy`.
+pub async fn after_renames<T, F: Future<Output = crate::Result<T>>>(
+    request: impl Fn() -> F,
+) -> crate::Result<T> {
+    let mut pause = Duration::from_millis(5);
+    loop {
+        match request().await {
+            Err(error) if error.code == Code::Renaming => sleep(pause).await,
+            answer => return answer,
+        }
+        pause = (2 * pause).min(Duration::from_millis(250));
+    }
 }
 
 #[cfg(test)]

@@ -138,6 +138,11 @@ impl Calls {
         }
     }
 
+    /// Fails with `Renaming` while the under store is following a rename of a directory, or of one above or below it.
+    pub async fn renames(&self, request: v1::RenamesRequest) -> Result<(), Status> {
+        self.call(CallKind::Renames(request)).await.map(drop)
+    }
+
     async fn call(&self, what: CallKind) -> Answered {
         let _room = self.shared.room.acquire_many(cost(Some(&what))).await;
         let (waiter, answer) = oneshot::channel();
@@ -365,6 +370,7 @@ mod tests {
         let resolve = || v1::Call {
             what: Some(CallKind::Resolve(v1::ResolveRequest {
                 path: vec![b'x'; 300 << 10].into(),
+                ino: 0,
             })),
             ..v1::Call::default()
         };

@@ -1,6 +1,6 @@
 //! A session with the masters: operations on the namespace that take effect exactly once, however often they are sent.
 
-use crate::{Error, Result, master::Master, sequence::Sequence};
+use crate::{Error, Result, call::after_renames, master::Master, sequence::Sequence};
 use forebay_proto::v1;
 use forebay_types::{Attr, Code, Op, RequestId, SessionId};
 use parking_lot::Mutex;
@@ -82,7 +82,13 @@ impl Session {
     }
 
     /// Applies an operation once: repeats the call with the same request id while it fails for transient reasons.
+    /// Waits for background renames that concern it.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
+        // With a new id each time: one that waits would hold up all later ones.
+        after_renames(|| self.try_apply(&op)).await
+    }
+
+    async fn try_apply(&self, op: &Op) -> Result<Option<Attr>> {
         let mut renewed = false;
         loop {
             let request = self.begin().await;

@@ -1,6 +1,9 @@
 //! The commands of the journal. The journal stores them, so variants and fields are only ever appended.
 
-use crate::table::warmup::{WarmupEnd, WarmupSpec};
+use crate::table::{
+    rename::RenameStep,
+    warmup::{WarmupEnd, WarmupSpec},
+};
 use bytes::Bytes;
 use forebay_types::{
     AccessPolicy, Details, Fingerprint, Ino, MountId, MountSpec, Name, Op, RequestId,
@@ -144,6 +147,17 @@ pub enum Command {
     SetDetails { ino: Ino, details: Details },
     /// Forgets contents of scratch files that their worker has deleted.
     ForgetContents { contents: Vec<ScratchContent> },
+    /// Renames a directory of an under store in the tree. All inodes stay, and the leader moves the objects.
+    BeginRename {
+        /// The old parent and name.
+        from: (Ino, Name),
+        /// The new ones. An empty directory is replaced.
+        to: (Ino, Name),
+        /// The under store has renamed the directory already, and kept all fingerprints.
+        is_switched: bool,
+    },
+    /// Records the progress of such a rename.
+    AdvanceRename { dir: Ino, step: RenameStep },
 }
 
 impl Command {

@@ -11,7 +11,8 @@
 //! once, however much is below: only its edge is deleted, and reaping follows in bounded steps.
 //!
 //! Clients change names and attributes in scratch mounts, which have no under store, and in those with `write=through`,
-//! whose under store is changed first. Everything else follows the under stores.
+//! whose under store is changed first, except for the rename of a large directory. Everything else follows the under
+//! stores.
 //!
 //! Mounts nest. The directories that lead to a mount point exist even if the surrounding under store does not have
 //! them, and stay when they disappear there.
@@ -35,6 +36,7 @@ pub use meta::Meta;
 pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
     policy::StoredPolicy,
+    rename::{BackgroundRename, ObjectCopy, RenameStep},
     usage::Usage,
     warmup::{Warmup, WarmupEnd, WarmupSpec},
 };

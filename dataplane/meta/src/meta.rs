@@ -14,7 +14,9 @@ use crate::{
         inode::{InodeCache, InodeRow},
         mount::Mounts,
         policy::StoredPolicy,
-        problem, schema,
+        problem,
+        rename::Renames,
+        schema,
         session::Sessions,
         usage::Usages,
     },
@@ -48,6 +50,10 @@ pub struct Meta {
     pub(crate) access: RwLock<BTreeMap<MountId, MountAccess>>,
     /// … and whether there is one.
     pub(crate) has_access: AtomicBool,
+    /// The background renames, which are rare …
+    pub(crate) renames: RwLock<Arc<Renames>>,
+    /// … and whether there is one.
+    pub(crate) has_renames: AtomicBool,
     applied: AtomicU64,
     pub(crate) root: AtomicU64,
     pub(crate) inodes: AtomicU64,
@@ -86,6 +92,7 @@ impl Meta {
             mounts: Arc::default(),
             policy: StoredPolicy::load(&*kv)?.map(Arc::new),
             problems: Arc::new(problems),
+            renames: Arc::new(Renames::load(&*kv)?),
         };
         let usages = Usages::load(&*kv)?;
         let mut txn = Txn::new(&*kv, &cache, &usages, state, Sessions::default());
@@ -102,6 +109,8 @@ impl Meta {
             policy: RwLock::default(),
             access: RwLock::default(),
             has_access: AtomicBool::new(false),
+            renames: RwLock::default(),
+            has_renames: AtomicBool::new(false),
             applying: Mutex::new(Applying {
                 state: state.clone(),
                 sessions,
@@ -202,6 +211,11 @@ impl Meta {
             self.has_access.store(!access.is_empty(), Ordering::Relaxed);
             *self.access.write() = access;
             *self.mounts.write() = Arc::clone(&state.mounts);
+        }
+        if !Arc::ptr_eq(&self.renames.read(), &state.renames) {
+            *self.renames.write() = Arc::clone(&state.renames);
+            self.has_renames
+                .store(!state.renames.0.is_empty(), Ordering::Release);
         }
         self.policy.write().clone_from(&state.policy);
         self.root.store(state.counters.root.0, Ordering::Release);

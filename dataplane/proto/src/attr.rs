@@ -8,6 +8,7 @@ use tonic::Status;
 impl From<Attr> for v1::Attr {
     fn from(a: Attr) -> v1::Attr {
         let plain = Attr::new(a.ino, a.kind, a.mtime_ns);
+        let (special, device) = special_to_wire(a.special);
         v1::Attr {
             ino: a.ino.0,
             directory: a.kind == FileKind::Directory,
@@ -29,7 +30,8 @@ impl From<Attr> for v1::Attr {
             } else {
                 a.links.into()
             },
-            special: v1::Special::from(a.special).into(),
+            special: special.into(),
+            device,
             has_xattrs: a.has_xattrs,
         }
     }
@@ -61,30 +63,31 @@ impl From<v1::Attr> for Attr {
             } else {
                 a.links as u16
             },
-            special: a.special().into(),
+            special: special_from_wire(a.special(), a.device),
             has_xattrs: a.has_xattrs,
             ..plain
         }
     }
 }
 
-impl From<Option<Special>> for v1::Special {
-    fn from(special: Option<Special>) -> v1::Special {
-        match special {
-            None => v1::Special::NotSpecial,
-            Some(Special::Fifo) => v1::Special::Fifo,
-            Some(Special::Socket) => v1::Special::Socket,
-        }
+/// The type and the device number.
+pub(crate) fn special_to_wire(special: Option<Special>) -> (v1::Special, u32) {
+    match special {
+        None => (v1::Special::NotSpecial, 0),
+        Some(Special::Fifo) => (v1::Special::Fifo, 0),
+        Some(Special::Socket) => (v1::Special::Socket, 0),
+        Some(Special::CharacterDevice(device)) => (v1::Special::CharacterDevice, device),
+        Some(Special::BlockDevice(device)) => (v1::Special::BlockDevice, device),
     }
 }
 
-impl From<v1::Special> for Option<Special> {
-    fn from(special: v1::Special) -> Option<Special> {
-        match special {
-            v1::Special::NotSpecial => None,
-            v1::Special::Fifo => Some(Special::Fifo),
-            v1::Special::Socket => Some(Special::Socket),
-        }
+pub(crate) fn special_from_wire(special: v1::Special, device: u32) -> Option<Special> {
+    match special {
+        v1::Special::NotSpecial => None,
+        v1::Special::Fifo => Some(Special::Fifo),
+        v1::Special::Socket => Some(Special::Socket),
+        v1::Special::CharacterDevice => Some(Special::CharacterDevice(device)),
+        v1::Special::BlockDevice => Some(Special::BlockDevice(device)),
     }
 }
 
@@ -131,7 +134,7 @@ mod tests {
             atime_ns: i64::MIN,
             ctime_ns: -1,
             links: 5,
-            special: Some(Special::Socket),
+            special: Some(Special::BlockDevice(0x801)),
             has_xattrs: true,
             ..plain
         };

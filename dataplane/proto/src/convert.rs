@@ -30,7 +30,9 @@ pub fn status(code: Code, message: impl Into<String>) -> Status {
         | Code::NotDirectory
         | Code::IsDirectory
         | Code::ReadOnly
-        | Code::CrossMount => tonic::Code::FailedPrecondition,
+        | Code::CrossMount
+        | Code::Renaming
+        | Code::TooManyLinks => tonic::Code::FailedPrecondition,
     };
     let mut status = Status::new(grpc, message);
     status

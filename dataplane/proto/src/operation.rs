@@ -1,10 +1,11 @@
 //! Converts operations on the namespace to messages and back.
 
 use crate::{
-    attr::{xattrs_from_wire, xattrs_to_wire},
+    attr::{special_from_wire, special_to_wire, xattrs_from_wire, xattrs_to_wire},
     convert::{invalid, status},
     v1::{self, operation::Op as WireOp},
 };
+use bytes::Bytes;
 use forebay_types::{
     Access, Code, Details, Fingerprint, Ino, Name, Op, RequestId, SessionId, SetAttr, XattrChange,
     page::MAX_FILE_SIZE,
@@ -24,20 +25,6 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
         parent: parent.0,
         name: name.into_bytes(),
     };
-    let publish =
-        |file, content: Fingerprint, mtime_ns, details: Details, replaces: Option<Fingerprint>| {
-            WireOp::Publish(v1::PublishRequest {
-                file: Some(file),
-                content: Some(content.into()),
-                mtime_ns,
-                serial: details.serial.map(|serial| serial.0),
-                atime_ns: details.atime_ns,
-                ctime_ns: details.ctime_ns,
-                special: v1::Special::from(details.special).into(),
-                xattrs: xattrs_to_wire(&details.xattrs),
-                replaces: replaces.map(Into::into),
-            })
-        };
     let op = match op {
         Op::Create {
             parent,
@@ -55,13 +42,7 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
             new_parent,
             new_name,
             no_replace,
-        } => WireOp::Rename(v1::RenameRequest {
-            parent: parent.0,
-            name: name.into_bytes(),
-            new_parent: new_parent.0,
-            new_name: new_name.into_bytes(),
-            no_replace,
-        }),
+        } => WireOp::Rename(rename((parent, name), (new_parent, new_name), no_replace)),
         Op::Remove { parent, name } => WireOp::Remove(remove(parent, name)),
         Op::RemoveDir { parent, name } => WireOp::RemoveDir(remove(parent, name)),
         Op::SetAttr { ino, set } => WireOp::SetAttr(v1::SetAttrRequest {
@@ -78,11 +59,23 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
             value: change.value.map(Into::into),
             must_exist: change.must_exist,
         }),
+        Op::Link { ino, parent, name } => WireOp::Link(v1::LinkRequest {
+            ino: ino.0,
+            parent: parent.0,
+            name: name.into_bytes(),
+        }),
+        Op::Exchange {
+            parent,
+            name,
+            other_parent,
+            other_name,
+        } => WireOp::Exchange(rename((parent, name), (other_parent, other_name), false)),
         Op::FormerPublish(parent, name, access, content, mtime_ns) => publish(
             create(parent, name, access),
             content,
             mtime_ns,
-            Details::default(),
+            &Details::default(),
+            None,
             None,
         ),
         Op::Publish {
@@ -93,12 +86,14 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
             mtime_ns,
             details,
             replaces,
+            key,
         } => publish(
             create(parent, name, access),
             content,
             mtime_ns,
-            details,
+            &details,
             replaces,
+            key,
         ),
     };
     let request = v1::RequestId {
@@ -111,6 +106,40 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
         op: Some(op),
         repeated: false,
     }
+}
+
+fn rename(from: (Ino, Name), to: (Ino, Name), no_replace: bool) -> v1::RenameRequest {
+    v1::RenameRequest {
+        parent: from.0.0,
+        name: from.1.into_bytes(),
+        new_parent: to.0.0,
+        new_name: to.1.into_bytes(),
+        no_replace,
+    }
+}
+
+fn publish(
+    file: v1::CreateRequest,
+    content: Fingerprint,
+    mtime_ns: i64,
+    details: &Details,
+    replaces: Option<Fingerprint>,
+    key: Option<Bytes>,
+) -> WireOp {
+    let (special, device) = special_to_wire(details.special);
+    WireOp::Publish(v1::PublishRequest {
+        file: Some(file),
+        content: Some(content.into()),
+        mtime_ns,
+        serial: details.serial.map(|serial| serial.0),
+        atime_ns: details.atime_ns,
+        ctime_ns: details.ctime_ns,
+        special: special.into(),
+        device,
+        xattrs: xattrs_to_wire(&details.xattrs),
+        replaces: replaces.map(Into::into),
+        key,
+    })
 }
 
 /// Back from [`operation_to_wire`].
@@ -156,6 +185,17 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
             new_name: name(rename.new_name)?,
             no_replace: rename.no_replace,
         },
+        WireOp::Exchange(exchange) => Op::Exchange {
+            parent: Ino(exchange.parent),
+            name: name(exchange.name)?,
+            other_parent: Ino(exchange.new_parent),
+            other_name: name(exchange.new_name)?,
+        },
+        WireOp::Link(link) => Op::Link {
+            ino: Ino(link.ino),
+            parent: Ino(link.parent),
+            name: name(link.name)?,
+        },
         WireOp::Remove(remove) => Op::Remove {
             parent: Ino(remove.parent),
             name: name(remove.name)?,
@@ -191,7 +231,7 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
                 serial: publish.serial.map(Ino),
                 atime_ns: publish.atime_ns,
                 ctime_ns: publish.ctime_ns,
-                special: publish.special().into(),
+                special: special_from_wire(publish.special(), publish.device),
                 xattrs: xattrs_from_wire(publish.xattrs)?,
             };
             let file = publish.file.ok_or_else(|| invalid("file"))?;
@@ -213,6 +253,7 @@ pub fn operation_from_wire(operation: v1::Operation) -> Result<(RequestId, Op), 
                 mtime_ns: publish.mtime_ns,
                 details,
                 replaces: publish.replaces.map(Into::into),
+                key: publish.key,
             }
         }
     };
@@ -295,10 +336,22 @@ mod tests {
                     serial: Some(Ino(3)),
                     atime_ns: Some(1),
                     ctime_ns: None,
-                    special: Some(Special::Fifo),
+                    special: Some(Special::CharacterDevice(0x103)),
                     xattrs,
                 },
                 replaces: Some(Fingerprint::default()),
+                key: Some("d/a".into()),
+            },
+            Op::Link {
+                ino: Ino(9),
+                parent,
+                name: name("a"),
+            },
+            Op::Exchange {
+                parent,
+                name: name("a"),
+                other_parent: new_parent,
+                other_name: name("c"),
             },
         ];
         let request = RequestId {

@@ -14,6 +14,10 @@ pub enum FileKind {
 pub enum Special {
     Fifo,
     Socket,
+    /// With its device number, as FUSE encodes it.
+    CharacterDevice(u32),
+    /// The same.
+    BlockDevice(u32),
 }
 
 /// What `stat` shows.
@@ -38,7 +42,8 @@ pub struct Attr {
     pub atime_ns: i64,
     /// The last change of content or attributes, nanoseconds since the Unix epoch.
     pub ctime_ns: i64,
-    /// `st_nlink`. Subdirectories count only in directories that clients have created.
+    /// `st_nlink`. Only files of scratch mounts can have several names. Subdirectories count only in directories that
+    /// clients have created.
     pub links: u16,
     pub special: Option<Special>,
     pub has_xattrs: bool,

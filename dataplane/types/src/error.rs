@@ -74,6 +74,10 @@ codes! {
     CrossMount = 19,
     /// The under store is unreachable, and the mount demands that every answer is compared with it.
     Unconfirmed = 20,
+    /// The under store is still following the rename of a directory. The request had no effect, and can be made again.
+    Renaming = 21,
+    /// A file has the most names that it can have.
+    TooManyLinks = 22,
 }
 
 impl Code {
@@ -98,13 +102,14 @@ impl Code {
             Code::NoSpace => 28,                       // ENOSPC
             Code::QuotaExceeded => 122,                // EDQUOT
             Code::Stale => 116,                        // ESTALE
-            Code::Busy => 16,                          // EBUSY
+            Code::Busy | Code::Renaming => 16,         // EBUSY
             Code::Timeout | Code::Unconfirmed => 110,  // ETIMEDOUT
             Code::NotLeader | Code::Unavailable => 11, // EAGAIN
             Code::Unsupported => 95,                   // EOPNOTSUPP
             Code::InvalidArgument => 22,               // EINVAL
             Code::Corrupt | Code::Internal => 5,       // EIO
             Code::CrossMount => 18,                    // EXDEV
+            Code::TooManyLinks => 31,                  // EMLINK
         }
     }
 }

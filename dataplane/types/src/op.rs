@@ -2,6 +2,7 @@
 //! `forebay-meta` applies them.
 
 use crate::{Attr, Details, Fingerprint, Ino, Name, SessionId, XattrChange};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// An operation on the namespace. The journal stores it, so variants are only ever appended, and keep their encoding.
@@ -50,9 +51,22 @@ pub enum Op {
         /// What must have the name in a scratch mount, or the operation fails with `AlreadyExists`. An under store has
         /// compared that itself.
         replaces: Option<Fingerprint>,
+        /// Where the under store has the content. The leader refuses a key that a rename has made obsolete; the journal
+        /// does not have it.
+        #[serde(skip)]
+        key: Option<Bytes>,
     },
     /// Sets or removes an extended attribute of an inode.
     SetXattr { ino: Ino, change: XattrChange },
+    /// Gives a file of a scratch mount another name (a hard link).
+    Link { ino: Ino, parent: Ino, name: Name },
+    /// Swaps what two names of a scratch mount lead to.
+    Exchange {
+        parent: Ino,
+        name: Name,
+        other_parent: Ino,
+        other_name: Name,
+    },
 }
 
 impl Op {
@@ -67,6 +81,8 @@ impl Op {
             Op::SetAttr { .. } => "SetAttr",
             Op::FormerPublish(..) | Op::Publish { .. } => "Publish",
             Op::SetXattr { .. } => "SetXattr",
+            Op::Link { .. } => "Link",
+            Op::Exchange { .. } => "Exchange",
         }
     }
 }

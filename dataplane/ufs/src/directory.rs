@@ -2,34 +2,35 @@
 
 use crate::{
     error::{Error, Result},
+    transfer::{part, transfer},
     under_store::{Depth, Object, UnderStore},
-    writer::{Precondition, StoreWriter},
+    writer::{PART_SIZE, Precondition, StoreWriter},
 };
-use forebay_types::Code;
+use forebay_types::{Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Most objects below a directory that is copied.
-const MOST: usize = 100_000;
+/// Most objects below a directory that [`rename_directory`] copies.
+pub const MAX_RENAMED: usize = 1_000;
 /// Objects that are copied or deleted at the same time.
 const PARALLEL: usize = 32;
 
 /// Renames a directory. If the store can only copy objects, all are copied before the first is deleted. Both names end in `/`;
 /// under the new one is nothing but, possibly, an empty directory.
 ///
-/// [`Code::Unsupported`]: there is too much to copy, or the store cannot copy some of it. After an error, no copy is left.
-pub async fn rename_directory(store: &dyn UnderStore, from: &[u8], to: &[u8]) -> Result<()> {
+/// `false`: there are more than [`MAX_RENAMED`] objects to copy, and nothing was changed. [`Code::Unsupported`]: the store
+/// cannot copy one of them. After an error, no copy is left.
+pub async fn rename_directory(store: &dyn UnderStore, from: &[u8], to: &[u8]) -> Result<bool> {
     let writer = writer(store)?;
     if writer.rename_directory(from, to).await? {
-        return Ok(());
+        return Ok(true);
     }
     let mut objects = Vec::new();
     let mut pages = store.list(from, Depth::Recursive);
     while let Some(page) = pages.next().await {
         objects.extend(page?.objects);
-        if objects.len() > MOST {
-            let text = format!("'{}' has more than {MOST} objects", from.escape_ascii());
-            return Err(Error::new(Code::Unsupported, text));
+        if objects.len() > MAX_RENAMED {
+            return Ok(false);
         }
     }
     // The marker of the directory itself. Those below are copied as any object.
@@ -42,7 +43,7 @@ pub async fn rename_directory(store: &dyn UnderStore, from: &[u8], to: &[u8]) ->
     if let Err(error) = delete_all(writer, from, &objects).await {
         tracing::warn!(%error, "a directory was renamed, and some of its files have the old names, too");
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Copies objects; `start`: where the part of their keys begins that stays. After an error, no copy is left.
@@ -59,23 +60,7 @@ async fn copy_all(
             return Ok(None);
         }
         let key = [to, &object.key[start..]].concat();
-        let absent = Precondition::Absent;
-        let copy = async {
-            if is_marker(object) {
-                let made = writer.create_directory(&key).await;
-                return made.map(|()| object.fingerprint.clone());
-            }
-            let copy = writer.copy(&object.key, &object.fingerprint, &key, &absent);
-            copy.await
-        };
-        let copied = match copy.await {
-            // An earlier attempt has made it.
-            Err(error) if error.code == Code::Stale => match store.stat(&key).await {
-                Ok(there) if is_copy(&there, object) => Ok(there.fingerprint),
-                _ => Err(error),
-            },
-            copied => copied,
-        };
+        let copied = copy(store, object, &key).await;
         failed.fetch_or(copied.is_err(), Ordering::Relaxed);
         copied.map(|fingerprint| {
             Some(Object {
@@ -92,9 +77,57 @@ async fn copy_all(
     }
     let (made, errors): (Vec<_>, Vec<_>) = copies.into_iter().partition(Result::is_ok);
     for copy in made.into_iter().flatten().flatten() {
-        delete(*writer, &copy).await?;
+        delete_object(*writer, &copy).await?;
     }
     errors.into_iter().find_map(Result::err).map_or(Ok(()), Err)
+}
+
+/// Copies an object to a key that is free, or has a copy from an earlier attempt.
+async fn copy(store: &dyn UnderStore, object: &Object, key: &[u8]) -> Result<Fingerprint> {
+    let writer = writer(store)?;
+    if is_marker(object) {
+        writer.create_directory(key).await?;
+        return Ok(object.fingerprint.clone());
+    }
+    let copied = writer.copy(&object.key, &object.fingerprint, key, &Precondition::Absent);
+    or_earlier(store, object, key, copied.await).await
+}
+
+/// Copies an object of a directory that is renamed, through this process if the store cannot. Can be repeated.
+/// [`Code::Stale`]: the object has changed, or the key has another one.
+pub async fn copy_object(
+    store: &dyn UnderStore,
+    object: &Object,
+    key: &[u8],
+) -> Result<Fingerprint> {
+    match copy(store, object, key).await {
+        Err(error) if error.code == Code::Unsupported => {
+            let (from, to) = ((store, &object.key[..]), (writer(store)?, key));
+            let copied = transfer(from, &object.fingerprint, to, &Precondition::Absent).await;
+            or_earlier(store, object, key, copied).await
+        }
+        copied => copied,
+    }
+}
+
+/// Takes a copy that was refused because the key is taken for success, if the key has the same bytes.
+async fn or_earlier(
+    store: &dyn UnderStore,
+    object: &Object,
+    key: &[u8],
+    copied: Result<Fingerprint>,
+) -> Result<Fingerprint> {
+    if copied
+        .as_ref()
+        .is_err_and(|error| error.code == Code::Stale)
+    {
+        match store.stat(key).await {
+            Ok(there) if is_copy(store, &there, object).await? => return Ok(there.fingerprint),
+            Err(error) if error.code != Code::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    copied
 }
 
 /// Whether an object only says that there is a directory. Not all stores can copy it.
@@ -102,23 +135,36 @@ fn is_marker(object: &Object) -> bool {
     object.key.ends_with(b"/") && object.fingerprint.size == 0
 }
 
-async fn delete(writer: &dyn StoreWriter, object: &Object) -> Result<()> {
+/// Deletes an object or marker. [`Code::Stale`]: it has changed, and stays.
+pub async fn delete_object(writer: &dyn StoreWriter, object: &Object) -> Result<()> {
     if is_marker(object) {
         return writer.remove_directory(&object.key).await;
     }
     writer.delete(&object.key, &object.fingerprint).await
 }
 
-/// Whether an object certainly has the content of another.
-fn is_copy(copy: &Object, of: &Object) -> bool {
-    let (copy, of) = (&copy.fingerprint, &of.fingerprint);
-    copy.size == of.size && copy.etag == of.etag && !of.etag.is_empty()
+/// Whether an object has the content of another.
+async fn is_copy(store: &dyn UnderStore, copy: &Object, of: &Object) -> Result<bool> {
+    let (ours, theirs) = (&copy.fingerprint, &of.fingerprint);
+    if ours.size != theirs.size {
+        return Ok(false);
+    }
+    if ours.etag == theirs.etag && !ours.etag.is_empty() {
+        return Ok(true);
+    }
+    for start in (0..ours.size).step_by(PART_SIZE as usize) {
+        if part(store, &copy.key, ours, start).await? != part(store, &of.key, theirs, start).await?
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Deletes a directory that was copied. What others have stored there since stays.
 async fn delete_all(writer: &dyn StoreWriter, prefix: &[u8], objects: &[Object]) -> Result<()> {
     let deletions = stream::iter(0..objects.len()).map(|at| async move {
-        match delete(writer, &objects[at]).await {
+        match delete_object(writer, &objects[at]).await {
             Err(error) if error.code != Code::Stale => Err(error),
             _ => Ok(()),
         }

@@ -28,7 +28,7 @@ mod under_store;
 mod writer;
 
 pub use backend::local::LocalStore;
-pub use directory::rename_directory;
+pub use directory::{MAX_RENAMED, copy_object, delete_object, rename_directory};
 pub use error::{Error, Result};
 pub use open::{UnderStores, open, sync_timeout};
 pub use transfer::transfer;

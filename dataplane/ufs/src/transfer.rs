@@ -39,7 +39,8 @@ pub async fn transfer(
     stored
 }
 
-async fn part(
+/// Up to [`PART_SIZE`] bytes of an object from `start`.
+pub(crate) async fn part(
     store: &dyn UnderStore,
     key: &[u8],
     expected: &Fingerprint,

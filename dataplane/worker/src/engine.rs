@@ -266,9 +266,12 @@ impl Engine {
                 .await;
         }
         let length = (range.end - range.start) as usize;
-        let mut fetch = self
-            .sources
-            .fetch(file.clone(), range, Reach::Peers, Urgency::new(true));
+        let from = |file, start| {
+            self.sources
+                .fetch(file, start..range.end, Reach::Peers, Urgency::new(true))
+        };
+        let mut file = self.filler.located(&file);
+        let mut fetch = from(file.clone(), range.start);
         let mut whole = BytesMut::new();
         loop {
             match fetch.next().await {
@@ -278,7 +281,11 @@ impl Engine {
                     whole.extend_from_slice(&piece);
                 }
                 Ok(None) => return Ok(whole.freeze()),
-                Err(error) => return Err(self.filler.source_failed(&file, error).await),
+                Err(error) => {
+                    drop(fetch);
+                    file = self.filler.source_failed(&file, error).await?;
+                    fetch = from(file.clone(), range.start + whole.len() as u64);
+                }
             }
         }
     }

@@ -4,6 +4,7 @@
 //! the master compares the tree with listings that arrive late. `make model` runs more cases.
 
 use crate::{
+    renames::exchange,
     store::Store,
     writing::{BACK, PATIENCE, THROUGH},
 };
@@ -46,6 +47,9 @@ enum Call {
     Rmdir,
     Unlink,
     Rename,
+    Exchange,
+    /// Only in a scratch mount.
+    Link,
     Symlink,
     Chmod,
     /// Opens a file for appending, and keeps it open.
@@ -64,7 +68,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     use Call::*;
     let calls = vec![
         Write, Write, Append, Truncate, Read, Mkdir, Mkdir, Rmdir, Unlink, Unlink, Rename, Rename,
-        Rename, Rename, Symlink, Chmod, Open, WriteOpen, Sync, Close, Walk,
+        Rename, Rename, Exchange, Link, Link, Symlink, Chmod, Open, WriteOpen, Sync, Close, Walk,
     ];
     let choice = || (0..60_usize, 0..NAMES.len());
     vec((prop::sample::select(calls), choice(), choice()), 1..160)
@@ -98,6 +102,8 @@ impl Side {
             (Call::Rmdir, _) => fs::remove_dir(path)?,
             (Call::Unlink, _) => fs::remove_file(path)?,
             (Call::Rename, _) => fs::rename(path, self.root.join(other))?,
+            (Call::Exchange, _) => exchange(&path, &self.root.join(other))?,
+            (Call::Link, _) => fs::hard_link(path, self.root.join(other))?,
             (Call::Symlink, _) => symlink(NAMES[number % NAMES.len()], path)?,
             (Call::Chmod, _) => fs::set_permissions(
                 path,
@@ -113,8 +119,8 @@ impl Side {
         Ok(String::new())
     }
 
-    /// Mode and content by the key that an under store would have.
-    fn tree(&self) -> io::Result<BTreeMap<String, (u32, String)>> {
+    /// Mode, links and content by the key that an under store would have.
+    fn tree(&self) -> io::Result<BTreeMap<String, (u32, u64, String)>> {
         let mut tree = BTreeMap::new();
         for entry in WalkDir::new(&self.root).min_depth(1) {
             let path = entry?.into_path();
@@ -129,7 +135,12 @@ impl Side {
             } else {
                 ("", fs::read_to_string(&path)?)
             };
-            tree.insert(format!("{key}{suffix}"), (metadata.mode(), content));
+            let links = if metadata.is_dir() {
+                0
+            } else {
+                metadata.nlink()
+            };
+            tree.insert(format!("{key}{suffix}"), (metadata.mode(), links, content));
         }
         Ok(tree)
     }
@@ -169,6 +180,9 @@ fn compare(store: &Store, disk: PathBuf, steps: &[Step]) -> TestCaseResult {
     });
     let mut history = String::new();
     for (number, &(call, path, other)) in steps.iter().enumerate() {
+        if matches!(call, Call::Link) && !store.is_scratch() {
+            continue;
+        }
         let paths = [path, other].map(|choice| disk.choose(choice));
         let [expected, found] = [&mut disk, &mut mount].map(|side| {
             side.call(call, &paths, number)
@@ -177,7 +191,9 @@ fn compare(store: &Store, disk: PathBuf, steps: &[Step]) -> TestCaseResult {
         if expected.is_ok() || found != expected {
             let [path, other] = paths.each_ref().map(|path| path.display());
             match call {
-                Call::Rename => write!(history, " {number} {call:?} {path} {other};")?,
+                Call::Rename | Call::Exchange | Call::Link => {
+                    write!(history, " {number} {call:?} {path} {other};")?;
+                }
                 Call::WriteOpen | Call::Sync | Call::Close | Call::Walk => {
                     write!(history, " {number} {call:?};")?;
                 }
@@ -190,7 +206,7 @@ fn compare(store: &Store, disk: PathBuf, steps: &[Step]) -> TestCaseResult {
     let tree = disk.tree()?;
     let contents = tree
         .iter()
-        .map(|(key, (_, content))| (key.clone(), content.clone()));
+        .map(|(key, (.., content))| (key.clone(), content.clone()));
     let (contents, begun): (BTreeMap<_, _>, _) = (contents.collect(), Instant::now());
     while !store.is_scratch() {
         let stored = stored(store);

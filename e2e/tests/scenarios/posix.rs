@@ -265,7 +265,7 @@ fn needs_link_or_device(case: &str) -> bool {
 /// The POSIX test suite: `make pjdfstest`.
 #[test]
 #[ignore = "needs pjdfstest and root"]
-fn pjdfstest_passes_without_hard_links_and_devices() {
+fn pjdfstest_passes() {
     for store in Store::with_scratch() {
         let dir = store.world.dir.path();
         fs::set_permissions(dir, PermissionsExt::from_mode(0o755)).unwrap();
@@ -291,7 +291,9 @@ fn pjdfstest_passes_without_hard_links_and_devices() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
                 [_, "ok"] => passed += 1,
                 [_, "skipped"] => skipped += 1,
-                [case, "FAILED"] if needs_link_or_device(case) => excused += 1,
+                [case, "FAILED"] if !store.is_scratch() && needs_link_or_device(case) => {
+                    excused += 1;
+                }
                 [case, "FAILED"] if is_bucket && case.ends_with("::enametoolong_path") => {
                     too_long += 1;
                 }

@@ -43,7 +43,7 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
     let replaces = entry.found.map(|_| file.fingerprint);
     let to = LocalUpload {
         mount: file.mount.0,
-        key: file.key,
+        key: file.key.clone(),
         replaces: replaces.clone().map(Into::into),
         is_streamed: false,
     };
@@ -70,6 +70,7 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
         mtime_ns: Timestamp::now().as_nanosecond() as i64,
         details: Details::default(),
         replaces,
+        key: Some(file.key),
     };
     editor.apply(&entry, publish).await
 }
@@ -84,7 +85,7 @@ async fn locate(editor: &Editor, entry: &Entry) -> forebay_client::Result<FileRe
     namespace
         .is_current(&namespace.file_ref(attr.ino, false).await?)
         .await?;
-    namespace.file_ref(attr.ino, false).await
+    namespace.file_to_write(attr.ino).await
 }
 
 fn send(source: &File, to: LocalUpload, pieces: &mpsc::Sender<PutRequest>) -> io::Result<()> {

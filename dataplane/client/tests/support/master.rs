@@ -437,7 +437,7 @@ impl Metadata for FakeMaster {
 
     async fn report_stale(&self, file: Request<v1::FileRef>) -> Answer<v1::ReportStaleResponse> {
         self.is_current(file).await?;
-        Ok(Response::new(v1::ReportStaleResponse {}))
+        Ok(Response::new(v1::ReportStaleResponse::default()))
     }
 
     async fn is_current(&self, file: Request<v1::FileRef>) -> Answer<v1::IsCurrentResponse> {

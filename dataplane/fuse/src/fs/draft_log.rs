@@ -1,5 +1,5 @@
 //! Open files that are written, as a successor of this process finds them: the keeper has the content of each, and a
-//! memory file has the rest.
+//! memory file has the rest. That also has the locks of `flock`, and the exchanges that are under way.
 
 use super::drafts::{Counts, Drafts};
 use crate::{
@@ -7,7 +7,7 @@ use crate::{
     slot_file::SlotFile,
 };
 use forebay_client::DraftRecord;
-use forebay_proto::v1::DraftRow;
+use forebay_proto::v1::{DraftRow, ExchangeRow, FlockRow};
 use forebay_types::{Ino, Name};
 use forebay_vfs::{Draft, Place};
 use parking_lot::Mutex;
@@ -33,17 +33,30 @@ struct Rows {
     written: HashMap<Ino, (u64, Vec<u8>)>,
     /// The contents that the keeper has.
     kept: HashMap<(Ino, Role), Arc<File>>,
+    /// What a predecessor has left, each with its place, until it is taken.
+    flocks: Vec<(u64, FlockRow)>,
+    exchanges: Vec<(u64, ExchangeRow)>,
 }
 
-/// The row of a file that is being opened and has no content yet; cleared when dropped.
-pub(super) struct ClaimRow<'a> {
+/// The row of a request that is under way; cleared when dropped.
+pub(super) struct Row<'a> {
     log: &'a DraftLog,
     at: u64,
 }
 
-impl Drop for ClaimRow<'_> {
+impl Row<'_> {
+    pub(super) fn set_exchange(&self, exchange: ExchangeRow) {
+        let row = DraftRow {
+            exchange: Some(exchange),
+            ..DraftRow::default()
+        };
+        self.log.put(Some(self.at), &row);
+    }
+}
+
+impl Drop for Row<'_> {
     fn drop(&mut self) {
-        self.log.rows.lock().slots.clear(self.at);
+        self.log.clear(self.at);
     }
 }
 
@@ -91,6 +104,8 @@ impl DraftLog {
                 slots,
                 written: HashMap::new(),
                 kept: HashMap::new(),
+                flocks: Vec::new(),
+                exchanges: Vec::new(),
             }),
             keeping: tokio::sync::Mutex::default(),
         };
@@ -117,6 +132,13 @@ impl DraftLog {
 
     fn resume(&self, at: u64, bytes: &[u8], drafts: &Drafts) -> io::Result<()> {
         let row = DraftRow::decode_length_delimited(bytes)?;
+        if row.flock.is_some() || row.exchange.is_some() {
+            let mut rows = self.rows.lock();
+            rows.flocks.extend(row.flock.map(|lock| (at, lock)));
+            rows.exchanges
+                .extend(row.exchange.map(|exchange| (at, exchange)));
+            return Ok(());
+        }
         let ino = Ino(row.ino);
         if row.opens == 0 {
             let name = row.name.and_then(|name| Name::new(name).ok());
@@ -162,16 +184,52 @@ impl DraftLog {
 
     /// Writes down the name behind a number that is being opened. The kernel repeats the open with that number, and
     /// looks a name up again only once.
-    pub(super) fn record_claim(&self, ino: Ino, (parent, name): &Place) -> ClaimRow<'_> {
+    pub(super) fn record_claim(&self, ino: Ino, (parent, name): &Place) -> Row<'_> {
         let row = DraftRow {
             ino: ino.0,
             parent: parent.0,
             name: Some(name.as_bytes().to_vec().into()),
             ..DraftRow::default()
         };
-        let row = row.encode_length_delimited_to_vec();
-        let at = self.rows.lock().slots.put(None, &row);
-        ClaimRow { log: self, at }
+        let at = self.put(None, &row);
+        Row { log: self, at }
+    }
+
+    /// The row for an exchange, and what a predecessor has written there.
+    pub(super) fn exchange(&self, request: u64) -> (Row<'_>, Option<ExchangeRow>) {
+        let mut rows = self.rows.lock();
+        let begun = rows
+            .exchanges
+            .extract_if(.., |(_, exchange)| exchange.request == request)
+            .next();
+        let (at, begun) = begun.unzip();
+        let at = at.unwrap_or_else(|| rows.slots.put(None, &[]));
+        (Row { log: self, at }, begun)
+    }
+
+    /// The locks of a predecessor, each with its place.
+    pub(super) fn take_flocks(&self) -> Vec<(u64, FlockRow)> {
+        std::mem::take(&mut self.rows.lock().flocks)
+    }
+
+    /// Writes down a lock, in the place `at` or a new one; returns the place.
+    pub(super) fn put_flock(&self, at: Option<u64>, lock: FlockRow) -> u64 {
+        let row = DraftRow {
+            flock: Some(lock),
+            ..DraftRow::default()
+        };
+        self.put(at, &row)
+    }
+
+    fn put(&self, at: Option<u64>, row: &DraftRow) -> u64 {
+        self.rows
+            .lock()
+            .slots
+            .put(at, &row.encode_length_delimited_to_vec())
+    }
+
+    pub(super) fn clear(&self, at: u64) {
+        self.rows.lock().slots.clear(at);
     }
 
     /// Writes down what has changed of a file. `closes`: its last writer closes it now, after which the cache may have its

@@ -5,7 +5,7 @@
 //! the name up again, gets the number, and opens that. Everybody who looks the name up until the last writer has closed
 //! the file gets the same number, and thus sees at once what is written.
 
-use super::request::RequestId;
+use super::{hard_links::is_linked, request::RequestId};
 use forebay_types::{Attr, Ino, Name};
 use forebay_vfs::{Draft, Listing, Place};
 use parking_lot::Mutex;
@@ -125,10 +125,25 @@ impl Entry {
         }
     }
 
+    /// Whether it is this file, under any of its names.
+    fn is(&self, file: &Attr) -> bool {
+        match self.content.get() {
+            Some(draft) => has_serial(draft, file.serial),
+            None => self.file == file.ino,
+        }
+    }
+
     /// Whether its name leads to its number, for a request that arrived at `asked`.
     fn is_shown(&self, asked: Instant) -> bool {
         self.writers > 0 || (self.claimed && asked.duration_since(self.since) < CLAIMED)
     }
+}
+
+/// Whether a draft is the scratch file with this serial number.
+fn has_serial(draft: &Draft, serial: Ino) -> bool {
+    let attr = draft.attr();
+    // After a conflict, it is another file with the same number.
+    attr.serial == serial && attr.links > 0 && draft.is_scratch() && !draft.record().0.conflict
 }
 
 impl Table {
@@ -402,7 +417,7 @@ impl Drafts {
         &self,
         dir: Ino,
         name: &Name,
-        file: Option<Ino>,
+        file: Option<Attr>,
         asked: Instant,
     ) -> Option<(Ino, Content)> {
         let mut table = self.0.lock();
@@ -411,9 +426,10 @@ impl Drafts {
             let is_unnamed =
                 (entry.place.is_none() || entry.may_have_moved) && !entry.content.initialized();
             let is_found = if is_unnamed {
-                Some(entry.file) == file
+                file.is_some_and(|file| file.ino == entry.file)
             } else {
                 entry.is_at(dir, name)
+                    || file.is_some_and(|file| is_linked(&file) && entry.is(&file))
             };
             is_found.then_some((entry.opens > 0, !is_unnamed))
         };
@@ -432,6 +448,13 @@ impl Drafts {
         let table = self.0.lock();
         let mut open = table.open();
         open.find_map(|(ino, draft)| draft.is_at(dir, name).then(|| (*ino, draft.clone())))
+    }
+
+    /// The same for a scratch file with a serial number.
+    pub(super) fn of_serial(&self, serial: Ino) -> Option<(Ino, Arc<Draft>)> {
+        let table = self.0.lock();
+        let mut open = table.open();
+        open.find_map(|(ino, draft)| has_serial(draft, serial).then(|| (*ino, draft.clone())))
     }
 
     /// What is written to a file.
@@ -500,6 +523,11 @@ pub(super) fn shown(ino: Ino, draft: &Draft) -> Attr {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use forebay_types::FileKind;
+
+    fn attr(ino: u64) -> Attr {
+        Attr::new(Ino(ino), FileKind::File, 0)
+    }
 
     #[test]
     fn a_name_leads_to_a_claimed_number_until_its_last_writer_closes_the_file() {
@@ -509,7 +537,7 @@ mod tests {
         let find = |name, file| {
             Some(
                 drafts
-                    .lookup(Ino(1), name, Some(Ino(file)), Instant::now())?
+                    .lookup(Ino(1), name, Some(attr(file)), Instant::now())?
                     .0,
             )
         };
@@ -546,7 +574,7 @@ mod tests {
         for entry in drafts.0.lock().files.values_mut() {
             entry.since = claimed;
         }
-        let find = |asked| drafts.lookup(Ino(1), &name, Some(Ino(7)), asked);
+        let find = |asked| drafts.lookup(Ino(1), &name, Some(attr(7)), asked);
         assert!(find(claimed + CLAIMED / 2).is_some() && find(now).is_none());
     }
 

@@ -26,6 +26,11 @@ impl Failure {
         }
     }
 
+    /// For what no under store can hold, in the plural.
+    pub fn only_in_scratch(what: &str) -> Failure {
+        Failure::new(libc::EPERM, format!("only scratch mounts have {what}"))
+    }
+
     /// The same as an error of `close` or `fsync`: `EIO`, unless the errno tells of lost data and its cause. Programs take
     /// `EINVAL` and `EOPNOTSUPP` for a file system that needs no `fsync`, and go on.
     #[must_use]

@@ -5,9 +5,13 @@ mod ahead;
 pub mod directory;
 pub(crate) mod draft_log;
 pub(crate) mod drafts;
+mod exchange;
 mod failure;
+mod flocks;
+mod hard_links;
 mod links;
 mod mount_root;
+mod names;
 pub(crate) mod ownership;
 mod quota;
 mod request;
@@ -30,6 +34,7 @@ use crate::{
 use directory::Directories;
 use draft_log::DraftLog;
 use drafts::{Drafts, is_draft};
+use flocks::Flocks;
 use forebay_client::{LocalFile, LocalWorker};
 use forebay_types::{Attr, Code, Ino, Name};
 use forebay_vfs::{Data, Leased, Listing, Located, Namespace, Source, Usage, Vfs};
@@ -66,6 +71,7 @@ pub struct Fs<B> {
     draft_log: Option<DraftLog>,
     /// Those that were closed, and that the under store does not have yet.
     pending: Pending,
+    flocks: Flocks,
     serials: Serials,
     touched: Touched,
     /// Whether programs can write.
@@ -104,6 +110,7 @@ impl<B: Backing> Fs<B> {
             drafts: Arc::default(),
             draft_log: None,
             pending: Pending::default(),
+            flocks: Flocks::default(),
             serials: Serials::default(),
             touched: Touched::default(),
             writable: false,
@@ -128,6 +135,7 @@ impl<B: Backing> Fs<B> {
     #[must_use]
     pub(crate) fn with_drafts(self, (log, drafts): (DraftLog, Drafts)) -> Fs<B> {
         let fs = Fs {
+            flocks: Flocks::resume(&log),
             draft_log: Some(log),
             drafts: Arc::new(drafts),
             ..self
@@ -221,9 +229,7 @@ impl<B: Backing> Fs<B> {
         if !self.writable {
             return None;
         }
-        let (ino, content) = self
-            .drafts
-            .lookup(dir, name, found.map(|attr| attr.ino), asked)?;
+        let (ino, content) = self.drafts.lookup(dir, name, found, asked)?;
         match content.get() {
             Some(draft) => Some(drafts::shown(ino, draft)),
             None => found.map(|attr| Attr { ino, ..attr }),

@@ -25,6 +25,13 @@ impl RequestId {
         }
     }
 
+    /// For one of up to seven parts of a request, each of which is recognized by itself.
+    #[must_use]
+    pub fn step(self, step: usize, is_repeated: bool) -> RequestId {
+        let repeated = if is_repeated { REPEATED } else { 0 };
+        RequestId(self.number() | ((step as u64 + 1) << 60) | repeated)
+    }
+
     /// The number of the request, the same when it is repeated.
     pub fn number(self) -> u64 {
         self.0 & !REPEATED

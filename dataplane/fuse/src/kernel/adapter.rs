@@ -1,4 +1,4 @@
-//! From fuser to [`Fs`] and back: the only file that knows fuser's requests and replies.
+//! From fuser to [`Fs`] and back: the only file that knows fuser's requests.
 //!
 //! A request's future is polled once on the thread that read the request. What is cached is answered
 //! there and then, without another thread; what has to wait goes to the runtime and is answered later.
@@ -9,11 +9,16 @@ use super::{
     backing::{BackingFile, Device},
     closing::process_of,
     cpu_latency::CpuLatencyGuard,
-    killed::killed,
+    handle::{flock_owner, handle, has_created, opener},
+    killed::{interrupted, killed},
     notification::forget_attributes,
+    reply::{
+        GENERATION, answer, answer_made, answer_xattr, attr_lease, entry_lease, errno,
+        numbered_stat,
+    },
 };
 use crate::{
-    fs::{Failure, Fs, RequestId, directory::rows, drafts::is_draft, usage::waiting},
+    fs::{Fs, RequestId, directory::rows, drafts::is_draft, usage::waiting},
     inodes::master_ino,
     metrics::Op,
     mounter::Mounter,
@@ -21,11 +26,10 @@ use crate::{
 use forebay_types::{Attr, Code, FileKind, Ino, Name, SetAttr, Special, XattrChange};
 use forebay_vfs::Leased;
 use fuser::{
-    AccessFlags, BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags,
-    Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenAccMode, OpenFlags,
-    RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty,
-    ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
-    TimeOrNow, WriteFlags,
+    AccessFlags, BsdFileFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, INodeNo,
+    InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl,
+    ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
 use rustix::fs::{FallocateFlags, OFlags, XattrFlags};
 use std::{
@@ -51,11 +55,6 @@ const MAX_REQUEST: u32 = 1 << 20;
 const MAX_BACKGROUND: u16 = 64;
 /// How long a file that is closed delays the answer if the under store does not take its content.
 const RELEASE: Duration = Duration::from_secs(2);
-/// Inode numbers are never used again, so a generation is not needed.
-const GENERATION: Generation = Generation(0);
-/// In a file handle, above the process that opened the file: the open has created it. It counts as a writer even with
-/// `O_RDONLY`.
-const CREATED: u64 = 1 << 32;
 /// Free blocks (1 PiB) and inodes of mounts that can be written.
 const FREE: (u64, u64) = (1 << 38, 1 << 32);
 
@@ -118,84 +117,6 @@ fn request_id(of: &Request) -> RequestId {
     RequestId(of.unique().into())
 }
 
-/// The lease that the kernel gets for an answer that may be kept for `valid`: it counts in ticks of up to 10 ms, and
-/// rounds up twice.
-fn kernel_lease(valid: Duration) -> Duration {
-    valid.saturating_sub(Duration::from_millis(20))
-}
-
-/// The same for a name. What is renamed gets another inode, but the kernel moves the old one to the new name with its
-/// lease, and no invalidation can overtake the next call of the program: where names can change, they have none.
-/// Neither have missing names there, so that none has to be invalidated (see `invalidate`).
-fn entry_lease(fs: &Fs<BackingFile>, valid: Duration) -> Duration {
-    if fs.is_writable() {
-        return Duration::ZERO;
-    }
-    kernel_lease(valid)
-}
-
-/// The same for attributes. fuser answers a lookup with the node id as `st_ino`, and the kernel keeps the number of the last
-/// answer. So it must ask for each `stat` of a file that shows another number.
-fn attr_lease(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> Duration {
-    if fs.is_renumbered(attr) {
-        return Duration::ZERO;
-    }
-    kernel_lease(valid)
-}
-
-/// The answer to a request for attributes.
-fn numbered_stat(fs: &Fs<BackingFile>, attr: &Attr) -> FileAttr {
-    FileAttr {
-        ino: INodeNo(fs.st_ino(attr).0),
-        ..stat(attr, fs.ownership())
-    }
-}
-
-/// Counts a failure and gives its errno.
-fn errno(fs: &Fs<BackingFile>, op: Op, failure: &Failure) -> Errno {
-    fs.metrics.failed(failure.errno);
-    let errno = Errno::from_i32(failure.errno);
-    if errno == Errno::EIO {
-        tracing::warn!(?op, %failure, "request failed");
-    } else {
-        tracing::debug!(?op, %failure, errno = failure.errno, "request failed");
-    }
-    errno
-}
-
-fn answer(fs: &Fs<BackingFile>, op: Op, done: Result<(), Failure>, reply: ReplyEmpty) {
-    match done {
-        Ok(()) => reply.ok(),
-        Err(failure) => reply.error(errno(fs, op, &failure)),
-    }
-}
-
-/// The reply to a request that creates a name without opening it.
-fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: ReplyEntry) {
-    match made {
-        Ok(attr) => reply.entry(&Duration::ZERO, &stat(&attr, fs.ownership()), GENERATION),
-        Err(failure) => reply.error(errno(fs, op, &failure)),
-    }
-}
-
-/// `size`: of the program's buffer; 0 asks for the size of the answer.
-fn answer_xattr(
-    fs: &Fs<BackingFile>,
-    bytes: Result<Vec<u8>, Failure>,
-    size: u32,
-    reply: ReplyXattr,
-) {
-    match bytes {
-        Ok(bytes) if size == 0 => reply.size(bytes.len() as u32),
-        Ok(bytes) if bytes.len() > size as usize => reply.error(Errno::ERANGE),
-        Ok(bytes) => reply.data(&bytes),
-        Err(failure) if failure.errno == Failure::NO_DATA => {
-            reply.error(Errno::from_i32(failure.errno));
-        }
-        Err(failure) => reply.error(errno(fs, Op::GetXattr, &failure)),
-    }
-}
-
 impl Adapter {
     /// What a program only writes need not be in the page cache twice, as content of this mount and as that of the draft.
     /// What another one reads of it meanwhile must not be, because the kernel would go on showing it. `flags`: those of the
@@ -220,7 +141,6 @@ impl Adapter {
         reply: ReplyOpen,
     ) {
         let fs = self.fs.clone();
-        // The file handle holds the process that opened the file: `flush` tells inherited descriptors by it.
         let opener = if writes { process_of(req.pid()) } else { 0 };
         let truncates = flags.0 & OFlags::TRUNC.bits() as i32 != 0;
         let direct = self.past_page_cache(flags.0);
@@ -231,7 +151,7 @@ impl Adapter {
                     let mut flags = direct;
                     flags.set(FopenFlags::FOPEN_KEEP_CACHE, keep_cache);
                     flags.set(FopenFlags::FOPEN_NOFLUSH, !writes);
-                    reply.opened(FileHandle(opener.into()), flags);
+                    reply.opened(handle(request, opener, false), flags);
                 }
                 Err(failure) => reply.error(errno(&fs, Op::Open, &failure)),
             }
@@ -274,6 +194,8 @@ impl Filesystem for Adapter {
             let _ = config.add_capabilities(InitFlags::FUSE_ATOMIC_O_TRUNC);
             // Linux 6.6 has it.
             let _ = config.add_capabilities(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
+            // The locks of `fcntl` stay in the kernel.
+            let _ = config.add_capabilities(InitFlags::FUSE_FLOCK_LOCKS);
         } else {
             // In a writable mount, the kernel could not keep these attributes, and `d_ino` would be the node id.
             let _ = config.add_capabilities(
@@ -350,6 +272,7 @@ impl Filesystem for Adapter {
             return reply.error(Errno::from_i32(failure.errno));
         }
         let (fs, device) = (self.fs.clone(), self.device.clone());
+        let handle = handle(request_id(req), 0, false);
         self.serve(Op::Open, req, async move {
             let opened = fs
                 .open(Ino(ino.0), |file| BackingFile::register(&device, file))
@@ -363,11 +286,11 @@ impl Filesystem for Adapter {
                     }
                     let mut flags = FopenFlags::FOPEN_NOFLUSH;
                     if let Some(backing) = inode.backing() {
-                        return backing.answer(reply, flags);
+                        return backing.answer(reply, handle, flags);
                     }
                     // The content of an inode never changes: what the page cache has of it stays right.
                     flags.set(FopenFlags::FOPEN_KEEP_CACHE, own);
-                    reply.opened(FileHandle(0), flags);
+                    reply.opened(handle, flags);
                 }
                 Err(failure) => reply.error(errno(&fs, Op::Open, &failure)),
             }
@@ -401,13 +324,16 @@ impl Filesystem for Adapter {
         ino: INodeNo,
         fh: FileHandle,
         flags: OpenFlags,
-        _lock_owner: Option<LockOwner>,
+        lock_owner: Option<LockOwner>,
         _flush: bool,
         reply: ReplyEmpty,
     ) {
         let fs = self.fs.clone();
+        if let Some(owner) = lock_owner {
+            fs.unlock(flock_owner(fh, owner));
+        }
         if is_draft(Ino(ino.0)) {
-            let writes = flags.acc_mode() != OpenAccMode::O_RDONLY || fh.0 & CREATED != 0;
+            let writes = flags.acc_mode() != OpenAccMode::O_RDONLY || has_created(fh);
             let request = request_id(req);
             return self.serve(Op::Release, req, async move {
                 let mut released = pin!(fs.release_draft(Ino(ino.0), writes, request));
@@ -589,22 +515,13 @@ impl Filesystem for Adapter {
 
     /// Saves what was written when a program has closed its last descriptor to write. Otherwise a mount that can only be
     /// read says once that there is nothing to do, and the kernel does not ask again.
-    fn flush(
-        &self,
-        req: &Request,
-        ino: INodeNo,
-        opener: FileHandle,
-        _: LockOwner,
-        reply: ReplyEmpty,
-    ) {
+    fn flush(&self, req: &Request, ino: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         if !self.fs.is_writable() {
             return reply.error(Errno::ENOSYS);
         }
         let ino = Ino(ino.0);
         if let Some(serial) = self.fs.changed_serial(ino)
-            && self
-                .mounter
-                .stays_open(opener.0 as u32, req.pid(), ino, serial)
+            && self.mounter.stays_open(opener(fh), req.pid(), ino, serial)
         {
             return reply.ok();
         }
@@ -618,11 +535,45 @@ impl Filesystem for Adapter {
         self.save(req, Ino(ino.0), true, reply);
     }
 
-    // The kernel does not ask again after ENOSYS.
-
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply.error(Errno::ENOSYS);
+    fn fsyncdir(&self, req: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        if !self.fs.is_writable() {
+            return reply.error(Errno::ENOSYS);
+        }
+        let fs = self.fs.clone();
+        self.serve(Op::Flush, req, async move {
+            answer(&fs, Op::Flush, fs.sync_directory(Ino(ino.0)).await, reply);
+        });
     }
+
+    /// Only for `flock`.
+    fn setlk(
+        &self,
+        req: &Request,
+        ino: INodeNo,
+        fh: FileHandle,
+        owner: LockOwner,
+        _start: u64,
+        _end: u64,
+        kind: i32,
+        _pid: u32,
+        waits: bool,
+        reply: ReplyEmpty,
+    ) {
+        let (fs, owner, thread) = (self.fs.clone(), flock_owner(fh, owner), req.pid());
+        if kind == libc::F_UNLCK {
+            fs.unlock(owner);
+            return reply.ok();
+        }
+        self.serve(Op::Other, req, async move {
+            tokio::select! {
+                biased;
+                locked = fs.flock(Ino(ino.0), owner, kind == libc::F_WRLCK, waits) => answer(&fs, Op::Other, locked, reply),
+                () = interrupted(thread) => reply.error(Errno::EINTR),
+            }
+        });
+    }
+
+    // The kernel does not ask again after ENOSYS.
 
     fn lseek(&self, _: &Request, _: INodeNo, _: FileHandle, _: i64, _: i32, reply: ReplyLseek) {
         reply.error(Errno::ENOSYS);
@@ -707,8 +658,7 @@ impl Filesystem for Adapter {
         self.serve(Op::Create, req, async move {
             match fs.create(Ino(parent.0), &name, access, request).await {
                 Ok(attr) => {
-                    let (attr, handle) =
-                        (stat(&attr, owner), FileHandle(CREATED | u64::from(opener)));
+                    let (attr, handle) = (stat(&attr, owner), handle(request, opener, true));
                     let flags = direct | FopenFlags::FOPEN_KEEP_CACHE;
                     reply.created(&Duration::ZERO, &attr, GENERATION, handle, flags);
                 }
@@ -845,12 +795,26 @@ impl Filesystem for Adapter {
         flags: RenameFlags,
         reply: ReplyEmpty,
     ) {
+        let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
+        let (new_name, request) = (new_name.as_bytes().to_vec(), request_id(req));
+        if flags == RenameFlags::RENAME_EXCHANGE {
+            let exchange = async move {
+                let (one, other) = ((Ino(parent.0), &*name), (Ino(new_parent.0), &*new_name));
+                let exchange = fs.begin_exchange(request);
+                answer(
+                    &fs,
+                    Op::Other,
+                    fs.exchange(one, other, &exchange).await,
+                    reply,
+                );
+            };
+            // It must not stop halfway if the program is killed.
+            return drop(self.waiting.spawn_on(exchange, &self.runtime));
+        }
         let no_replace = flags == RenameFlags::RENAME_NOREPLACE;
         if !no_replace && !flags.is_empty() {
             return reply.error(Errno::EINVAL);
         }
-        let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
-        let (new_name, request) = (new_name.as_bytes().to_vec(), request_id(req));
         self.serve(Op::Other, req, async move {
             let (from, to) = ((Ino(parent.0), &*name), (Ino(new_parent.0), &*new_name));
             let renamed = fs.rename(from, to, no_replace, request).await;
@@ -865,15 +829,16 @@ impl Filesystem for Adapter {
         name: &OsStr,
         mode: u32,
         _umask: u32,
-        _rdev: u32,
+        device: u32,
         reply: ReplyEntry,
     ) {
         let special = match mode & libc::S_IFMT {
             libc::S_IFREG => None,
             libc::S_IFIFO => Some(Special::Fifo),
             libc::S_IFSOCK => Some(Special::Socket),
-            // Devices.
-            _ => return reply.error(Errno::EPERM),
+            libc::S_IFCHR => Some(Special::CharacterDevice(device)),
+            libc::S_IFBLK => Some(Special::BlockDevice(device)),
+            _ => return reply.error(Errno::EINVAL),
         };
         let (fs, name) = (self.fs.clone(), name.as_bytes().to_vec());
         let (access, request) = (
@@ -887,9 +852,14 @@ impl Filesystem for Adapter {
         });
     }
 
-    /// Under stores have no hard links.
-    fn link(&self, _: &Request, _: INodeNo, _: INodeNo, _: &OsStr, reply: ReplyEntry) {
-        reply.error(Errno::EPERM);
+    fn link(&self, req: &Request, ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let (fs, name, request) = (self.fs.clone(), name.as_bytes().to_vec(), request_id(req));
+        self.serve(Op::Other, req, async move {
+            let linked = fs
+                .hard_link(Ino(ino.0), Ino(parent.0), &name, request)
+                .await;
+            answer_made(&fs, Op::Other, linked, reply);
+        });
     }
 
     fn setxattr(

@@ -58,7 +58,10 @@ pub(super) fn stat(attr: &Attr, owner: Ownership) -> FileAttr {
         nlink: attr.links.into(),
         uid,
         gid,
-        rdev: 0,
+        rdev: match attr.special {
+            Some(Special::CharacterDevice(device) | Special::BlockDevice(device)) => device,
+            _ => 0,
+        },
         blksize: BLOCK,
         flags: 0,
     }
@@ -70,6 +73,8 @@ pub(super) fn file_type(attr: &Attr) -> FileType {
         _ if is_link(attr.ino) => FileType::Symlink,
         (_, Some(Special::Fifo)) => FileType::NamedPipe,
         (_, Some(Special::Socket)) => FileType::Socket,
+        (_, Some(Special::CharacterDevice(_))) => FileType::CharDevice,
+        (_, Some(Special::BlockDevice(_))) => FileType::BlockDevice,
         (_, None) => FileType::RegularFile,
     }
 }

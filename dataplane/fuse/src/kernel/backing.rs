@@ -46,10 +46,10 @@ impl BackingFile {
         unsafe_code,
         reason = "fuser has no other way to name a backing file by its number"
     )]
-    pub(crate) fn answer(&self, reply: ReplyOpen, flags: FopenFlags) {
+    pub(crate) fn answer(&self, reply: ReplyOpen, handle: FileHandle, flags: FopenFlags) {
         // SAFETY: the number is of this session and open as long as `self` lives; `into_raw` keeps fuser from closing it.
         let id = unsafe { reply.wrap_backing(self.0.number) };
-        reply.opened_passthrough(FileHandle(0), flags, &id);
+        reply.opened_passthrough(handle, flags, &id);
         id.into_raw();
     }
 }

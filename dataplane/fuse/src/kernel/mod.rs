@@ -7,10 +7,12 @@ pub(crate) mod backing;
 pub(crate) mod closing;
 pub(crate) mod cpu_latency;
 pub(crate) mod features;
+mod handle;
 pub(crate) mod invalidate;
 mod killed;
 pub mod mount;
 pub(crate) mod notification;
+mod reply;
 pub(crate) mod takeover;
 
 pub use ahead::read_ahead;

@@ -129,7 +129,10 @@ impl NodeAccess<'_> {
                 (Need::Traverse, join(parent, &lookup.name))
             }
             What::GetAttr(asked) => (Need::Traverse, self.path(Ino(asked.ino))?),
-            What::Resolve(asked) => (Need::Traverse, asked.path.to_vec()),
+            What::Resolve(asked) if asked.ino == 0 => (Need::Traverse, asked.path.to_vec()),
+            What::Resolve(asked) => (Need::Read, self.path(Ino(asked.ino))?),
+            What::Renames(asked) => (Need::Read, self.path(Ino(asked.ino))?),
+            What::OpenFile(asked) if asked.write => (Need::Write, self.path(Ino(asked.ino))?),
             What::OpenFile(asked) if asked.new_name.is_empty() => {
                 (Need::Read, self.path(Ino(asked.ino))?)
             }
@@ -190,8 +193,17 @@ impl NodeAccess<'_> {
             Op::SetAttr { ino, .. } | Op::SetXattr { ino, .. } => (Need::Write, self.path(ino)?),
             Op::Rename {
                 parent, new_parent, ..
+            }
+            | Op::Exchange {
+                parent,
+                other_parent: new_parent,
+                ..
             } => {
                 self.check(Need::Write, &self.path(new_parent)?)?;
+                (Need::Write, self.path(parent)?)
+            }
+            Op::Link { ino, parent, .. } => {
+                self.check(Need::Write, &self.path(ino)?)?;
                 (Need::Write, self.path(parent)?)
             }
             Op::Create { parent, .. }

@@ -1,6 +1,7 @@
 //! The namespace: mounts, and directories kept in sync with their under stores.
 
 mod attributes;
+pub(crate) mod background_rename;
 mod following;
 mod locks;
 pub(crate) mod mounts;

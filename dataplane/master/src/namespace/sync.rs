@@ -19,7 +19,10 @@ use super::{
 use crate::{
     error::{Error, Result, blocking},
     metrics::Metrics,
-    raft::proposer::{EntryChanges, Proposer, now_ns},
+    raft::{
+        moments::{Moments, Suspension},
+        proposer::{EntryChanges, Proposer, now_ns},
+    },
 };
 use forebay_consensus::ProposeError;
 use forebay_meta::{Command, DirState, Meta};
@@ -357,6 +360,11 @@ impl Sync {
     /// Keeps comparisons from removing a directory and what is below, as long as the result lives.
     pub(super) fn begin_rename(&self, dir: &DirState) -> Arc<Renaming> {
         self.context.renames.begin(dir)
+    }
+
+    /// Has the comparisons of a mount start again when the result is dropped.
+    pub(super) fn suspend(&self, mount: MountId) -> Suspension {
+        Moments::suspend(&self.context.moments, mount)
     }
 
     /// The last command of the journal that had been applied when every comparison began that is under way.

@@ -1,8 +1,10 @@
 //! Operations of clients in mounts with `write=through`. First the under store is changed, then the tree: nothing is
-//! owed to the store, and what a crash leaves between the two is found by the next comparison.
+//! owed to the store, and what a crash leaves between the two is found by the next comparison. Only the rename
+//! of a large directory goes the other way ([`super::background_rename`]).
 
 use super::{
     attributes::carry_over,
+    background_rename::{Renamer, require_renamed},
     locks::Locks,
     mounts::Mounts,
     single_flight::{Join, SingleFlight},
@@ -14,11 +16,13 @@ use crate::{
 };
 use forebay_meta::{Command, DirState, Meta, Reply};
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileKind, FileRef, Fingerprint, Ino, Name, Op, RequestId, SessionId};
-use forebay_ufs::{Precondition, StoreWriter, UnderStore, rename_directory};
+use forebay_types::{
+    Code, FileKind, FileRef, Fingerprint, Ino, MountId, Name, Op, RequestId, SessionId,
+};
+use forebay_ufs::{MAX_RENAMED, Precondition, StoreWriter, UnderStore, rename_directory};
 use futures::{FutureExt, future::OptionFuture};
 use std::sync::Arc;
-use tokio::sync::RwLock;
+use tokio::sync::{Notify, RwLock};
 
 /// Attempts to change a file that others change at the same time.
 const ATTEMPTS: usize = 4;
@@ -30,6 +34,8 @@ struct Change {
     moved: Option<(Ino, Fingerprint)>,
     /// For a rename of a directory: its old inode, and what keeps the names below.
     directory: Option<(Ino, Arc<Renaming>)>,
+    /// For a rename of a directory: it is too large, and the under store was left as it is.
+    is_postponed: bool,
 }
 
 /// Cheap to clone.
@@ -44,6 +50,9 @@ pub(crate) struct WriteThrough {
     /// The successor of a FUSE host repeats a request in a new session. If that overtook the first attempt, the program
     /// could create a file that the first attempt then removes.
     names: Arc<Locks<(Ino, Name)>>,
+    /// Shared by operations from their checks to their commits, and exclusive while a background rename begins.
+    changing: Arc<Locks<MountId>>,
+    rename_begun: Arc<Notify>,
 }
 
 impl WriteThrough {
@@ -54,6 +63,15 @@ impl WriteThrough {
         proposer: Arc<Proposer>,
         shutdown: &Shutdown,
     ) -> WriteThrough {
+        let rename_begun = Arc::<Notify>::default();
+        let renamer = Renamer {
+            meta: meta.clone(),
+            mounts: mounts.clone(),
+            sync: sync.clone(),
+            proposer: proposer.clone(),
+            begun: rename_begun.clone(),
+        };
+        shutdown.spawn(renamer.run());
         WriteThrough {
             meta,
             mounts,
@@ -61,17 +79,57 @@ impl WriteThrough {
             proposer,
             running: SingleFlight::new(shutdown.clone()),
             names: Arc::default(),
+            changing: Arc::default(),
+            rename_begun,
         }
     }
 
-    /// Whether an operation has to change an under store.
+    /// Whether an operation has to change an under store, or is refused because of its keys.
     pub(crate) fn concerns(&self, op: &Op) -> bool {
-        let Some((parent, _)) = subject(op) else {
-            return false;
+        self.mounts.is_writable(self.mount_of(op)) || self.check_published(op).is_err()
+    }
+
+    /// The mount whose under store an operation changes. If the directory cannot be read, the journal says why.
+    fn mount_of(&self, op: &Op) -> Option<MountId> {
+        self.meta.dir_state(subject(op)?.0).ok()??.mount
+    }
+
+    /// Refuses a content that was uploaded to where its directory was before a rename.
+    fn check_published(&self, op: &Op) -> Result<()> {
+        if let Op::Publish {
+            parent,
+            name,
+            key: Some(key),
+            ..
+        } = op
+            && let Ok(Some(dir)) = self.meta.dir_state(*parent)
+            && self.mounts.is_writable(dir.mount)
+            && (key.strip_prefix(&dir.prefix[..]) != Some(name.as_bytes())
+                || require_renamed(&self.meta, dir.mount, &[key, b"/".as_slice()].concat())
+                    .is_err())
+        {
+            let text = format!("the directory of '{name}' was renamed while the file was written");
+            return Err(Error::new(Code::NotFound, text));
+        }
+        Ok(())
+    }
+
+    /// Refuses an operation that has to wait for a background rename.
+    fn check_renamed(&self, op: &Op) -> Result<()> {
+        let target = match op {
+            Op::Rename {
+                new_parent,
+                new_name,
+                ..
+            } => Some((*new_parent, new_name)),
+            _ => None,
         };
-        // If the directory cannot be read, the journal says why.
-        let state = self.meta.dir_state(parent).ok().flatten();
-        state.is_some_and(|state| self.mounts.is_writable(state.mount))
+        for (parent, name) in subject(op).into_iter().chain(target) {
+            if let Some(dir) = self.meta.dir_state(parent)? {
+                require_renamed(&self.meta, dir.mount, &prefix_in(&dir, name))?;
+            }
+        }
+        Ok(())
     }
 
     /// Changes the under store and then the tree, once for each request.
@@ -85,6 +143,8 @@ impl WriteThrough {
 
     /// The same for an operation of a job of the leader.
     pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
+        let changing = self.mount_of(&op).map(|mount| self.changing.of(mount));
+        let _changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
         let command = match self.change_store(&op).await? {
             Some(Change { moved, .. }) => Command::Made { op, moved },
             None => Command::Op(op),
@@ -95,6 +155,9 @@ impl WriteThrough {
     async fn run(&self, request: RequestId, op: Op, repeated: bool) -> Result<Reply> {
         let lock = subject(&op).map(|(parent, name)| self.names.of((parent, name.clone())));
         let _alone = OptionFuture::from(lock.map(RwLock::write_owned)).await;
+        let mount = self.mount_of(&op);
+        let changing = mount.map(|mount| self.changing.of(mount).read_owned());
+        let changing = OptionFuture::from(changing).await;
         self.proposer.raft().read_barrier().await?;
         // An operation that was answered before must not change the store again.
         let is_first = self.meta.is_first(&request)?;
@@ -103,6 +166,12 @@ impl WriteThrough {
         } else {
             None
         };
+        if let Some(mount) =
+            mount.filter(|_| made.as_ref().is_some_and(|change| change.is_postponed))
+        {
+            drop(changing);
+            return self.begin_rename(mount, request, op).await;
+        }
         let directory = made.as_ref().and_then(|change| change.directory.clone());
         let command = if let Some(Change { moved, .. }) = made {
             Command::Made { op, moved }
@@ -116,9 +185,8 @@ impl WriteThrough {
             // The journal gives the reason why it is refused.
             Command::Op(op)
         };
-        let replies = self.proposer.propose_all([(Some(request), command)]);
-        let lost = || Error::new(Code::Internal, "an operation without an outcome");
-        let reply = replies.await?.pop().ok_or_else(lost)?;
+        let reply = self.commit(request, command).await?;
+        drop(changing);
         if let (Some((old, _renaming)), Reply::Attr(new)) = (directory, &reply)
             && let Err(error) =
                 carry_over(&self.meta, &self.sync, &self.proposer, (old, new.ino)).await
@@ -126,6 +194,53 @@ impl WriteThrough {
             tracing::warn!(%error, inode = %new.ino, "files below a renamed directory have lost their attributes");
         }
         Ok(reply)
+    }
+
+    async fn commit(&self, request: RequestId, command: Command) -> Result<Reply> {
+        let replies = self.proposer.propose_all([(Some(request), command)]);
+        let lost = || Error::new(Code::Internal, "an operation without an outcome");
+        replies.await?.pop().ok_or_else(lost)
+    }
+
+    /// Renames a large directory in the tree. An under store that can rename it with one request does so first.
+    async fn begin_rename(&self, mount: MountId, request: RequestId, op: Op) -> Result<Reply> {
+        let _alone = self.changing.of(mount).write_owned().await;
+        self.check_renamed(&op)?;
+        let Op::Rename {
+            parent,
+            name,
+            new_parent,
+            new_name,
+            no_replace,
+        } = &op
+        else {
+            return Err(Error::new(Code::Internal, "only renames are postponed"));
+        };
+        let (from, to) = ((*parent, name), (*new_parent, new_name));
+        // Other operations may have come first.
+        let Some(dir) = self.movable_directory(from, to, *no_replace)? else {
+            return self.commit(request, Command::Op(op)).await;
+        };
+        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
+        let store = self.store(&state)?;
+        let suspension = self.sync.suspend(mount);
+        let is_switched = writer(&*store)?
+            .rename_directory(&state.prefix, &prefix_in(&target, to.1))
+            .await?;
+        let _suspension = is_switched.then_some(suspension);
+        let (from, to) = ((from.0, from.1.clone()), (to.0, to.1.clone()));
+        let reply = self
+            .commit(
+                request,
+                Command::BeginRename {
+                    from,
+                    to,
+                    is_switched,
+                },
+            )
+            .await;
+        self.rename_begun.notify_one();
+        reply
     }
 
     /// The answer to a repeated operation that seems to have taken effect: the last leader has changed the under store, and
@@ -152,6 +267,8 @@ impl WriteThrough {
             | Op::Create { .. }
             | Op::SetAttr { .. }
             | Op::SetXattr { .. }
+            | Op::Link { .. }
+            | Op::Exchange { .. }
             | Op::FormerPublish(..)
             | Op::Publish { .. } => None,
         })
@@ -159,6 +276,8 @@ impl WriteThrough {
 
     /// `None`: the tree refuses the operation, so the store was not asked.
     async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
+        self.check_published(op)?;
+        self.check_renamed(op)?;
         match op {
             Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
             Op::Remove { parent, name } => self.remove(*parent, name).await,
@@ -176,6 +295,8 @@ impl WriteThrough {
             Op::Create { .. }
             | Op::SetAttr { .. }
             | Op::SetXattr { .. }
+            | Op::Link { .. }
+            | Op::Exchange { .. }
             | Op::FormerPublish(..)
             | Op::Publish { .. } => Ok(None),
         }
@@ -186,7 +307,7 @@ impl WriteThrough {
             return Ok(None);
         }
         let above = self.directory(parent)?;
-        let prefix = [&above.prefix, name.as_bytes(), b"/"].concat();
+        let prefix = prefix_in(&above, name);
         let store = self.store(&above)?;
         writer(&*store)?.create_directory(&prefix).await?;
         Ok(Some(Change::default()))
@@ -245,10 +366,8 @@ impl WriteThrough {
         let key = [&target.prefix, to.1.as_bytes()].concat();
         let store = self.store(&above)?;
         let source = self.meta.lookup(from.0, from.1)?;
-        if let Some(dir) = source.filter(|attr| attr.kind == FileKind::Directory) {
-            return self
-                .rename_directory(store, from.0, dir.ino, to, no_replace)
-                .await;
+        if source.is_some_and(|attr| attr.kind == FileKind::Directory) {
+            return self.rename_directory(store, from, to, no_replace).await;
         }
         for _ in 0..ATTEMPTS {
             let Some(file) = self.file(from.0, from.1)? else {
@@ -271,7 +390,7 @@ impl WriteThrough {
                     let moved = Some((file.id.ino, content));
                     return Ok(Some(Change {
                         moved,
-                        directory: None,
+                        ..Change::default()
                     }));
                 }
                 Err(error) if error.code == Code::Stale => {
@@ -284,40 +403,64 @@ impl WriteThrough {
         Err(contended(from.1))
     }
 
-    /// Renames the directory `dir` in `parent`.
     async fn rename_directory(
         &self,
         store: Arc<dyn UnderStore>,
-        parent: Ino,
-        dir: Ino,
+        from: (Ino, &Name),
         to: (Ino, &Name),
         no_replace: bool,
     ) -> Result<Option<Change>> {
-        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
-        let prefix = [&target.prefix, to.1.as_bytes(), b"/"].concat();
-        if state.mount != target.mount
-            || prefix.starts_with(&state.prefix)
-            || self.has_mounts(dir)?
+        let present = self.meta.lookup(to.0, to.1)?;
+        if let Some(present) = present.filter(|attr| attr.kind == FileKind::Directory)
+            && self.movable_directory(from, to, no_replace)?.is_some()
         {
-            return Ok(None);
-        }
-        if let Some(present) = self.meta.lookup(to.0, to.1)? {
-            if no_replace || present.kind == FileKind::File || self.has_mounts(present.ino)? {
-                return Ok(None);
-            }
             self.sync.compare_directory(present.ino).await?;
-            if !self.meta.is_shorter(present.ino, 0)? {
-                return Ok(None);
-            }
         }
-        self.keep_directory(parent).await?;
+        let Some(dir) = self.movable_directory(from, to, no_replace)? else {
+            return Ok(None);
+        };
+        let mut change = Change {
+            is_postponed: true,
+            ..Change::default()
+        };
+        if self.meta.has_more_below(dir, MAX_RENAMED)? {
+            return Ok(Some(change));
+        }
+        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
+        self.keep_directory(from.0).await?;
         let renaming = self.sync.begin_rename(&state);
-        let renamed = rename_directory(&*store, &state.prefix, &prefix).await;
-        renamed.map_err(cannot_rename)?;
-        Ok(Some(Change {
-            moved: None,
-            directory: Some((dir, renaming)),
-        }))
+        let renamed = rename_directory(&*store, &state.prefix, &prefix_in(&target, to.1)).await;
+        if renamed.map_err(cannot_rename)? {
+            (change.directory, change.is_postponed) = (Some((dir, renaming)), false);
+        }
+        Ok(Some(change))
+    }
+
+    /// The directory with the name `from`, if the tree lets it be renamed.
+    fn movable_directory(
+        &self,
+        from: (Ino, &Name),
+        to: (Ino, &Name),
+        no_replace: bool,
+    ) -> Result<Option<Ino>> {
+        let found = self.meta.lookup(from.0, from.1)?;
+        let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) else {
+            return Ok(None);
+        };
+        let (state, target) = (self.directory(dir.ino)?, self.directory(to.0)?);
+        let is_free = match self.meta.lookup(to.0, to.1)? {
+            Some(present) => {
+                !no_replace
+                    && present.kind == FileKind::Directory
+                    && !self.has_mounts(present.ino)?
+                    && self.meta.is_shorter(present.ino, 0)?
+            }
+            None => true,
+        };
+        let is_movable = state.mount == target.mount
+            && !prefix_in(&target, to.1).starts_with(&state.prefix)
+            && !self.has_mounts(dir.ino)?;
+        Ok((is_free && is_movable).then_some(dir.ino))
     }
 
     /// Whether another under store is mounted at a directory or below.
@@ -363,6 +506,11 @@ impl WriteThrough {
     }
 }
 
+/// The prefix of a directory with this name in `dir`.
+pub(super) fn prefix_in(dir: &DirState, name: &Name) -> Vec<u8> {
+    [&dir.prefix, name.as_bytes(), b"/"].concat()
+}
+
 /// The name that an operation creates, moves or removes in the under store.
 fn subject(op: &Op) -> Option<(Ino, &Name)> {
     match op {
@@ -373,6 +521,8 @@ fn subject(op: &Op) -> Option<(Ino, &Name)> {
         Op::Create { .. }
         | Op::SetAttr { .. }
         | Op::SetXattr { .. }
+        | Op::Link { .. }
+        | Op::Exchange { .. }
         | Op::FormerPublish(..)
         | Op::Publish { .. } => None,
     }

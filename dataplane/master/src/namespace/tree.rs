@@ -4,7 +4,7 @@
 //! Reads of single inodes run on the calling task: they are nearly always served from memory, and a switch to
 //! another thread would cost more.
 
-use super::sync::Sync;
+use super::{background_rename::require_renamed, sync::Sync, through::prefix_in};
 use crate::{
     error::{Error, Result},
     raft::proposer::Proposer,
@@ -252,6 +252,9 @@ impl Namespace {
         let state = self.meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
         let none = || Error::new(Code::ReadOnly, "the directory only leads to mounts");
         let mount = state.mount.ok_or_else(none)?;
+        if name.as_bytes() != Name::PROBE.as_bytes() {
+            require_renamed(&self.meta, state.mount, &prefix_in(&state, name))?;
+        }
         let is_scratch = self
             .meta
             .mount(mount)
@@ -270,6 +273,47 @@ impl Namespace {
             [prefix, name.as_bytes()].concat().into(),
             Fingerprint::default(),
         ))
+    }
+
+    /// The same as [`Namespace::file`] for a client that is going to replace the content under that key.
+    pub(crate) fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
+        let file = self.file(ino, false)?;
+        require_renamed(
+            &self.meta,
+            Some(file.mount),
+            &[&file.key, b"/".as_slice()].concat(),
+        )?;
+        Ok(file)
+    }
+
+    /// Fails while the under store is following a rename of a directory, or of one above or below it.
+    pub(crate) fn require_renamed(&self, dir: Ino) -> Result<()> {
+        let state = self.meta.dir_state(dir)?;
+        state.map_or(Ok(()), |state| {
+            require_renamed(&self.meta, state.mount, &state.prefix)
+        })
+    }
+
+    /// The present reference of a file whose key a rename has changed. Only for those who have a genuine old one.
+    pub(crate) fn moved(&self, old: &FileRef) -> Result<Option<FileRef>> {
+        let present = self.meta.file_ref(old.id.ino)?;
+        let is_moved = |file: &FileRef| {
+            file.id == old.id && (&file.key, &file.fingerprint) != (&old.key, &old.fingerprint)
+        };
+        let Some(mut file) = present.filter(is_moved) else {
+            return Ok(None);
+        };
+        let mut genuine = old.clone();
+        self.sign([&mut file, &mut genuine]);
+        Ok((genuine == *old).then_some(file))
+    }
+
+    /// An inode of the tree with its first name.
+    pub(crate) fn resolve_inode(&self, ino: Ino) -> Result<Resolved> {
+        let (parent, name) = self.meta.parent(ino)?.ok_or_else(|| unknown(ino))?;
+        let attr = self.meta.attr(ino)?.ok_or_else(|| unknown(ino))?;
+        let name = Some(name);
+        Ok(Resolved { attr, parent, name })
     }
 
     /// What a worker needs to fetch the file. A replaced or removed file is available only to clients that have

@@ -126,7 +126,7 @@ impl Pipeline {
         while self.in_flight.len() >= Pipeline::DEPTH {
             self.complete_one().await?;
         }
-        let (proposer, command) = (self.proposer.clone(), as_of(self.moment.as_ref(), command));
+        let (proposer, command) = (self.proposer.clone(), as_of(self.moment.as_ref(), command)?);
         let mut proposal = async move { proposer.propose(command).await }.boxed();
         // The first poll hands it to the journal, which therefore keeps the order.
         match futures::poll!(&mut proposal) {

@@ -60,6 +60,18 @@ impl AdminService {
     }
 }
 
+fn rename_to_wire(rename: forebay_meta::BackgroundRename) -> v1::BackgroundRename {
+    v1::BackgroundRename {
+        from: rename.from,
+        to: rename.to,
+        since_ns: rename.since_ns,
+        copied: rename.copied,
+        deleted: rename.deleted,
+        is_copied: rename.is_switched,
+        error: rename.failure.unwrap_or_default(),
+    }
+}
+
 #[tonic::async_trait]
 impl Admin for AdminService {
     type LoadStream = Answer<v1::JobProgress>;
@@ -181,7 +193,9 @@ impl Admin for AdminService {
         let meta = term.namespace.meta();
         let mut at_file_limit: BTreeSet<_> = rows.iter().map(|(_, m)| m.spec.tenant()).collect();
         at_file_limit.retain(|tenant| meta.file_limit(tenant, 0).is_some());
+        let renames = meta.renames();
         let usage = rows.iter().map(|(id, mount)| {
+            let renames = renames.iter().filter(|(_, rename)| rename.mount == *id);
             let listed = meta.usage(*id).unwrap_or_default();
             let usage = reported
                 .remove(id)
@@ -189,6 +203,9 @@ impl Admin for AdminService {
                 .with_metadata(*id, listed);
             v1::MountUsage {
                 stale_since_ns: term.namespace.sync().stale_since_ns(*id).unwrap_or(0),
+                renames: renames
+                    .map(|(_, rename)| rename_to_wire(rename.clone()))
+                    .collect(),
                 at_file_limit: at_file_limit.contains(mount.spec.tenant()),
                 at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),
                 ..usage

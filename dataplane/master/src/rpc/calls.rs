@@ -280,6 +280,7 @@ fn method(what: &Request) -> &'static str {
         Request::Resolve(_) => "Resolve",
         Request::OpenFile(_) => "OpenFile",
         Request::Operation(_) => "Operation",
+        Request::Renames(_) => "Renames",
     }
 }
 
@@ -299,12 +300,18 @@ fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Response>> {
         }
         Request::OpenFile(asked) => {
             let ino = Ino(asked.ino);
-            let file = if asked.new_name.is_empty() {
+            let file = if asked.write {
+                namespace.file_to_write(ino)?
+            } else if asked.new_name.is_empty() {
                 namespace.file(ino, asked.open)?
             } else {
                 namespace.new_file(ino, &Name::new(asked.new_name.clone())?)?
             };
             Some(Response::OpenFile(file.into()))
+        }
+        Request::Renames(asked) => {
+            namespace.require_renamed(Ino(asked.ino))?;
+            Some(Response::Done(v1::Done {}))
         }
         _ => None,
     })
@@ -323,7 +330,10 @@ async fn later(namespace: &Namespace, what: Request) -> Result<Response> {
             Ok(attributes(attr, lease))
         }
         Request::Resolve(resolve) => {
-            let Resolved { attr, parent, name } = namespace.resolve(&resolve.path).await?;
+            let Resolved { attr, parent, name } = match resolve.ino {
+                0 => namespace.resolve(&resolve.path).await?,
+                ino => namespace.resolve_inode(Ino(ino))?,
+            };
             Ok(Response::Resolve(v1::ResolveResponse {
                 attr: Some(attr.into()),
                 parent: parent.0,

@@ -195,8 +195,14 @@ impl Metadata for MetadataService {
         let term = self.leadership.confirmed_term().await?;
         self.authorizer.admit_worker(worker.as_deref())?;
         self.admit(node, file.id.ino).await?;
-        term.namespace.is_current(file.id.ino, true).await?;
-        Ok(Response::new(v1::ReportStaleResponse {}))
+        let mut moved = term.namespace.moved(&file)?;
+        if moved.is_none() {
+            // This waits for a rename that only the under store has made so far.
+            term.namespace.is_current(file.id.ino, true).await?;
+            moved = term.namespace.moved(&file)?;
+        }
+        let moved = moved.map(Into::into);
+        Ok(Response::new(v1::ReportStaleResponse { moved }))
     }
 
     async fn is_current(

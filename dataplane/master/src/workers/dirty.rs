@@ -37,8 +37,14 @@ pub(crate) async fn dirty(term: &LeaderTerm, path: &[u8], fresh: bool) -> Option
     }))
 }
 
-/// Fails with `NotEmpty` while there are dirty files below a path.
+/// Fails with `NotEmpty` while there are dirty files below a path, or the mount there is renaming a directory.
 pub(crate) async fn require_clean(term: &LeaderTerm, path: &str) -> Result<()> {
+    let mut renames = term.namespace.meta().renames().into_iter();
+    if renames.any(|(_, rename)| term.mounts.path(rename.mount).as_deref() == Some(path)) {
+        let text =
+            format!("{path} is busy: its under store is still following the rename of a directory");
+        return Err(Error::new(Code::NotEmpty, text));
+    }
     match dirty(term, path.as_bytes(), true).await {
         Some(dirty) => Err(Error::new(
             Code::NotEmpty,

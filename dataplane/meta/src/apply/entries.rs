@@ -20,7 +20,13 @@ use forebay_types::{FileKind, Ino, Name};
 pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Reply, Fault> {
     let (row, owner) = txn.filled_directory(dir)?;
     let listed = row.as_directory().is_some_and(|directory| directory.listed);
-    let mut entries: Vec<&UfsEntry> = entries.iter().collect();
+    let entries = entries
+        .iter()
+        .filter(|entry| !is_renamed(txn, &owner, &entry.name));
+    let mut entries: Vec<&UfsEntry> = entries.collect();
+    // Until a rename ends, files may have the fingerprints of their old keys.
+    let prefix = owner.prefix.as_deref().unwrap_or_default();
+    let is_switched = txn.state.renames.switched(owner.mount, prefix).is_some();
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     entries.dedup_by(|later, earlier| {
         let same = later.name == earlier.name;
@@ -53,6 +59,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
         }
         match step(entry, edge, row.as_ref(), txn) {
             Step::Keep => {}
+            Step::Replace(_) if is_switched => {}
             Step::Update { ino, row } => {
                 txn.put_inode(ino, row);
                 txn.invalidate_inode(ino);
@@ -86,6 +93,12 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
         changed: replaced + updated,
         removed: 0,
     })
+}
+
+/// Whether this is the old or new name of a directory whose under store is still following its rename.
+fn is_renamed(txn: &Txn, dir: &Owner, name: &Name) -> bool {
+    let prefix = dir.prefix.as_deref().unwrap_or_default();
+    txn.state.renames.has_name(dir.mount, prefix, name)
 }
 
 enum Step {
@@ -212,7 +225,8 @@ fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<In
 /// other entries.
 pub(crate) fn remove(txn: &mut Txn, dir: Ino, names: &[Name]) -> Result<Reply, Fault> {
     let (_, owner) = txn.filled_directory(dir)?;
-    let mut names: Vec<&Name> = names.iter().collect();
+    let names = names.iter().filter(|name| !is_renamed(txn, &owner, name));
+    let mut names: Vec<&Name> = names.collect();
     names.sort_unstable();
     names.dedup();
     let edges = edge::find(txn.kv, dir, &names)?;
@@ -244,7 +258,7 @@ pub(crate) fn remove(txn: &mut Txn, dir: Ino, names: &[Name]) -> Result<Reply, F
                 );
                 super::mount::find_ways(txn)?;
             }
-            Origin::Store | Origin::Made | Origin::Own => {
+            Origin::Store | Origin::Made | Origin::Own | Origin::Link => {
                 txn.detach(dir, name, edge)?;
                 txn.count_name(dir, edge.kind, -1)?;
             }

@@ -13,14 +13,17 @@ use crate::{
 use forebay_types::Code;
 
 mod attributes;
+mod background_rename;
 mod changed;
 mod entries;
+mod link;
 pub(crate) mod mount;
 mod namespace;
 mod orphan;
 pub(crate) mod pin;
 mod policy;
 mod problem;
+mod rename;
 mod scratch;
 mod session;
 mod tree;
@@ -128,6 +131,15 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             signing_key,
         } => Ok(policy::update(txn, changes, *signing_key)),
         Command::ForgetContents { contents } => Ok(scratch::forget(txn, contents)),
+        Command::BeginRename {
+            from,
+            to,
+            is_switched,
+        } => {
+            let (from, to) = ((inner(txn, from.0), &from.1), (inner(txn, to.0), &to.1));
+            background_rename::begin(txn, from, to, *is_switched)
+        }
+        Command::AdvanceRename { dir, step } => background_rename::advance(txn, *dir, step),
         Command::SetDetails { ino, details } => {
             attributes::set_details(txn, inner(txn, *ino), details)
         }

@@ -1,8 +1,10 @@
 //! Operations of clients. Every function checks everything before it changes anything.
 
 use super::{
-    attributes::{set_attr, set_xattr, shown_access},
-    changed, pin, scratch,
+    attributes::{set_attr, set_xattr},
+    changed, link, pin,
+    rename::{exchange, move_content, move_directory, rename},
+    scratch,
     txn::{Fault, Txn, refused},
 };
 use crate::{
@@ -14,6 +16,7 @@ use crate::{
     },
 };
 use forebay_types::{Access, Code, Details, FileKind, Fingerprint, Ino, Name, Op, SetAttr};
+use std::iter::{once, repeat};
 
 pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
     let inner = |txn: &Txn, ino| txn.state.counters.inner(ino);
@@ -39,6 +42,21 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             let to = (inner(txn, *new_parent), new_name);
             rename(txn, from, to, *no_replace)
         }
+        Op::Exchange {
+            parent,
+            name,
+            other_parent,
+            other_name,
+        } => {
+            let (one, other) = (
+                (inner(txn, *parent), name),
+                (inner(txn, *other_parent), other_name),
+            );
+            exchange(txn, one, other)
+        }
+        Op::Link { ino, parent, name } => {
+            link::add(txn, inner(txn, *ino), (inner(txn, *parent), name))
+        }
         Op::Remove { parent, name } => remove(txn, inner(txn, *parent), name),
         Op::RemoveDir { parent, name } => remove_dir(txn, inner(txn, *parent), name),
         Op::SetAttr { ino, set } => set_attr(txn, inner(txn, *ino), set),
@@ -52,6 +70,7 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
                 mtime_ns: *mtime_ns,
                 details: Details::default(),
                 replaces: None,
+                key: None,
             };
             apply(txn, &publish)
         }
@@ -63,6 +82,7 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             mtime_ns,
             details,
             replaces,
+            key: _,
         } => {
             let dir = inner(txn, *parent);
             let owner = writable(txn, dir)?;
@@ -164,156 +184,13 @@ fn mkdir(txn: &mut Txn, dir: Ino, name: &Name, access: Access) -> Result<Reply, 
     hang(txn, (dir, name), row, access, Origin::Store)
 }
 
-/// What had the new name before becomes an orphan.
-fn rename(
-    txn: &mut Txn,
-    from: (Ino, &Name),
-    to: (Ino, &Name),
-    no_replace: bool,
-) -> Result<Reply, Fault> {
-    let source = writable(txn, from.0)?;
-    let target = writable(txn, to.0)?;
-    let moved = there(txn, from)?;
-    let replaced = txn.edge(to.0, to.1)?;
-    movable(txn, from.1, moved)?;
-    if source.mount != target.mount {
-        let reason = format!("'{}' and '{}' are in different mounts", from.1, to.1);
-        return refused(Code::CrossMount, reason);
-    }
-    if no_replace && replaced.is_some() {
-        return refused(Code::AlreadyExists, format!("'{}' already exists", to.1));
-    }
-    if from == to {
-        return Ok(Reply::Done);
-    }
-    if moved.kind == FileKind::Directory && is_below(txn, to.0, moved.ino)? {
-        let reason = format!("cannot move '{}' below itself", from.1);
-        return refused(Code::InvalidArgument, reason);
-    }
-    if let Some(replaced) = replaced {
-        movable(txn, to.1, replaced)?;
-        match (moved.kind, replaced.kind) {
-            (FileKind::File, FileKind::File) => {}
-            (FileKind::Directory, FileKind::Directory) => empty(txn, to.1, replaced)?,
-            (FileKind::Directory, FileKind::File) => not_a_directory(to.1)?,
-            (FileKind::File, FileKind::Directory) => a_directory(to.1)?,
-        }
-    }
-    let row = InodeRow::clone(&*txn.known_inode(moved.ino)?);
-    if !source.is_scratch() {
-        // Programs such as `mv` copy then.
-        let reason = format!("the under store cannot rename '{}'", from.1);
-        return refused(Code::CrossMount, reason);
-    }
-    if let Some(replaced) = replaced {
-        txn.orphan(replaced.ino)?;
-    }
-    txn.delete_edge(from.0, from.1);
-    let origin = Origin::Own;
-    txn.put_edge(to.0, to.1, Edge { origin, ..moved });
-    let place = Some(place(to.0, to.1));
-    let row = row.with_extension(|extension| extension.details.ctime_ns = Some(txn.now_ns()));
-    txn.put_inode(moved.ino, InodeRow { place, ..row });
-    for ((dir, name), change) in [(from, -1), (to, i32::from(replaced.is_none()))] {
-        txn.count_name(dir, moved.kind, change)?;
-        txn.invalidate_entry(dir, name);
-        txn.touch(dir)?;
-    }
-    txn.invalidate_inode(moved.ino);
-    Ok(Reply::Done)
-}
-
-/// Moves a file of an under store. It gets a new inode, because the key is part of what names its bytes.
-fn move_content(
-    txn: &mut Txn,
-    ino: Ino,
-    from: (Ino, &Name),
-    to: (Ino, &Name),
-    content: &Fingerprint,
-) -> Result<Reply, Fault> {
-    let owner = stored(txn, to.0)?;
-    writable(txn, from.0)?;
-    let old = txn.known_inode(ino)?;
-    let new = InodeRow {
-        access: Some(shown_access(txn, &old)),
-        ..InodeRow::file(place(to.0, to.1), old.mtime.0, owner.mount, content)
-    };
-    let new = new.with_extension(|extension| extension.details = renamed(txn, &old, ino));
-    let reply = publish(txn, to, new)?;
-    if let Reply::Attr(attr) = &reply {
-        pin::carry_over(txn, ino, attr.ino)?;
-    }
-    if let Some(edge) = txn.edge(from.0, from.1)?
-        && edge.ino == ino
-    {
-        unhang(txn, &owner, from, edge)?;
-        txn.invalidate_inode(ino);
-    }
-    Ok(reply)
-}
-
-/// The details of the inode that a rename creates in place of `old`.
-fn renamed(txn: &Txn, old: &InodeRow, ino: Ino) -> Details {
-    Details {
-        ctime_ns: Some(txn.now_ns()),
-        ..old.details(ino)
-    }
-}
-
-/// Moves a directory of an under store. It gets a new inode, and what is below is found when it is listed: all keys have
-/// changed.
-fn move_directory(txn: &mut Txn, from: (Ino, &Name), to: (Ino, &Name)) -> Result<Reply, Fault> {
-    let (source, target) = (writable(txn, from.0)?, stored(txn, to.0)?);
-    let moved = txn.edge(from.0, from.1)?;
-    if let Some(replaced) = txn.edge(to.0, to.1)? {
-        movable(txn, to.1, replaced)?;
-        txn.detach(to.0, to.1, replaced)?;
-        txn.count_name(to.0, replaced.kind, -1)?;
-    }
-    let old = match moved {
-        Some(edge) => {
-            movable(txn, from.1, edge)?;
-            Some(txn.known_inode(edge.ino)?)
-        }
-        None => None,
-    };
-    let mtime_ns = old.as_ref().map_or(txn.now_ns(), |old| old.mtime.0);
-    let owner = Some(target.child(to.1));
-    let mut row = InodeRow::directory(Some(place(to.0, to.1)), mtime_ns, owner);
-    if let Some((old, edge)) = old.zip(moved) {
-        let counted = old.extension.as_ref().and_then(|old| old.subdirectories);
-        row.access = old.access;
-        row = row.with_extension(|extension| {
-            extension.details = renamed(txn, &old, edge.ino);
-            // They are counted again when they are found.
-            extension.subdirectories = counted.map(|_| 0);
-        });
-    }
-    let (ino, kind, origin) = (
-        txn.state.counters.new_ino(),
-        FileKind::Directory,
-        Origin::Store,
-    );
-    let attr = row.attr(ino);
-    txn.add_inode(ino, row);
-    txn.put_edge(to.0, to.1, Edge { ino, kind, origin });
-    txn.count_name(to.0, kind, 1)?;
-    txn.invalidate_entry(to.0, to.1);
-    txn.touch(to.0)?;
-    for (dir, name) in [from, to] {
-        changed::record(txn, dir, name);
-    }
-    if let Some(edge) = moved {
-        pin::carry_over(txn, edge.ino, ino)?;
-        unhang(txn, &source, from, edge)?;
-        txn.invalidate_inode(edge.ino);
-    }
-    Ok(Reply::Attr(attr))
-}
-
 /// A client has stored the content of a file. The content of an inode never changes, so the name gets a new
 /// inode.
-fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Reply, Fault> {
+pub(super) fn publish(
+    txn: &mut Txn,
+    (dir, name): (Ino, &Name),
+    mut row: InodeRow,
+) -> Result<Reply, Fault> {
     let is_scratch = scratch::is_scratch(txn, &row);
     let present = txn.edge(dir, name)?;
     let (mut ino, mut is_same_file) = (None, false);
@@ -329,15 +206,15 @@ fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Re
         // For the kernel, an inode never changes its type.
         ino = (same && old.special == new.special).then_some(edge.ino);
         is_same_file = old.serial == new.serial;
+        row.place.clone_from(&known.place);
+        row = row.with_extension(|extension| extension.links = known.links().to_vec());
     }
     let ino = if let Some(ino) = ino {
         txn.put_inode(ino, row);
         txn.invalidate_inode(ino);
         ino
     } else {
-        let ino = put_content(txn, (dir, name), present, row)?;
-        txn.invalidate_entry(dir, name);
-        ino
+        put_content(txn, present, row)?
     };
     if !is_same_file {
         txn.touch(dir)?;
@@ -348,13 +225,8 @@ fn publish(txn: &mut Txn, (dir, name): (Ino, &Name), row: InodeRow) -> Result<Re
     Ok(Reply::Attr(txn.known_inode(ino)?.attr(ino)))
 }
 
-/// Creates an inode for new content, in place of the file that had the name.
-fn put_content(
-    txn: &mut Txn,
-    (dir, name): (Ino, &Name),
-    replaced: Option<Edge>,
-    row: InodeRow,
-) -> Result<Ino> {
+/// Creates an inode for new content, in place of the file that had its names.
+fn put_content(txn: &mut Txn, replaced: Option<Edge>, row: InodeRow) -> Result<Ino> {
     let ino = txn.state.counters.new_ino();
     if let Some(replaced) = replaced {
         txn.orphan(replaced.ino)?;
@@ -368,9 +240,12 @@ fn put_content(
     } else {
         Origin::Store
     };
+    let (kind, origins) = (FileKind::File, once(origin).chain(repeat(Origin::Link)));
+    for ((dir, name), origin) in row.names().zip(origins) {
+        txn.put_edge(dir, name, Edge { ino, kind, origin });
+        txn.invalidate_entry(dir, name);
+    }
     txn.add_inode(ino, row);
-    let kind = FileKind::File;
-    txn.put_edge(dir, name, Edge { ino, kind, origin });
     Ok(ino)
 }
 
@@ -397,7 +272,7 @@ fn remove_dir(txn: &mut Txn, dir: Ino, name: &Name) -> Result<Reply, Fault> {
 }
 
 /// Checks that clients may change the directory.
-fn writable(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
+pub(super) fn writable(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
     let outer = txn.state.counters.outer(dir);
     let Some(row) = txn.inode(dir)? else {
         return refused(Code::NotFound, format!("inode {outer} does not exist"));
@@ -435,7 +310,7 @@ pub(super) fn changeable(txn: &Txn, dir: &InodeRow, outer: Ino) -> Result<Owner,
 }
 
 /// The same, and that the directory belongs to an under store.
-fn stored(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
+pub(super) fn stored(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
     let owner = writable(txn, dir)?;
     if !owner.is_scratch() {
         return Ok(owner);
@@ -445,7 +320,7 @@ fn stored(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
 }
 
 /// Checks that clients may change the directory, and that the name is free.
-fn vacant(txn: &Txn, dir: Ino, name: &Name) -> Result<Owner, Fault> {
+pub(super) fn vacant(txn: &Txn, dir: Ino, name: &Name) -> Result<Owner, Fault> {
     let owner = writable(txn, dir)?;
     match txn.edge(dir, name)? {
         Some(_) => refused(Code::AlreadyExists, format!("'{name}' already exists")),
@@ -453,7 +328,7 @@ fn vacant(txn: &Txn, dir: Ino, name: &Name) -> Result<Owner, Fault> {
     }
 }
 
-fn there(txn: &Txn, (dir, name): (Ino, &Name)) -> Result<Edge, Fault> {
+pub(super) fn there(txn: &Txn, (dir, name): (Ino, &Name)) -> Result<Edge, Fault> {
     match txn.edge(dir, name)? {
         Some(edge) => Ok(edge),
         None => refused(Code::NotFound, format!("'{name}' does not exist")),
@@ -461,7 +336,7 @@ fn there(txn: &Txn, (dir, name): (Ino, &Name)) -> Result<Edge, Fault> {
 }
 
 /// Refuses to move or remove mount points.
-fn movable(txn: &Txn, name: &Name, edge: Edge) -> Result<(), Fault> {
+pub(super) fn movable(txn: &Txn, name: &Name, edge: Edge) -> Result<(), Fault> {
     let mounts = &txn.state.mounts;
     if mounts.is_mount_point(edge.ino) || mounts.leads_to_one(edge.ino) {
         let reason = format!("'{name}' is a mount point or leads to one: unmount it first");
@@ -470,34 +345,22 @@ fn movable(txn: &Txn, name: &Name, edge: Edge) -> Result<(), Fault> {
     Ok(())
 }
 
-fn empty(txn: &Txn, name: &Name, edge: Edge) -> Result<(), Fault> {
+pub(super) fn empty(txn: &Txn, name: &Name, edge: Edge) -> Result<(), Fault> {
     if txn.is_empty(edge.ino)? {
         return Ok(());
     }
     refused(Code::NotEmpty, format!("directory '{name}' is not empty"))
 }
 
-fn a_directory(name: &Name) -> Result<(), Fault> {
+pub(super) fn a_directory(name: &Name) -> Result<(), Fault> {
     refused(Code::IsDirectory, format!("'{name}' is a directory"))
 }
 
-fn not_a_directory(name: &Name) -> Result<(), Fault> {
+pub(super) fn not_a_directory(name: &Name) -> Result<(), Fault> {
     refused(Code::NotDirectory, format!("'{name}' is not a directory"))
 }
 
-/// Whether a directory of the tree is `top` or below it.
-fn is_below(txn: &Txn, dir: Ino, top: Ino) -> Result<bool> {
-    let mut at = dir;
-    while at != top {
-        let Some(place) = &txn.known_inode(at)?.place else {
-            return Ok(false);
-        };
-        at = place.parent;
-    }
-    Ok(true)
-}
-
-fn place(dir: Ino, name: &Name) -> Place {
+pub(super) fn place(dir: Ino, name: &Name) -> Place {
     Place {
         parent: dir,
         name: name.clone(),
@@ -531,13 +394,13 @@ fn hang(
     Ok(Reply::Attr(attr))
 }
 
-fn unhang(
+pub(super) fn unhang(
     txn: &mut Txn,
     owner: &Owner,
     (dir, name): (Ino, &Name),
     edge: Edge,
 ) -> Result<Reply, Fault> {
-    txn.detach(dir, name, edge)?;
+    link::remove(txn, (dir, name), edge)?;
     txn.count_name(dir, edge.kind, -1)?;
     if !owner.is_scratch() {
         changed::record(txn, dir, name);

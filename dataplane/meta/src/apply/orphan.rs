@@ -8,7 +8,7 @@ use crate::{
     error::Result,
     outcome::Reply,
     table::{
-        edge::{self, Edge},
+        edge::{self, Edge, Origin},
         inode::{self, Body, InodeRow},
         schema,
     },
@@ -144,14 +144,18 @@ fn empty(
     // The files still count for their mount, unless that was removed.
     let mut counted = Vec::new();
     if mount.is_some_and(|mount| txn.counts(mount)) {
-        let files = now.iter().filter(|(_, edge)| edge.kind == FileKind::File);
+        let files = now
+            .iter()
+            .filter(|(_, edge)| edge.kind == FileKind::File && edge.origin != Origin::Link);
         let files: Vec<Ino> = files.map(|(_, edge)| edge.ino).collect();
         counted = inode::get_many(txn.kv, &files)?;
     }
     let mut counted = counted.into_iter();
-    for (name, Edge { ino, kind, .. }) in now {
+    for (name, Edge { ino, kind, origin }) in now {
         txn.batch.delete(schema::edge(dir, name.as_bytes()));
         match kind {
+            // Only an unmount leaves such a name here, and the first one is in the same mount.
+            FileKind::File if *origin == Origin::Link => {}
             FileKind::File => delete(txn, *ino, counted.next().flatten().as_ref())?,
             FileKind::Directory => {
                 txn.batch.put(schema::orphan(since_ns, *ino), Vec::new());

@@ -24,6 +24,10 @@ pub(crate) fn record(
     prefix: &Bytes,
     problems: &[Problem],
 ) -> Result<Reply, Fault> {
+    if txn.state.renames.of(mount, prefix).is_some() {
+        // The prefix may not be its path. A later listing records them.
+        return Ok(Reply::Done);
+    }
     let Some(dir) = directory(txn, mount, prefix)? else {
         let prefix = String::from_utf8_lossy(prefix);
         return refused(

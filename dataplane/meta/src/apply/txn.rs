@@ -10,6 +10,7 @@ use crate::{
         mount::Mounts,
         policy::StoredPolicy,
         problem::Totals,
+        rename::Renames,
         schema,
         session::Sessions,
         usage::{UsageChanges, Usages},
@@ -48,6 +49,7 @@ pub(crate) struct ApplyState {
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) policy: Option<Arc<StoredPolicy>>,
     pub(crate) problems: Arc<BTreeMap<MountId, Totals>>,
+    pub(crate) renames: Arc<Renames>,
 }
 
 /// The row of an inode after the commands so far.

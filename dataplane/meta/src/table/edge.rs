@@ -18,6 +18,8 @@ pub(crate) enum Origin {
     Made,
     /// A client, in a scratch mount.
     Own,
+    /// A further name of such a file: a hard link. The inode is deleted with its first name.
+    Link,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

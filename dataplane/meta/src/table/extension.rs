@@ -1,6 +1,6 @@
 //! The part of an inode's row that only clients cause. Most inodes come from an under store, and have none.
 
-use forebay_types::{Attr, Details};
+use forebay_types::{Attr, Details, Ino, Name};
 use serde::{Deserialize, Serialize};
 
 /// Memory for an extended attribute in addition to its bytes: two allocations and a share of a tree node.
@@ -12,6 +12,9 @@ pub(crate) struct Extension {
     /// Counted only in a directory that a client has created, because the count must start when it is empty. Mount points
     /// and the directories that lead to them may be left out.
     pub(crate) subdirectories: Option<u32>,
+    /// The names of a file beside its first one. Encoded only if there are some, and read by [`super::inode::decode`].
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) links: Vec<(Ino, Name)>,
 }
 
 impl Extension {
@@ -22,11 +25,19 @@ impl Extension {
             // As in ext4, one link stands for too many.
             attr.links = u16::try_from(subdirectories.saturating_add(2)).unwrap_or(1);
         }
+        attr.links += self.links.len() as u16;
     }
 
     /// Bytes in memory.
     pub(crate) fn weight(&self) -> usize {
         let xattrs = &self.details.xattrs;
-        size_of::<Extension>() + xattrs.bytes() + xattrs.iter().count() * XATTR_OVERHEAD
+        let links = self
+            .links
+            .iter()
+            .map(|link| size_of_val(link) + link.1.as_bytes().len());
+        size_of::<Extension>()
+            + links.sum::<usize>()
+            + xattrs.bytes()
+            + xattrs.iter().count() * XATTR_OVERHEAD
     }
 }

@@ -176,10 +176,26 @@ impl InodeRow {
         }
     }
 
+    /// Its directories and names, the first one first. An orphan has none.
+    pub(crate) fn names(&self) -> impl Iterator<Item = (Ino, &Name)> {
+        let first = self.place.as_ref().filter(|place| !place.gone);
+        let links = self.links().iter().filter(move |_| first.is_some());
+        let first = first.map(|place| (place.parent, &place.name));
+        first
+            .into_iter()
+            .chain(links.map(|(dir, name)| (*dir, name)))
+    }
+
+    /// Its names beside the first one.
+    pub(crate) fn links(&self) -> &[(Ino, Name)] {
+        self.extension
+            .as_ref()
+            .map_or(&[], |extension| &extension.links)
+    }
+
     /// Whether the inode has this name.
     pub(crate) fn is_at(&self, dir: Ino, name: &Name) -> bool {
-        let place = self.place.as_ref();
-        place.is_some_and(|place| !place.gone && place.parent == dir && place.name == *name)
+        self.names().any(|own| own == (dir, name))
     }
 
     /// Returns the changed row; a file stays as it is.
@@ -277,6 +293,12 @@ impl File {
         }
     }
 
+    /// For the same content under another key.
+    pub(crate) fn set_fingerprint(&mut self, fingerprint: &Fingerprint) {
+        self.changed = Stamp(fingerprint.mtime_ns);
+        self.etag = fingerprint.etag.as_str().into();
+    }
+
     /// Whether the under store still has this content.
     pub(crate) fn matches(&self, fingerprint: &Fingerprint) -> bool {
         self.size == fingerprint.size
@@ -315,7 +337,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<InodeRow> {
     let damaged = |error| Error::Damaged(format!("inode: {error}"));
     let (mut row, rest) = postcard::take_from_bytes::<InodeRow>(bytes).map_err(damaged)?;
     if !rest.is_empty() {
-        row.extension = schema::decode(rest, "extension of an inode")?;
+        let (extension, rest) = postcard::take_from_bytes(rest).map_err(damaged)?;
+        row.extension = extension;
+        if let Some(extension) = row.extension.as_mut().filter(|_| !rest.is_empty()) {
+            extension.links = schema::decode(rest, "links of an inode")?;
+        }
     }
     Ok(row)
 }

@@ -8,6 +8,7 @@ pub(crate) mod inode;
 pub(crate) mod mount;
 pub(crate) mod policy;
 pub(crate) mod problem;
+pub(crate) mod rename;
 pub(crate) mod schema;
 pub(crate) mod session;
 pub(crate) mod stamp;

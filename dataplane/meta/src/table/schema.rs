@@ -32,6 +32,8 @@ const POLICY: u8 = 0x1f;
 const NODE_POLICY: u8 = 0x20;
 const CONTENT: u8 = 0x21;
 const GARBAGE: u8 = 0x22;
+const RENAME: u8 = 0x23;
+const COPY: u8 = 0x24;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -182,6 +184,28 @@ fn content_key(tag: u8, content: ScratchContent) -> Vec<u8> {
     key.extend_from_slice(&u64::from(content.mount.0).to_be_bytes());
     key.extend_from_slice(&content.id.to_be_bytes());
     key
+}
+
+/// The background rename of a directory.
+pub(crate) fn rename(dir: Ino) -> Vec<u8> {
+    tagged(RENAME, dir.0, 0)
+}
+
+pub(crate) fn renames() -> Range<Vec<u8>> {
+    table(RENAME)
+}
+
+/// An object that such a rename has copied, by its key below the directory.
+pub(crate) fn copy(dir: Ino, key: &[u8]) -> Vec<u8> {
+    let mut row = tagged(COPY, dir.0, key.len() + 1);
+    row.extend_from_slice(key);
+    row
+}
+
+/// The copies of a rename with keys beyond `beyond`.
+pub(crate) fn copies(dir: Ino, beyond: Option<&[u8]>) -> Range<Vec<u8>> {
+    let start = beyond.map_or_else(|| copy(dir, b""), |key| after(copy(dir, key)));
+    start..successor(copy(dir, b""))
 }
 
 pub(crate) fn pin(ino: Ino) -> Vec<u8> {

@@ -114,6 +114,7 @@ fn journal() -> Vec<Proposal> {
             mtime_ns: 1,
             details: Details::default(),
             replaces: None,
+            key: None,
         }),
         Command::Op(Op::SetXattr {
             ino: Ino(8),

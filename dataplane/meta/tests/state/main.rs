@@ -3,6 +3,7 @@
 
 mod concurrent;
 mod fuzz;
+mod links;
 mod model;
 mod mounting;
 mod once;

@@ -348,6 +348,7 @@ fn a_content_is_garbage_once_its_file_is_replaced_or_removed() {
             mtime_ns: 1,
             details: Details::default(),
             replaces: replaces.map(|content| content.fingerprint(5)),
+            key: None,
         })
     };
     let first = made(world.apply(publish("a", one, None))).ino;

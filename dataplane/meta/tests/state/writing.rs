@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use forebay_kv::Read as _;
-use forebay_meta::{Command, Meta, Outcome, Proposal, Reply, UfsKind};
+use forebay_meta::{Command, Meta, ObjectCopy, Outcome, Proposal, RenameStep, Reply, UfsKind};
 use forebay_types::{
     Access, Attr, Code, Details, Fingerprint, Ino, MountSpec, Op, RequestId, SessionId, SetAttr,
     Special, XattrChange,
@@ -47,6 +47,7 @@ fn publish_with(parent: Ino, text: &str, stored: &str, details: Details) -> Comm
         mtime_ns: 77,
         details,
         replaces: None,
+        key: None,
     })
 }
 
@@ -403,4 +404,61 @@ fn commands_and_outcomes_of_earlier_versions_are_read() {
         made(apply_one(&meta, world.index + 2, &proposal)),
         published
     );
+}
+
+#[test]
+fn files_keep_their_inodes_while_the_store_follows_a_rename() {
+    let mut world = writable();
+    world.load("/d", &[dir("in")]);
+    world.load("/d/in", &[file("a", "old")]);
+    let [d, inner, a] = ["/d", "/d/in", "/d/in/a"].map(|path| world.ino(path));
+    let begin = |from, to| Command::BeginRename {
+        from: (Ino::ROOT, name(from)),
+        to: (Ino::ROOT, name(to)),
+        is_switched: false,
+    };
+    assert_eq!(world.apply(begin("d", "e")).reply, Reply::Done);
+    assert_eq!(code(&world.apply(begin("e", "g"))), Code::Renaming);
+    let copy = ObjectCopy {
+        key: "in/a".into(),
+        original: content("old"),
+        copy: content("new"),
+    };
+    let steps = [
+        (RenameStep::Copied(vec![copy]), "d/in/", "old"),
+        (RenameStep::Switch, "e/in/", "new"),
+        (RenameStep::Deleted(vec!["in/a".into()]), "e/in/", "new"),
+        (RenameStep::Rekey(vec![d, inner]), "e/in/", "new"),
+    ];
+    let began = world.index;
+    let check = |world: &mut World, prefix: &str, stored| {
+        world.meta = Meta::open(world.kv.clone(), CACHE).unwrap();
+        assert_eq!(world.tree("/"), ["e/", "e/in/", "e/in/a", "f"]);
+        assert_eq!(world.origin("/e/in").1, prefix);
+        let found = world.meta.file_ref(world.ino("/e/in/a")).unwrap().unwrap();
+        assert_eq!((found.id.ino, &found.fingerprint), (a, &content(stored)));
+        assert_eq!(found.key, format!("{prefix}a"));
+        let listed = world.meta.small_dir(inner, 9).unwrap().unwrap();
+        assert_eq!(listed[0].file, Some(found));
+    };
+    for (step, prefix, stored) in steps {
+        world.apply(Command::AdvanceRename { dir: d, step });
+        // What comparisons find meanwhile.
+        world.upsert("/", &[dir("d")]);
+        world.remove("/", &["e"]);
+        world.upsert("/e/in", &[file("a", stored)]);
+        check(&mut world, prefix, stored);
+    }
+    let step = RenameStep::End;
+    world.apply(Command::AdvanceRename { dir: d, step });
+    let late = Command::UpsertEntries {
+        parent: Ino::ROOT,
+        entries: vec![dir("d")],
+    };
+    world.apply(Command::AsOf {
+        index: began,
+        command: Box::new(late),
+    });
+    check(&mut world, "e/in/", "new");
+    assert!(world.meta.renames().is_empty() && world.meta.copies(d, None, 1).unwrap().is_empty());
 }

@@ -55,10 +55,10 @@ impl Vfs {
     pub async fn edit(&self, dir: Ino, name: &Name, truncated: bool) -> Result<Draft> {
         let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
         let mut attr = self.lookup(dir, name).await?.value.ok_or_else(gone)?;
-        let file = self.namespace().file_ref(attr.ino, false).await;
+        let file = self.namespace().file_to_write(attr.ino).await;
         let file = file.map_err(|error| self.vanished(attr.ino, error))?;
         // What was changed in the under store before this moment is no conflict.
-        if file.id.ino != attr.ino || !self.namespace().is_current(&file).await? {
+        if !self.namespace().is_current(&file).await? {
             return Err(self.stale(&file));
         }
         let xattrs = self.namespace().xattrs(&attr).await?;

@@ -178,7 +178,15 @@ impl Vfs {
 
     /// Why the masters no longer accept files in the directory of this one, if so.
     pub async fn refusal(&self, draft: &Draft) -> Option<Code> {
-        Some(self.keys_in(draft.place()?.0).await.err()?.code)
+        let record = draft.record().0;
+        let (dir, name) = record.place?;
+        match self.keys_in(dir).await {
+            Ok((_, prefix)) => {
+                let was_renamed = [&prefix, name.as_bytes()].concat() != record.key;
+                was_renamed.then_some(Code::NotFound)
+            }
+            Err(error) => Some(error.code),
+        }
     }
 
     /// Keeps what could not be stored on this node, because nobody can store it later. Logs where it is, and returns whether

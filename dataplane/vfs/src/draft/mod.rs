@@ -6,6 +6,7 @@
 mod attributes;
 mod content;
 mod keep;
+mod links;
 mod names;
 mod scratch;
 mod store;
@@ -218,7 +219,7 @@ impl Draft {
         let metadata = state.content.metadata();
         let attr = state.record.attr;
         let size = metadata.map_or(attr.size, |file| file.len());
-        let links = state.record.place.is_some().into();
+        let links = state.record.place.as_ref().map_or(0, |_| attr.links);
         Attr {
             size,
             links,

@@ -12,7 +12,9 @@ use tokio::sync::MutexGuard;
 const UPLOADS: usize = 16;
 
 /// Locks drafts, always in the same order to avoid deadlocks.
-async fn turns<'a>(drafts: impl IntoIterator<Item = &'a Arc<Draft>>) -> Vec<MutexGuard<'a, ()>> {
+pub(super) async fn turns<'a>(
+    drafts: impl IntoIterator<Item = &'a Arc<Draft>>,
+) -> Vec<MutexGuard<'a, ()>> {
     let mut drafts: Vec<_> = drafts.into_iter().collect();
     drafts.sort_by_key(|draft| Arc::as_ptr(draft));
     drafts.dedup_by_key(|draft| Arc::as_ptr(draft));
@@ -158,9 +160,12 @@ impl Vfs {
         let target = match (replaced, found) {
             (Some(replaced), _) => replaced.record().0,
             (None, Some(attr)) => {
-                let file = self.namespace().file_ref(attr.ino, false).await?;
+                let file = match self.namespace().file_to_write(attr.ino).await {
+                    Err(error) if error.code == Code::Stale => return Ok(false),
+                    file => file?,
+                };
                 // What was changed in the under store before this moment is no conflict.
-                if file.id.ino != attr.ino || !self.namespace().is_current(&file).await? {
+                if !self.namespace().is_current(&file).await? {
                     return Ok(false);
                 }
                 DraftRecord {
@@ -224,9 +229,15 @@ impl Vfs {
         let stored = stored.buffer_unordered(UPLOADS);
         stored.try_collect::<()>().await?;
         let _alone = turns(&below).await;
-        if let Some(dir) = self.namespace().apply(rename).await? {
-            for draft in &below {
-                self.follow(draft, dir.ino, start).await?;
+        let new = self.namespace().apply(rename).await?;
+        for draft in &below {
+            if let Some(new) = new {
+                self.follow(draft, new.ino, start).await?;
+            } else if let Some(place) = draft.place() {
+                // The inodes stay, and get their keys when the under store has followed.
+                self.namespace().await_renames(dir).await?;
+                self.namespace().distrust(draft.ino());
+                self.settle(draft, place, draft.ino()).await?;
             }
         }
         Ok(())

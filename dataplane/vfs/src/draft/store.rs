@@ -108,6 +108,13 @@ impl Vfs {
             self.publish_scratch(draft, &mut record, written, changes)
                 .await?
         } else {
+            if let Some((dir, _)) = &record.place
+                && record.stored.is_none()
+                && written.metadata().is_ok_and(|file| file.len() == 0)
+            {
+                // A marker such as `_SUCCESS` must not precede its data.
+                self.namespace().await_renames(*dir).await?;
+            }
             let content = self.upload(draft, &mut record, written).await?;
             {
                 let mut state = draft.state.lock();
@@ -224,8 +231,14 @@ impl Vfs {
             mtime_ns: attr.mtime_ns,
             details: record.details(),
             replaces,
+            key: Some(record.key.clone()),
         };
-        let published = self.namespace().apply(publish).await?;
+        let published = self.namespace().apply(publish).await;
+        if attr.links > 1 {
+            // Its other names lead to the new inode, too.
+            self.namespace().distrust(attr.ino);
+        }
+        let published = published?;
         Ok(published.map_or(Ino(0), |attr| attr.ino))
     }
 

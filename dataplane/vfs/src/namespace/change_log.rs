@@ -38,7 +38,16 @@ impl MetadataChange {
                 new_parent,
                 new_name,
                 ..
+            }
+            | Op::Exchange {
+                parent,
+                name,
+                other_parent: new_parent,
+                other_name: new_name,
             } => [entry(parent, name), entry(new_parent, new_name)].concat(),
+            Op::Link { ino, parent, name } => {
+                [&entry(parent, name)[..], &[MetadataChange::Inode(*ino)]].concat()
+            }
             Op::SetAttr { ino, .. } | Op::SetXattr { ino, .. } => vec![MetadataChange::Inode(*ino)],
         }
     }

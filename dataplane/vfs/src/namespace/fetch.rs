@@ -5,7 +5,7 @@ use super::{
     view::{View, compact},
 };
 use bytes::{Bytes, BytesMut};
-use forebay_client::{Error, Result, Voter};
+use forebay_client::{Error, Result, Voter, call::after_renames};
 use forebay_proto::v1;
 use forebay_types::{Attr, Code, FileRef, Ino, Name};
 use std::{
@@ -171,7 +171,7 @@ impl View {
             let request = v1::OpenFileRequest {
                 ino: ino.0,
                 open: already_open,
-                new_name: Bytes::new(),
+                ..v1::OpenFileRequest::default()
             };
             master.calls().open_file(request).await
         };
@@ -181,19 +181,18 @@ impl View {
         Ok(self.put_file(file, None, mark, now))
     }
 
-    /// Where the under store gets a new file of a directory.
-    pub(super) async fn fetch_new_file(&self, dir: Ino, name: &Name) -> Result<FileRef> {
+    /// Where a file may be written.
+    pub(super) async fn fetch_key(
+        &self,
+        what: &str,
+        request: v1::OpenFileRequest,
+    ) -> Result<FileRef> {
         let ask = || {
-            let request = v1::OpenFileRequest {
-                ino: dir.0,
-                open: false,
-                new_name: name.clone().into_bytes(),
-            };
-            let calls = self.master.calls();
+            let (calls, request) = (self.master.calls(), request.clone());
             async move { calls.open_file(request).await }
         };
-        let answer = self.master.retrying("create", ask).await?;
-        FileRef::try_from(answer).map_err(|_| self.incomplete("create"))
+        let answer = after_renames(|| self.master.retrying(what, ask)).await?;
+        FileRef::try_from(answer).map_err(|_| self.incomplete(what))
     }
 
     pub(super) async fn fetch_listing(

@@ -28,7 +28,10 @@ use bytes::Bytes;
 use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::FirstLookup;
-use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
+use forebay_client::{
+    Error, Master, Result, Session, Watch,
+    call::{after_renames, error_of},
+};
 use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
@@ -141,10 +144,21 @@ impl Namespace {
 
     /// Resolves an absolute path, in one question to the masters however deep it is.
     pub async fn resolve(&self, path: &Bytes) -> Result<Resolved> {
+        let path = path.clone();
+        self.ask_resolve(v1::ResolveRequest { path, ino: 0 }).await
+    }
+
+    /// An inode with the first of its names. `NotFound`: it has none.
+    pub async fn resolve_inode(&self, ino: Ino) -> Result<Resolved> {
+        let (path, ino) = (Bytes::new(), ino.0);
+        self.ask_resolve(v1::ResolveRequest { path, ino }).await
+    }
+
+    async fn ask_resolve(&self, request: v1::ResolveRequest) -> Result<Resolved> {
         let master = &self.view.master;
         let ask = || {
-            let (calls, path) = (master.calls(), path.clone());
-            async move { calls.resolve(v1::ResolveRequest { path }).await }
+            let (calls, request) = (master.calls(), request.clone());
+            async move { calls.resolve(request).await }
         };
         let answer = master.retrying("resolve", ask).await?;
         let attr = answer.attr.ok_or_else(|| self.view.incomplete("resolve"))?;
@@ -263,7 +277,43 @@ impl Namespace {
 
     /// Where the under store gets a new file of a directory. `AlreadyExists`: the name is taken.
     pub async fn new_file(&self, dir: Ino, name: &Name) -> Result<FileRef> {
-        self.view.fetch_new_file(dir, name).await
+        let request = v1::OpenFileRequest {
+            ino: dir.0,
+            new_name: name.clone().into_bytes(),
+            ..v1::OpenFileRequest::default()
+        };
+        let file = self.view.fetch_key("create", request).await;
+        if file
+            .as_ref()
+            .is_err_and(|error| error.code == Code::AlreadyExists)
+        {
+            // The caller looks it up next, and the master's message may be slower.
+            self.view
+                .cache
+                .invalidate(&[MetadataChange::Entry(dir, name.clone())]);
+        }
+        file
+    }
+
+    /// Where the under store has a file whose content is to be replaced. Never from the cache, because the rename of
+    /// a directory changes keys. `Stale`: it was replaced.
+    pub async fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
+        let request = v1::OpenFileRequest {
+            ino: ino.0,
+            write: true,
+            ..v1::OpenFileRequest::default()
+        };
+        self.view.fetch_key("open for writing", request).await
+    }
+
+    /// Waits until the under store has followed the renames of a directory, and of those above and below it.
+    pub async fn await_renames(&self, dir: Ino) -> Result<()> {
+        let master = &self.view.master;
+        let ask = || {
+            let calls = master.calls();
+            async move { calls.renames(v1::RenamesRequest { ino: dir.0 }).await }
+        };
+        after_renames(|| master.retrying("renames", ask)).await
     }
 
     /// Applies an operation; returns the attributes of what it has created or changed.

@@ -125,21 +125,28 @@ impl ReadStream {
             self.origin =
                 past_the_cache(&self.engine, &self.file_ref, &self.range, self.access.reach);
         }
-        let Origin::Source(fetch) = &mut self.origin else {
-            return Ok(None);
-        };
-        match fetch.next().await {
-            Ok(Some(piece)) => {
-                self.range.start += piece.len() as u64;
-                Ok(Some(piece))
+        while let Origin::Source(fetch) = &mut self.origin {
+            match fetch.next().await {
+                Ok(piece) => {
+                    self.range.start += piece.as_ref().map_or(0, Bytes::len) as u64;
+                    return Ok(piece);
+                }
+                Err(error) => {
+                    self.file_ref = self
+                        .engine
+                        .filler
+                        .source_failed(&self.file_ref, error)
+                        .await?;
+                    self.origin = past_the_cache(
+                        &self.engine,
+                        &self.file_ref,
+                        &self.range,
+                        self.access.reach,
+                    );
+                }
             }
-            Ok(None) => Ok(None),
-            Err(error) => Err(self
-                .engine
-                .filler
-                .source_failed(&self.file_ref, error)
-                .await),
         }
+        Ok(None)
     }
 }
 

@@ -26,6 +26,7 @@ use futures::{
 use page_fill::{FillOutcome, PageFill, plan_fills};
 use parking_lot::Mutex;
 use prefetch::{Advice, MAX_PIECE, MAX_WINDOW, Streams};
+use quick_cache::sync::Cache;
 use std::{
     collections::HashMap,
     fmt,
@@ -50,9 +51,12 @@ const ROOM_WAIT: Duration = Duration::from_millis(300);
 /// … and after waiting in vain, for how long no other fill waits.
 const ROOM_DESPAIR: Duration = Duration::from_secs(1);
 const SHARDS: usize = 64;
+/// Files whose new keys are remembered.
+const MOVED: usize = 4096;
 
-/// Called when the file has changed in the under store, before any reader gets the error.
-pub type OnStale = Arc<dyn Fn(Arc<FileRef>) -> BoxFuture<'static, ()> + Send + Sync>;
+/// Called when the file has changed in the under store, before any reader gets the error. Returns another reference
+/// if the same bytes have moved to another key.
+pub type OnStale = Arc<dyn Fn(Arc<FileRef>) -> BoxFuture<'static, Option<FileRef>> + Send + Sync>;
 
 /// How the caller of [`FillHandle::ensure`] reads the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +98,8 @@ pub struct Filler {
     metrics: Metrics,
     shutdown: Shutdown,
     on_stale: OnStale,
+    /// Files of renamed directories. Their readers go on with the references that they have.
+    moved: Cache<FileId, Arc<FileRef>>,
     room: Notify,
     /// Until then, no fill waits for space, because the last one did so in vain.
     /// Per mount, because the limit of one tenant says nothing about the room for others.
@@ -181,6 +187,7 @@ impl Filler {
             metrics,
             shutdown,
             on_stale,
+            moved: Cache::new(MOVED),
             room: Notify::new(),
             no_room_until: Mutex::default(),
             files,
@@ -225,22 +232,24 @@ impl Filler {
     /// Fetches and writes the bytes of a page fill.
     async fn run(&self, file_fill: &FileFill, fill: &PageFill, reach: Reach) -> FillOutcome {
         let _lease = self.store.lease(&file_fill.file);
-        let (file_ref, range) = (file_fill.file_ref.clone(), fill.bytes.clone());
-        let mut fetch = self
-            .sources
-            .fetch(file_ref, range, reach, fill.urgency.clone());
-        let written = match self.begin(&mut fetch, file_fill, fill).await {
-            Ok(writer) => self.transfer(&mut fetch, writer, fill).await,
-            Err(error) => Err(error),
-        };
-        match written {
-            Ok(()) => FillOutcome::Done,
-            Err(FillError::Cache(error)) => {
-                tracing::debug!(file = %file_fill.file.id(), %error, "cannot cache a file");
-                FillOutcome::NotCached
-            }
-            Err(FillError::Source(error)) => {
-                FillOutcome::Failed(self.source_failed(&file_fill.file_ref, error).await)
+        let mut file_ref = self.located(&file_fill.file_ref);
+        loop {
+            let (range, urgency) = (fill.bytes.clone(), fill.urgency.clone());
+            let mut fetch = self.sources.fetch(file_ref.clone(), range, reach, urgency);
+            let written = match self.begin(&mut fetch, file_fill, fill).await {
+                Ok(writer) => self.transfer(&mut fetch, writer, fill).await,
+                Err(error) => Err(error),
+            };
+            match written {
+                Ok(()) => return FillOutcome::Done,
+                Err(FillError::Cache(error)) => {
+                    tracing::debug!(file = %file_fill.file.id(), %error, "cannot cache a file");
+                    return FillOutcome::NotCached;
+                }
+                Err(FillError::Source(error)) => match self.source_failed(&file_ref, error).await {
+                    Ok(moved) => file_ref = moved,
+                    Err(error) => return FillOutcome::Failed(error),
+                },
             }
         }
     }
@@ -263,13 +272,27 @@ impl Filler {
         Ok(writer)
     }
 
-    /// Passes on an error of a source. That a file has changed is reported to the master first.
-    pub(crate) async fn source_failed(&self, file: &Arc<FileRef>, error: Error) -> Error {
-        if error.code == Code::Stale {
-            self.metrics.stale_fills.inc();
-            (self.on_stale)(file.clone()).await;
+    /// Where the bytes of a file were found last.
+    pub(crate) fn located(&self, file: &Arc<FileRef>) -> Arc<FileRef> {
+        self.moved.get(&file.id).unwrap_or_else(|| file.clone())
+    }
+
+    /// Passes on an error of a source. That a file has changed is reported to the master first. If it has only moved, this
+    /// returns where to fetch it.
+    pub(crate) async fn source_failed(
+        &self,
+        file: &Arc<FileRef>,
+        error: Error,
+    ) -> Result<Arc<FileRef>> {
+        if error.code != Code::Stale {
+            return Err(error);
         }
-        error
+        let Some(moved) = (self.on_stale)(file.clone()).await.map(Arc::new) else {
+            self.metrics.stale_fills.inc();
+            return Err(error);
+        };
+        self.moved.insert(file.id, moved.clone());
+        Ok(moved)
     }
 
     /// A writer for the pages of a fill. If there is no space, it waits briefly for eviction, which

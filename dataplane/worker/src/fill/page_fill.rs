@@ -60,7 +60,8 @@ impl PageFill {
     pub(super) fn advance(&self, position: u64) -> bool {
         let woken = {
             let mut progress = self.progress.lock();
-            progress.position = position;
+            // A fill starts again if its file has moved.
+            progress.position = position.max(progress.position);
             progress.take_waiters(|end| end <= position)
         };
         let any = !woken.is_empty();

@@ -27,8 +27,11 @@ use tokio::time::timeout;
 /// How long a reader waits until the master knows that a file has changed.
 const STALE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reports to `master` that a file has changed in the under store.
-pub(crate) fn report_stale(master: Master, file: Arc<FileRef>) -> BoxFuture<'static, ()> {
+/// Reports to `master` that a file has changed in the under store. Returns its new reference if it has only moved.
+pub(crate) fn report_stale(
+    master: Master,
+    file: Arc<FileRef>,
+) -> BoxFuture<'static, Option<FileRef>> {
     async move {
         let report = master.retrying("report stale", || {
             let (mut metadata, file) = (master.metadata(), (*file).clone());
@@ -39,12 +42,13 @@ pub(crate) fn report_stale(master: Master, file: Arc<FileRef>) -> BoxFuture<'sta
             }
         });
         match timeout(STALE_TIMEOUT, report).await {
-            Ok(Ok(_)) => {}
+            Ok(Ok(answer)) => return answer.into_inner().moved?.try_into().ok(),
             Ok(Err(error)) => {
                 tracing::warn!(file = %file.id, %error, "cannot report that the file has changed in the under store");
             }
             Err(_) => tracing::warn!(file = %file.id, "cannot report that the file has changed in the under store: timed out"),
         }
+        None
     }
     .boxed()
 }

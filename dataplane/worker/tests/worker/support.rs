@@ -83,7 +83,7 @@ impl Rig {
         let told = stale.clone();
         let on_stale: OnStale = Arc::new(move |file| {
             told.lock().unwrap().push(file.id);
-            async {}.boxed()
+            async { None }.boxed()
         });
         let shutdown = Shutdown::new();
         let told = sources.clone();

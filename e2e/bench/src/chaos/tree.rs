@@ -42,7 +42,14 @@ impl Tree {
         master.mount(&spec).await?;
         let ask = || {
             let calls = master.calls();
-            async move { calls.resolve(ResolveRequest { path: TOP.into() }).await }
+            async move {
+                calls
+                    .resolve(ResolveRequest {
+                        path: TOP.into(),
+                        ino: 0,
+                    })
+                    .await
+            }
         };
         let top = master.retrying("resolve", ask).await?;
         let top = Ino(top.attr.unwrap_or_default().ino);

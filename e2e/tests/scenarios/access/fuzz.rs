@@ -69,6 +69,7 @@ fn fuzz_calls_of_a_node() {
         What::GetAttr(v1::GetAttrRequest { ino }),
         What::Resolve(v1::ResolveRequest {
             path: "/ml/data/own/../other/secret".into(),
+            ino: 0,
         }),
         What::OpenFile(v1::OpenFileRequest {
             ino,
@@ -99,6 +100,7 @@ fn fuzz_calls_of_a_node() {
                 ..Details::default()
             },
             replaces: None,
+            key: None,
         }),
         operation(Op::SetXattr {
             ino: parent,

@@ -142,7 +142,10 @@ fn a_flood_of_one_tenant_does_not_delay_another_on_the_same_stream() {
     let answered = async |path: &'static str| {
         caller
             .calls()
-            .resolve(v1::ResolveRequest { path: path.into() })
+            .resolve(v1::ResolveRequest {
+                path: path.into(),
+                ino: 0,
+            })
             .await
             .unwrap();
         started.elapsed()

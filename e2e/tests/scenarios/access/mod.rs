@@ -124,6 +124,7 @@ impl Scene {
     fn resolve(&self, caller: &Master, path: &str) -> Result<u64, Code> {
         let request = v1::ResolveRequest {
             path: path.to_owned().into(),
+            ino: 0,
         };
         Ok(self
             .call(async || caller.calls().resolve(request).await)?
@@ -137,6 +138,7 @@ impl Scene {
             ino: self.resolve(caller, path)?,
             open: false,
             new_name: Bytes::new(),
+            write: false,
         };
         self.call(async || caller.calls().open_file(request).await)
     }

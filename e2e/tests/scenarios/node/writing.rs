@@ -1,6 +1,6 @@
 //! Programs write to a volume while its FUSE host is replaced.
 
-use super::*;
+use super::{program::Program, *};
 use crate::writing::await_closed;
 use forebay_testkit::s3::{Backend, Effect, Fault, Op};
 use std::process::{Child, Command, Stdio};
@@ -178,4 +178,71 @@ fn a_repeated_change_of_a_name_waits_for_its_first_attempt() {
     }
     assert!(names(file.parent().unwrap()).is_empty());
     node.detach("1");
+}
+
+#[test]
+fn the_next_fuse_host_keeps_locks_and_finishes_an_exchange() {
+    let mut node = Node::start();
+    let at = writable_volume(&node, "through");
+    let (mut program, mut other) = (Program::start(&at), Program::start(&at));
+    program.run("import ctypes, fcntl; write('a', b'a'); write('b', b'b'); write('lock', b'')");
+    program.run("lock = open('lock'); fcntl.flock(lock, fcntl.LOCK_EX)");
+    // The second of the three renames.
+    let held = node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Delete).below("x/b"));
+    program.send("assert ctypes.CDLL(None).renameat2(-100, b'a', -100, b'b', 2) == 0");
+    assert!(held.wait_for_hits(1, PATIENCE));
+    node.process.signal(Signal::KILL);
+    held.lift();
+    node.replace_host(true);
+    assert_eq!(program.answer().as_deref(), Some("ok"));
+    assert_eq!(names(&at), ["a", "b", "lock"]);
+    assert_eq!(
+        [node.object("a"), node.object("b")],
+        [Some(b"b".into()), Some(b"a".into())]
+    );
+
+    other.send(
+        "import fcntl; lock = open('lock', 'w'); fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)",
+    );
+    assert_eq!(other.answer().as_deref(), Some("EAGAIN"));
+    other.send("fcntl.flock(lock, fcntl.LOCK_EX)");
+    program.end();
+    assert_eq!(other.answer().as_deref(), Some("ok"));
+    other.end();
+}
+
+#[test]
+fn a_writer_on_another_node_learns_that_its_directory_was_renamed() {
+    let node = Node::start();
+    let at = writable_volume(&node, "through");
+    for number in 0..1_100 {
+        node.world.put_bytes(&format!("x/old/{number}"), b"1");
+    }
+    let masters = node.master.addresses().to_string();
+    let fs = |args: &[&str]| {
+        Forebay::new("fs")
+            .unwrap()
+            .args(["--master", &masters])
+            .args(args)
+            .output()
+            .unwrap()
+    };
+    fs(&["sync", "--recursive", "/ns/x"]);
+    let mut program = Program::start(&at);
+    eventually("the directory is there", PATIENCE, || {
+        at.join("old").exists()
+    });
+    program.run("file = open('old/late', 'wb', 0); file.write(b'late')");
+    fs(&["mv", "/ns/x/old", "/ns/x/new"]);
+    eventually("the node sees the rename", PATIENCE, || {
+        at.join("new").exists()
+    });
+    program.run("os.fsync(os.open('new', os.O_RDONLY))");
+    program.send("file.close()");
+    assert_eq!(program.answer().as_deref(), Some("EIO"));
+    assert_eq!(node.object("old/late"), Some(b"late".into()));
+    program.end();
 }

@@ -211,6 +211,7 @@ impl Copier<'_> {
                 ..meta.details(attr.ino)?.unwrap_or_default()
             },
             replaces: None,
+            key: Some(key.into()),
         };
         let Attr { ino, version, .. } = created(&through.apply_own(publish).await?)?;
         Ok(Some([FileId { ino, version }, original.id]))

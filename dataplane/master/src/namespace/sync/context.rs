@@ -14,6 +14,9 @@ use forebay_meta::{Command, DirState, Meta};
 use forebay_types::{Code, Ino, MountId, Name};
 use std::{sync::Arc, time::Duration};
 
+/// Pause before a void comparison is made again.
+pub(super) const VOID_PAUSE: Duration = Duration::from_millis(10);
+
 #[derive(Clone)]
 pub(super) struct Context {
     pub(super) meta: Arc<Meta>,
@@ -40,8 +43,14 @@ impl Context {
 
     /// Records the start of a comparison if clients can write to the under store.
     pub(super) fn begin(&self, mount: Option<MountId>) -> Option<Moment> {
-        let changes = self.mounts.is_writable(mount);
-        changes.then(|| Moments::now(&self.moments, &self.meta))
+        let mount = mount.filter(|_| self.mounts.is_writable(mount))?;
+        Some(Moments::now(&self.moments, &self.meta, mount))
+    }
+
+    /// The same for a comparison in a directory, with the state that the directory has from then on.
+    pub(super) fn begin_in(&self, dir: Ino) -> Result<(Option<Moment>, DirState)> {
+        let moment = self.begin(self.dir_state(dir)?.mount);
+        Ok((moment, self.dir_state(dir)?))
     }
 
     /// The command that removes names which the under store lacks, except those that it is just renaming.

@@ -3,7 +3,7 @@
 use super::{
     DirectoryLocks,
     comparisons::{Comparisons, Key},
-    context::Context,
+    context::{Context, VOID_PAUSE},
     find::find,
     listings::{Listings, existing_file},
 };
@@ -11,7 +11,7 @@ use crate::{
     error::Result,
     namespace::single_flight::{Flight, Join, Progress, SingleFlight},
     raft::{
-        moments::{Moment, as_of},
+        moments::{Moment, as_of, check},
         proposer::EntryChanges,
     },
 };
@@ -20,6 +20,7 @@ use forebay_service::Shutdown;
 use forebay_types::{Code, FileKind, Ino, Name};
 use futures::FutureExt;
 use std::{sync::Arc, time::Instant};
+use tokio::time::sleep;
 
 #[derive(Clone)]
 pub(super) struct Names {
@@ -53,9 +54,15 @@ impl Names {
         let work = key.clone();
         self.running.join(key, join, move |progress| {
             async move {
-                match &work {
-                    Key::Inode(ino) => names.compare_inode(*ino, &progress).await,
-                    Key::Absent(dir, name) => names.compare_absent(*dir, name, &progress).await,
+                loop {
+                    let compared = match &work {
+                        Key::Inode(ino) => names.compare_inode(*ino, &progress).await,
+                        Key::Absent(dir, name) => names.compare_absent(*dir, name, &progress).await,
+                    };
+                    match compared {
+                        Err(error) if error.code == Code::Renaming => sleep(VOID_PAUSE).await,
+                        compared => return compared,
+                    }
                 }
             }
             .boxed()
@@ -97,6 +104,7 @@ impl Names {
         let lock = self.locks.of(parent);
         // A running listing may have seen the former file.
         let _no_listing = progress.while_waiting_for(lock.read()).await;
+        let (moment, _) = self.context.begin_in(parent)?;
         // It may have been replaced or removed while we waited.
         let (Some((parent, name)), Some(file)) = (
             self.context.meta.parent(ino)?,
@@ -105,7 +113,6 @@ impl Names {
             return Ok(EntryChanges::default());
         };
         let store = self.context.mounts.store(file.mount)?;
-        let moment = self.context.begin(Some(file.mount));
         match find(&*store, &file.key).await? {
             Some(UfsKind::File {
                 fingerprint,
@@ -136,7 +143,7 @@ impl Names {
 
     /// Proposes the result of a comparison that began at `moment`.
     async fn propose(&self, moment: Option<Moment>, change: Command) -> Result<EntryChanges> {
-        let change = as_of(moment.as_ref(), change);
+        let change = as_of(moment.as_ref(), change)?;
         let changes = EntryChanges::from(&self.context.proposer.propose(change).await?);
         self.context.metrics.changed(&changes);
         Ok(changes)
@@ -201,7 +208,7 @@ impl Names {
         progress: &Progress,
     ) -> Result<EntryChanges> {
         let begun = Instant::now();
-        let state = self.context.dir_state(dir)?;
+        let (moment, state) = self.context.begin_in(dir)?;
         let Some(mount) = state.mount else {
             return Ok(EntryChanges::default());
         };
@@ -210,13 +217,13 @@ impl Names {
         let mut changes = EntryChanges::default();
         let lock = self.locks.of(dir);
         let mut no_listing = lock.try_read().ok();
-        let moment = self.context.begin(Some(mount));
         let mut found = find(&*store, &key).await?;
         if found.is_some() && no_listing.is_none() {
             // The running listing may not have seen it yet.
             no_listing = Some(progress.while_waiting_for(lock.read()).await);
             found = find(&*store, &key).await?;
         }
+        check(moment.as_ref())?;
         if let Some(kind) = found {
             changes = self.upsert(moment, dir, name.clone(), kind).await?;
         }

@@ -9,7 +9,7 @@
 use super::{
     DirectoryLocks,
     comparisons::Comparisons,
-    context::Context,
+    context::{Context, VOID_PAUSE},
     diff::{Diff, Existing, Loss, Protection, protected},
     failures::DirectoryFailures,
     find::find,
@@ -20,7 +20,7 @@ use crate::{
     error::{Error, Result, blocking},
     namespace::single_flight::{Flight, Join, Progress, SingleFlight},
     raft::{
-        moments::Moment,
+        moments::{Moment, check},
         proposer::{EntryChanges, Pipeline, now_ns},
     },
 };
@@ -31,9 +31,11 @@ use forebay_types::{Code, FileKind, Ino, Name};
 use forebay_ufs::{Depth, ListPage, UnderStore};
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
+    future::OptionFuture,
     stream::{self, BoxStream},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use tokio::time::sleep;
 
 mod recursive;
 
@@ -175,18 +177,30 @@ impl Listings {
     async fn run(
         &self,
         dir: Ino,
-        listed: Option<Begun>,
+        mut listed: Option<Begun>,
         progress: &Progress,
     ) -> Result<EntryChanges> {
         let begun = Instant::now();
         let lock = self.locks.of(dir);
         let is_first = self.context.dir_state(dir)?.synced_ns.is_none();
-        let result = if is_first {
-            self.synchronize(dir, listed, progress).await
-        } else {
-            let _alone = progress.while_waiting_for(lock.write()).await;
-            self.synchronize(dir, listed, progress).await
+        let alone = (!is_first).then(|| progress.while_waiting_for(lock.write()));
+        let alone = OptionFuture::from(alone).await;
+        let result = loop {
+            let begun = match listed.take() {
+                Some(begun) => begun,
+                None => Begun {
+                    moment: self.context.begin_in(dir)?.0,
+                    started_ns: now_ns(),
+                    pages: None,
+                },
+            };
+            let moment = begun.moment.clone();
+            match self.synchronize(dir, begun, progress).await {
+                Err(_) if check(moment.as_ref()).is_err() => sleep(VOID_PAUSE).await,
+                result => break result,
+            }
         };
+        drop(alone);
         match &result {
             Ok(changes) => {
                 self.failures.clear(dir);
@@ -205,7 +219,7 @@ impl Listings {
     async fn synchronize(
         &self,
         dir: Ino,
-        listed: Option<Begun>,
+        begun: Begun,
         progress: &Progress,
     ) -> Result<EntryChanges> {
         let state = self.context.dir_state(dir)?;
@@ -225,11 +239,9 @@ impl Listings {
             moment,
             started_ns,
             pages,
-        } = listed.unwrap_or_else(|| Begun {
-            moment: self.context.begin(state.mount),
-            started_ns: now_ns(),
-            pages: None,
-        });
+        } = begun;
+        // Its pages may be those of another prefix.
+        check(moment.as_ref())?;
         let rows = self.context.mounts.rows();
         let listing = Listing {
             dir,

@@ -10,7 +10,6 @@ use crate::{
     raft::proposer::now_ns,
 };
 use bytes::Bytes;
-use forebay_meta::DirState;
 use forebay_types::{FileKind, Ino, Name};
 use forebay_ufs::ListPage;
 use futures::{FutureExt, TryStreamExt, future::BoxFuture, stream::FuturesUnordered};
@@ -37,21 +36,17 @@ impl Listings {
         let Some((parent, _)) = placed.and_then(|placed| placed.dir) else {
             return Ok(None);
         };
-        let state = self.context.dir_state(dir)?;
         if !self.trees.pays(parent) {
             return Ok(None);
         }
-        let tree = self.fetch_tree(&state, 1).await?;
+        let tree = self.fetch_tree(dir, 1).await?;
         self.trees.tried(parent, tree.is_some());
         Ok(tree)
     }
 
     /// Everything below a directory, if it fits in `pages`.
-    async fn fetch_tree(
-        &self,
-        state: &DirState,
-        pages: usize,
-    ) -> Result<Option<(Tree, Arc<Begun>)>> {
+    async fn fetch_tree(&self, dir: Ino, pages: usize) -> Result<Option<(Tree, Arc<Begun>)>> {
+        let (moment, state) = self.context.begin_in(dir)?;
         let Some(mount) = state
             .mount
             .filter(|_| self.context.mounts.policy(state.mount).is_some())
@@ -59,7 +54,7 @@ impl Listings {
             return Ok(None);
         };
         let begun = Arc::new(Begun {
-            moment: self.context.begin(state.mount),
+            moment,
             started_ns: now_ns(),
             pages: None,
         });
@@ -80,10 +75,7 @@ impl Listings {
     /// Loads all directories below `dir` from one recursive listing, in the order of a walk. Returns `false` if that
     /// does not fit in `pages`.
     pub(crate) async fn list_recursively(&self, dir: Ino, pages: usize) -> Result<bool> {
-        let Some((tree, begun)) = self
-            .fetch_tree(&self.context.dir_state(dir)?, pages)
-            .await?
-        else {
+        let Some((tree, begun)) = self.fetch_tree(dir, pages).await? else {
             return Ok(false);
         };
         let begun = &*begun;

@@ -4,6 +4,8 @@
 //! snapshot, or the live store where each mixture of old and new rows was a valid state: the attributes of an
 //! inode do not change with its edge, and numbers are never reused.
 
+mod renames;
+
 use crate::{
     apply::pin,
     command::Problem,
@@ -179,6 +181,7 @@ impl Meta {
     }
 
     fn with_files(&self, dir: Ino, edges: Vec<(Name, Edge)>) -> Result<Option<Vec<DirEntry>>> {
+        let renames = self.renames_now();
         let Some(row) = self.row(dir)? else {
             return Ok(None);
         };
@@ -190,6 +193,7 @@ impl Meta {
             };
             let file = row.as_file().zip(row.place.as_ref()).zip(directory);
             let file = file.and_then(|((file, place), dir)| file.file_ref(edge.ino, place, dir));
+            let file = self.located(renames.as_deref(), file)?;
             let attr = self.shown(edge.ino, &row);
             entries.push(DirEntry { name, attr, file });
         }
@@ -215,6 +219,10 @@ impl Meta {
             let attrs = inode::read_many(&*now, &inos, |ino, row| self.shown(ino, &row))?;
             list.reserve_exact(attrs.len());
             for ((name, edge), attr) in edges.into_iter().zip(attrs) {
+                if attr.is_none() && edge.origin == Origin::Link {
+                    // The mount is gone, and partly reaped.
+                    return Ok(Vec::new());
+                }
                 let missing = || Error::Damaged(format!("inode {} is missing", edge.ino));
                 list.push((name, attr.ok_or_else(missing)?));
             }
@@ -244,10 +252,23 @@ impl Meta {
 
     /// `None` if there is no such directory.
     pub fn dir_state(&self, dir: Ino) -> Result<Option<DirState>> {
-        let Some(row) = self.row(self.inner(dir))? else {
-            return Ok(None);
-        };
-        Ok(DirState::of(&row))
+        let renames = self.renames_now();
+        let mut state = self
+            .row(self.inner(dir))?
+            .and_then(|row| DirState::of(&row));
+        if let (
+            Some(renames),
+            Some(DirState {
+                mount: Some(mount),
+                prefix,
+                ..
+            }),
+        ) = (renames, &mut state)
+            && let Some((_, rename, rest)) = renames.switched(*mount, prefix)
+        {
+            *prefix = rename.new_key(rest);
+        }
+        Ok(state)
     }
 
     /// Attributes of an inode (orphans included), and its directory.
@@ -311,6 +332,7 @@ impl Meta {
 
     /// `None` if there is no such file. Includes orphans.
     pub fn file_ref(&self, ino: Ino) -> Result<Option<FileRef>> {
+        let renames = self.renames_now();
         let Some(row) = self.row(ino)? else {
             return Ok(None);
         };
@@ -320,9 +342,10 @@ impl Meta {
         let Some(parent) = self.row(place.parent)? else {
             return Ok(None);
         };
-        Ok(parent
+        let file = parent
             .as_directory()
-            .and_then(|directory| file.file_ref(ino, place, directory)))
+            .and_then(|directory| file.file_ref(ino, place, directory));
+        self.located(renames.as_deref(), file)
     }
 
     /// Whether a file of a scratch mount has this content, or had it when the mount was removed.

@@ -1,0 +1,136 @@
+//! `RENAME_EXCHANGE`: one operation in a scratch mount, and three renames where an under store has the files. The kernel
+//! holds both directories meanwhile, so programs that use this mount see only the result.
+
+use super::{Failure, Fs, Result, draft_log::Row, request::RequestId};
+use crate::inodes::Backing;
+use forebay_proto::v1::ExchangeRow;
+use forebay_types::{Code, Ino, Op};
+use forebay_vfs::Place;
+
+/// A directory and a name, as the kernel knows them.
+type Entry<'a> = (Ino, &'a [u8]);
+
+/// How far an exchange has got. Unlike other requests, it would undo itself if a successor of this process repeated it. To
+/// be dropped when the kernel has the answer.
+pub struct Exchange<'a> {
+    request: RequestId,
+    /// What a predecessor has noted last.
+    begun: Option<ExchangeRow>,
+    row: Option<Row<'a>>,
+}
+
+impl Exchange<'_> {
+    fn note(&self, serial: Option<Ino>, step: usize) {
+        if let Some(row) = &self.row {
+            row.set_exchange(ExchangeRow {
+                request: self.request.number(),
+                serial: serial.map(|serial| serial.0),
+                step: step as u32,
+            });
+        }
+    }
+}
+
+impl<B: Backing> Fs<B> {
+    /// Begins an exchange, or continues that of a predecessor.
+    pub fn begin_exchange(&self, request: RequestId) -> Exchange<'_> {
+        let log = self.draft_log.as_ref();
+        let (row, begun) = log.map(|log| log.exchange(request.number())).unzip();
+        let begun = begun.flatten();
+        Exchange {
+            request,
+            begun,
+            row,
+        }
+    }
+
+    /// Swaps what two names lead to.
+    pub async fn exchange(
+        &self,
+        one: Entry<'_>,
+        other: Entry<'_>,
+        exchange: &Exchange<'_>,
+    ) -> Result<()> {
+        if exchange.begun.is_some_and(|begun| begun.serial.is_none()) {
+            return self.exchange_by_renames(one, other, exchange).await;
+        }
+        let (first, second) = (
+            self.place(one.0, one.1).await?,
+            self.place(other.0, other.1).await?,
+        );
+        if self.vfs.keys_in(first.0).await?.0 != self.vfs.keys_in(second.0).await?.0 {
+            return Err(Failure::of(
+                Code::CrossMount,
+                "the names are in different mounts",
+            ));
+        }
+        let (name, is_link) = self.stored_name(first.0, &first.1).await?;
+        let (other_name, is_other_link) = self.stored_name(second.0, &second.1).await?;
+        // The masters have a symbolic link under another name.
+        if is_link != is_other_link || !self.is_scratch(first.0).await? {
+            return self.exchange_by_renames(one, other, exchange).await;
+        }
+        self.exchange_at_once((first.0, name), (second.0, other_name), exchange)
+            .await
+    }
+
+    async fn exchange_at_once(
+        &self,
+        one: Place,
+        other: Place,
+        exchange: &Exchange<'_>,
+    ) -> Result<()> {
+        let both = [
+            self.named(one.0, &one.1).await?,
+            self.named(other.0, &other.1).await?,
+        ];
+        let written = both[0].written.as_ref().map(|(_, draft)| draft.attr());
+        let serial = both[0].attr.or(written).map(|attr| attr.serial);
+        if exchange
+            .begun
+            .is_some_and(|begun| begun.serial != serial.map(|serial| serial.0))
+        {
+            for (ino, draft) in both.iter().filter_map(|file| file.written.as_ref()) {
+                self.vfs.find_name(draft).await?;
+                self.record(*ino).await;
+            }
+            return Ok(());
+        }
+        exchange.note(serial, 0);
+        let swap = Op::Exchange {
+            parent: one.0,
+            name: one.1,
+            other_parent: other.0,
+            other_name: other.1,
+        };
+        self.change_names(swap, &both, None).await
+    }
+
+    async fn exchange_by_renames(
+        &self,
+        one: Entry<'_>,
+        other: Entry<'_>,
+        exchange: &Exchange<'_>,
+    ) -> Result<()> {
+        let temporary = format!(".forebay-exchange-{}", exchange.request.number());
+        let aside = (one.0, temporary.as_bytes());
+        let steps = [(one, aside), (other, one), (aside, other)];
+        let begun = exchange.begun.map(|begun| begun.step as usize);
+        for (step, (from, to)) in steps.into_iter().enumerate().skip(begun.unwrap_or(0)) {
+            exchange.note(None, step);
+            let request = exchange.request.step(step, begun == Some(step));
+            let Err(failure) = self.rename(from, to, true, request).await else {
+                continue;
+            };
+            for (step, (to, from)) in steps.into_iter().enumerate().take(step).rev() {
+                let request = exchange.request.step(step, false);
+                if let Err(failure) = self.rename(from, to, true, request).await {
+                    tracing::error!(%failure, name = %one.1.escape_ascii(), kept = temporary, "an exchange has failed halfway: rename the file back");
+                    break;
+                }
+            }
+            return Err(failure);
+        }
+        Ok(())
+    }
+}

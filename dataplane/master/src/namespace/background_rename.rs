@@ -1,0 +1,267 @@
+//! Makes under stores follow the renames of large directories (decision 28). The journal has all progress, so the next
+//! leader goes on where this one stops.
+
+use super::{mounts::Mounts, sync::Sync, through::writer, tree::DIR_BATCH};
+use crate::{
+    error::{Error, Result, blocking},
+    raft::proposer::Proposer,
+};
+use forebay_meta::{BackgroundRename, Command, Meta, ObjectCopy, RenameStep};
+use forebay_types::{Code, Ino, MountId};
+use forebay_ufs::{Depth, Object, UnderStore, copy_object, delete_object};
+use futures::{
+    FutureExt as _, StreamExt as _, TryStreamExt as _,
+    stream::{self, FuturesUnordered},
+};
+use std::{collections::HashSet, sync::Arc, time::Duration};
+use tokio::{sync::Notify, time::sleep};
+
+/// Renames that are followed at the same time.
+const JOBS: usize = 4;
+/// Requests of each that are under way.
+const PARALLEL: usize = 32;
+/// Objects or directories in a command.
+const BATCH: usize = 1_000;
+/// Pause after a failure.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// Refuses to change a key or prefix that a background rename concerns: with `Renaming`, which makes clients wait, or
+/// with `Busy` while the rename fails. `prefix` is empty or ends in `/`, also for a file.
+pub(crate) fn require_renamed(meta: &Meta, mount: Option<MountId>, prefix: &[u8]) -> Result<()> {
+    let mut renames = meta.renames().into_iter().map(|(_, rename)| rename);
+    let Some(rename) =
+        renames.find(|rename| mount.is_some_and(|mount| rename.overlaps(mount, prefix)))
+    else {
+        return Ok(());
+    };
+    // Without names, which the caller may not be allowed to know.
+    Err(match rename.failure {
+        None => Error::new(
+            Code::Renaming,
+            "the under store is still following the rename of a directory",
+        ),
+        Some(_) => Error::new(
+            Code::Busy,
+            "the under store cannot follow the rename of a directory: see 'forebay report'",
+        ),
+    })
+}
+
+pub(crate) struct Renamer {
+    pub(crate) meta: Arc<Meta>,
+    pub(crate) mounts: Arc<Mounts>,
+    pub(crate) sync: Sync,
+    pub(crate) proposer: Arc<Proposer>,
+    /// Notified when a rename has begun.
+    pub(crate) begun: Arc<Notify>,
+}
+
+impl Renamer {
+    /// Never ends.
+    pub(crate) async fn run(self) {
+        let (mut jobs, mut busy) = (FuturesUnordered::new(), HashSet::new());
+        loop {
+            let mut renames = self.meta.renames();
+            renames.sort_by_key(|(_, rename)| rename.failure.is_some());
+            for (dir, rename) in renames {
+                if busy.len() < JOBS && busy.insert(dir) {
+                    jobs.push(self.attempt(dir, rename));
+                }
+            }
+            tokio::select! {
+                Some(dir) = jobs.next() => drop(busy.remove(&dir)),
+                () = self.begun.notified() => {}
+                // A proposal may take effect although it has failed.
+                () = sleep(RETRY) => {}
+            }
+        }
+    }
+
+    async fn attempt(&self, dir: Ino, rename: BackgroundRename) -> Ino {
+        if let Err(error) = self.follow(dir, &rename).await {
+            let (from, to) = (rename.from.escape_ascii(), rename.to.escape_ascii());
+            if rename.failure.is_none() {
+                tracing::warn!(%from, %to, %error, "the under store cannot follow the rename of a directory; retrying");
+            }
+            // If the journal refuses this, the next attempt fails, too.
+            let _ = self
+                .advance(dir, RenameStep::Failed(error.to_string()))
+                .await;
+            sleep(RETRY).await;
+        }
+        dir
+    }
+
+    async fn follow(&self, dir: Ino, rename: &BackgroundRename) -> Result<()> {
+        // After a forced unmount, only the journal is left to be cleaned up.
+        let is_mounted = self.meta.mount(rename.mount).is_some();
+        let store = is_mounted
+            .then(|| self.mounts.store(rename.mount))
+            .transpose()?;
+        if let Some(store) = store.as_deref().filter(|_| !rename.is_switched) {
+            self.copy(store, dir, rename).await?;
+            let _suspension = self.sync.suspend(rename.mount);
+            self.advance(dir, RenameStep::Switch).await?;
+        }
+        self.delete(store.as_deref(), dir, rename).await?;
+        self.rekey(dir).await?;
+        self.advance(dir, RenameStep::End).await
+    }
+
+    async fn copy(
+        &self,
+        store: &dyn UnderStore,
+        dir: Ino,
+        rename: &BackgroundRename,
+    ) -> Result<()> {
+        writer(store)?.create_directory(&rename.to).await?;
+        let pages = store
+            .list(&rename.from, Depth::Recursive)
+            .map_err(Error::from);
+        let objects = pages
+            .map_ok(|page| stream::iter(page.objects).map(Ok))
+            .try_flatten();
+        let copies = objects.map_ok(|object| self.copy_one(store, dir, rename, object));
+        let mut batches = copies.try_buffer_unordered(PARALLEL).chunks(BATCH).boxed();
+        while let Some(batch) = batches.next().await {
+            let (copies, failure) = split(batch);
+            let copies: Vec<_> = copies.into_iter().flatten().collect();
+            if !copies.is_empty() {
+                self.advance(dir, RenameStep::Copied(copies)).await?;
+            }
+            failure?;
+        }
+        Ok(())
+    }
+
+    /// `None`: there is nothing to record.
+    async fn copy_one(
+        &self,
+        store: &dyn UnderStore,
+        dir: Ino,
+        rename: &BackgroundRename,
+        object: Object,
+    ) -> Result<Option<ObjectCopy>> {
+        let key = object.key.slice(rename.from.len()..);
+        if key.is_empty() || self.meta.is_copied(dir, &key)? {
+            return Ok(None);
+        }
+        let refusal = match copy_object(store, &object, &rename.new_key(&key)).await {
+            Ok(copy) => {
+                let original = object.fingerprint;
+                return Ok(Some(ObjectCopy {
+                    key,
+                    original,
+                    copy,
+                }));
+            }
+            Err(error) if matches!(error.code, Code::Stale | Code::InvalidArgument) => error,
+            Err(error) => return Err(error.into()),
+        };
+        match store.stat(&object.key).await {
+            Err(error) if error.code == Code::NotFound => {}
+            Err(error) => return Err(error.into()),
+            // The next listing has its present version.
+            Ok(now) if now.fingerprint != object.fingerprint => return Err(refusal.into()),
+            Ok(_) => {
+                let key = object.key.escape_ascii();
+                tracing::warn!(%key, %refusal, "an object of a renamed directory keeps its old key: the new one is taken or too long");
+            }
+        }
+        Ok(None)
+    }
+
+    /// Deletes the originals of all copies. What others have stored there since stays.
+    async fn delete(
+        &self,
+        store: Option<&dyn UnderStore>,
+        dir: Ino,
+        rename: &BackgroundRename,
+    ) -> Result<()> {
+        let (writer, mut after) = (store.map(writer).transpose()?, None::<bytes::Bytes>);
+        if let Some(writer) = writer
+            && let Some(parent) = self.meta.dir_state(rename.former.0)?
+            && !parent.prefix.is_empty()
+            && self.meta.is_shorter(rename.former.0, 0)?
+        {
+            // In object stores, a directory without a marker ends with its last object.
+            writer.create_directory(&parent.prefix).await?;
+        }
+        loop {
+            let (meta, from) = (self.meta.clone(), after.clone());
+            let copies = blocking(move || meta.copies(dir, from.as_deref(), BATCH)).await??;
+            let Some(last) = copies.last() else { break };
+            after = Some(last.key.clone());
+            let deletions = stream::iter(copies).map(|copy| async move {
+                let Some(writer) = writer else {
+                    return Ok(copy.key);
+                };
+                let original = Object {
+                    key: [&rename.from, &copy.key[..]].concat().into(),
+                    fingerprint: copy.original,
+                    mtime_ns: 0,
+                };
+                match delete_object(writer, &original).await {
+                    Err(error) if error.code != Code::Stale => Err(error),
+                    _ => Ok(copy.key),
+                }
+            });
+            let keys = deletions
+                .buffer_unordered(PARALLEL)
+                .try_collect()
+                .boxed()
+                .await?;
+            self.advance(dir, RenameStep::Deleted(keys)).await?;
+        }
+        if let Some(writer) = writer {
+            writer.remove_directory(&rename.from).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives the directories their new prefixes, from the top: those that are found meanwhile get theirs from above.
+    async fn rekey(&self, dir: Ino) -> Result<()> {
+        let mut waiting = vec![dir];
+        while !waiting.is_empty() {
+            let next = waiting.split_off(waiting.len().saturating_sub(BATCH));
+            self.advance(dir, RenameStep::Rekey(next.clone())).await?;
+            let meta = self.meta.clone();
+            waiting.extend(blocking(move || subdirectories(&meta, &next)).await??);
+        }
+        Ok(())
+    }
+
+    async fn advance(&self, dir: Ino, step: RenameStep) -> Result<()> {
+        self.proposer
+            .propose(Command::AdvanceRename { dir, step })
+            .await
+            .map(drop)
+    }
+}
+
+/// The successes, and the first failure.
+fn split<T>(results: Vec<Result<T>>) -> (Vec<T>, Result<()>) {
+    let failure = results
+        .iter()
+        .find_map(|result| result.as_ref().err().cloned());
+    (
+        results.into_iter().flatten().collect(),
+        failure.map_or(Ok(()), Err),
+    )
+}
+
+fn subdirectories(meta: &Meta, parents: &[Ino]) -> Result<Vec<Ino>> {
+    let mut all = Vec::new();
+    for parent in parents {
+        let mut after = None;
+        loop {
+            let (found, last) = meta.subdirectories(*parent, after.as_ref(), DIR_BATCH)?;
+            all.extend(found);
+            after = last;
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    Ok(all)
+}

@@ -1,0 +1,54 @@
+//! Locks of files that are written.
+
+use crate::{store::Store, writing::await_closed};
+use std::{
+    fs::{self, File, TryLockError},
+    io::Write as _,
+    process::Command,
+    thread,
+};
+
+fn is_locked(file: &File) -> bool {
+    match file.try_lock() {
+        Ok(()) => file.unlock().map(|()| false).unwrap(),
+        Err(TryLockError::WouldBlock) => true,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+#[test]
+fn a_lock_holds_for_all_versions_of_a_file() {
+    for store in Store::with_scratch() {
+        let (_local, path) = (store.mount(), store.world.at("data"));
+        fs::write(&path, "1").unwrap();
+        await_closed(&path);
+        let reader = File::open(&path).unwrap();
+        reader.lock_shared().unwrap();
+        let mut writer = File::options().append(true).open(&path).unwrap();
+        assert!(is_locked(&writer), "{store}");
+        writer.lock_shared().unwrap();
+        writer.write_all(b"2").unwrap();
+        drop(writer);
+        await_closed(&path);
+        let later = File::open(&path).unwrap();
+        assert!(is_locked(&later), "{store}");
+        thread::scope(|scope| {
+            scope.spawn(|| later.lock().unwrap());
+            drop(reader);
+        });
+        assert!(is_locked(&File::open(&path).unwrap()), "{store}");
+    }
+}
+
+#[test]
+fn a_timer_ends_the_wait_for_a_lock() {
+    let store = Store::scratch();
+    let (_local, path) = (store.mount(), store.world.at("lock"));
+    let mut command = Command::new("flock");
+    command
+        .arg(&path)
+        .args(["flock", "--timeout=0.2", "--conflict-exit-code=7"])
+        .arg(&path)
+        .arg("true");
+    assert_eq!(command.status().unwrap().code(), Some(7));
+}

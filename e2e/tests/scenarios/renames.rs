@@ -1,0 +1,275 @@
+//! Exchanges, and the renames of directories that under stores follow in the background.
+
+use crate::{
+    store::Store,
+    world::{assert_same, eventually},
+    writing::{PATIENCE, THROUGH},
+};
+use forebay_testkit::{
+    process::Forebay,
+    s3::{Effect, Fault, Op},
+};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use std::{
+    fs::{self, File, Permissions},
+    io::{self, Write as _},
+    os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _},
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+};
+
+/// More than a rename moves before it returns.
+const FILES: usize = 1_100;
+
+pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
+fn key(dir: &str, number: usize) -> String {
+    format!("{dir}/{}/{number}", number % 4)
+}
+
+fn fill(store: &Store, dir: &str) {
+    for number in 0..FILES {
+        store.put(&key(dir, number), number.to_string().as_bytes());
+    }
+}
+
+fn files_below(dir: &Path) -> usize {
+    let entries = walkdir::WalkDir::new(dir).into_iter();
+    entries
+        .filter(|entry| entry.as_ref().unwrap().file_type().is_file())
+        .count()
+}
+
+fn stored_below(store: &Store, dir: &str) -> usize {
+    let keys = store.keys().into_iter();
+    keys.filter(|key| key.starts_with(dir) && !key.ends_with('/'))
+        .count()
+}
+
+fn report(store: &Store) -> String {
+    let mut master = [0; 4096];
+    let length = rustix::fs::getxattr(
+        store.world.mount_point(),
+        "user.forebay.master",
+        &mut master,
+    )
+    .unwrap();
+    let master = str::from_utf8(&master[..length]).unwrap();
+    Forebay::new("report")
+        .unwrap()
+        .args(["--master", master])
+        .output()
+        .unwrap()
+}
+
+fn sync(dir: &Path) {
+    File::open(dir).unwrap().sync_all().unwrap();
+}
+
+#[test]
+fn programs_never_miss_a_name_that_is_exchanged() {
+    for store in Store::with_scratch() {
+        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        fs::create_dir(at("dir")).unwrap();
+        fs::write(at("dir/inner"), "inner").unwrap();
+        fs::write(at("file"), "file").unwrap();
+        let mut open = File::create(at("open")).unwrap();
+        let is_done = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    let found = ["file", "open"].map(|name| {
+                        fs::metadata(at(name))
+                            .map(drop)
+                            .map_err(|error| error.kind())
+                    });
+                    assert!(!found.contains(&Err(io::ErrorKind::NotFound)), "{store}");
+                }
+            });
+            let exchanged = (0..5).try_for_each(|_| exchange(&at("file"), &at("open")));
+            is_done.store(true, Ordering::Relaxed);
+            exchanged.unwrap();
+        });
+        exchange(&at("open"), &at("dir")).unwrap();
+        open.write_all(b"written").unwrap();
+        drop(open);
+        for (key, content) in [
+            ("file", "written"),
+            ("dir", "file"),
+            ("open/inner", "inner"),
+        ] {
+            store.assert_has(key, content);
+        }
+        assert_eq!(fs::read_dir(at("")).unwrap().count(), 3, "{store}");
+    }
+}
+
+#[test]
+fn an_exchange_that_the_store_refuses_is_undone() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("a", b"a");
+    store.put("b", b"b");
+    let (_local, world) = (store.mount(), &store.world);
+    let _refusal = world.server.inject(
+        Fault::new(Effect::AccessDenied)
+            .on(Op::Put)
+            .below("b")
+            .times(1),
+    );
+    assert_eq!(
+        exchange(&world.at("a"), &world.at("b")).unwrap_err().kind(),
+        io::ErrorKind::PermissionDenied
+    );
+    assert_eq!(store.keys(), ["a", "b"]);
+    store.assert_has("a", "a");
+    store.assert_has("b", "b");
+}
+
+#[test]
+fn a_large_directory_is_usable_while_the_bucket_follows() {
+    let [store, _] = Store::both(THROUGH);
+    fill(&store, "old");
+    let large = store.world.put("old/large", 1, 96 << 20);
+    let (_local, world) = (store.mount(), &store.world);
+    fs::set_permissions(world.at("old/0/0"), Permissions::from_mode(0o600)).unwrap();
+    let reader = File::open(world.at("old/large")).unwrap();
+    let hold = |op, key| {
+        world
+            .server
+            .inject(Fault::new(Effect::Hold).on(op).below(key))
+    };
+    let (copy, delete) = (hold(Op::Put, "new/3/3"), hold(Op::Delete, "old/0/0"));
+    fs::rename(world.at("old"), world.at("new")).unwrap();
+    let check = |dir| {
+        world.fs(&["sync"], "");
+        assert!(!world.at("old").exists());
+        assert_eq!(
+            fs::read_dir(world.at(&format!("new/{dir}")))
+                .unwrap()
+                .count(),
+            FILES / 4
+        );
+        assert_eq!(
+            fs::read_to_string(world.at(&key("new", dir))).unwrap(),
+            dir.to_string()
+        );
+    };
+    assert!(copy.wait_for_hits(1, PATIENCE));
+    check(1);
+    assert!(
+        report(&store).contains("renaming old/ to new/"),
+        "{}",
+        report(&store)
+    );
+    assert_eq!(stored_below(&store, "old/"), FILES + 1);
+    thread::scope(|scope| {
+        let waiting = [
+            scope.spawn(|| fs::write(world.at("new/1/1"), "changed")),
+            scope.spawn(|| fs::write(world.at("_SUCCESS"), "")),
+            // The kernel locks the directory meanwhile.
+            scope.spawn(|| File::open(world.at("new/0"))?.sync_all()),
+        ];
+        fs::write(world.at("elsewhere"), "goes on").unwrap();
+        copy.lift();
+        assert!(delete.wait_for_hits(1, PATIENCE));
+        assert_eq!(stored_below(&store, "new/"), FILES + 1);
+        check(2);
+        assert!(
+            report(&store).contains("of 1101 old objects deleted"),
+            "{}",
+            report(&store)
+        );
+        assert!(waiting.iter().all(|call| !call.is_finished()) && store.get("_SUCCESS").is_none());
+        delete.lift();
+        for call in waiting {
+            call.join().unwrap().unwrap();
+        }
+    });
+    check(3);
+    assert!(
+        !report(&store).contains("renaming")
+            && !store.keys().iter().any(|key| key.starts_with("old"))
+    );
+    store.assert_has("new/1/1", "changed");
+    world.fs(&["sync", "--recursive"], "");
+    assert_eq!(
+        fs::metadata(world.at("new/0/0")).unwrap().mode() & 0o777,
+        0o600
+    );
+    // It was opened under the old key, and these bytes were not cached.
+    let mut end = [0; 99];
+    reader.read_exact_at(&mut end, large.size() - 99).unwrap();
+    assert_eq!(
+        end[..],
+        large.bytes(large.size() - 99..large.size()).unwrap()
+    );
+    assert_same(&world.at("new/large"), &large);
+}
+
+#[test]
+fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
+    let [store, _] = Store::both(THROUGH);
+    fill(&store, "top/old");
+    let (mut local, world) = (store.mount(), &store.world);
+    let inject = |effect, op, key| world.server.inject(Fault::new(effect).on(op).below(key));
+    let copy = inject(Effect::Hold, Op::Put, "new/3/3");
+    let refusal = inject(Effect::AccessDenied, Op::Delete, "top/old/3/");
+    fs::rename(world.at("top/old"), world.at("new")).unwrap();
+    assert!(copy.wait_for_hits(1, PATIENCE));
+    local.process.kill();
+    // Another program takes one of the new keys.
+    store.put(&key("new", 0), b"X");
+    copy.lift();
+
+    let mut local = store.mount();
+    eventually("the report has the reason", PATIENCE, || {
+        report(&store).contains("retrying after")
+    });
+    let unmount = world.fs_at_master(&["unmount", "/"]).run().unwrap();
+    assert!(!unmount.status.success());
+    local.process.kill();
+    refusal.lift();
+
+    let _local = store.mount();
+    sync(&world.at("new"));
+    assert_eq!(
+        (stored_below(&store, "new/"), stored_below(&store, "top/")),
+        (FILES, 1)
+    );
+    store.assert_has(&key("new", 0), "X");
+    store.assert_has(&key("top/old", 0), "0");
+    assert_eq!(files_below(&world.at("new")), FILES);
+    assert_eq!(fs::read_to_string(world.at(&key("new", 7))).unwrap(), "7");
+}
+
+#[test]
+fn a_known_large_directory_keeps_its_inodes_and_its_writers() {
+    for store in Store::all() {
+        fill(&store, "old");
+        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        assert_eq!(files_below(&at("old")), FILES);
+        let working_directory = File::open(at("old/1")).unwrap();
+        let mut log = File::create(at("old/2/log")).unwrap();
+        log.write_all(b"before").unwrap();
+        fs::rename(at("old"), at("new")).unwrap();
+        log.write_all(b", after").unwrap();
+        drop(log);
+        // Waits until the old name is free in the under store, too.
+        fs::create_dir(at("old")).unwrap();
+        store.assert_has("new/2/log", "before, after");
+        assert_eq!(
+            (stored_below(&store, "new/"), stored_below(&store, "old/")),
+            (FILES + 1, 0)
+        );
+        rustix::fs::unlinkat(&working_directory, "1", rustix::fs::AtFlags::empty()).unwrap();
+        assert_eq!(
+            (store.get("new/1/1"), files_below(&at("new"))),
+            (None, FILES),
+            "{store}"
+        );
+        assert_eq!(fs::read_to_string(at(&key("new", 7))).unwrap(), "7");
+    }
+}
