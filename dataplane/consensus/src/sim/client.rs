@@ -4,6 +4,8 @@
 //! listing of an under store sets them, whose value is their modification time (1 and up), and files
 //! that clients make in a scratch mount, whose value is their owner (the highest).
 
+mod other;
+
 use super::{
     checker::{Act, Operation, Time},
     history::Place,
@@ -41,11 +43,22 @@ pub(crate) enum Wish {
     Mount,
     MountScratch,
     OpenSession,
-    Write { key: u64, value: u64 },
-    Remove { key: u64 },
-    Read { key: u64 },
+    Write {
+        key: u64,
+        value: u64,
+    },
+    Remove {
+        key: u64,
+    },
+    Read {
+        key: u64,
+    },
     Reap,
     ExpireSessions,
+    /// One of the commands that change no register.
+    Other {
+        choice: u8,
+    },
 }
 
 /// A wish on its way to a node.
@@ -201,7 +214,7 @@ impl Client {
         }
         self.numbers += 1;
         let changes = key.is_some_and(|(_, changes)| changes);
-        let id = changes.then(|| self.request_id());
+        let id = (changes || matches!(wish, Wish::Other { .. })).then(|| self.request_id());
         let act = changes.then(|| wish.act(None));
         let place = key.zip(act).map(|((key, _), act)| {
             let operation = Operation {
@@ -247,12 +260,15 @@ impl Client {
         } else {
             self.id * 10_000 + self.numbers
         };
-        match self.rng.u8(..40) {
+        match self.rng.u8(..46) {
             0 => Wish::Reap,
             1 => Wish::ExpireSessions,
             2..18 => Wish::Write { key, value },
             18..24 => Wish::Remove { key },
-            _ => Wish::Read { key },
+            24..40 => Wish::Read { key },
+            _ => Wish::Other {
+                choice: self.rng.u8(..),
+            },
         }
     }
 
@@ -360,7 +376,6 @@ impl Client {
                 self.session = Some(*session);
                 return Ok(());
             }
-            (Wish::Reap | Wish::ExpireSessions, Reply::Reaped(_)) => return Ok(()),
             (Wish::Write { key: 0, .. } | Wish::Remove { key: 0 }, Reply::Done) => None,
             (Wish::Write { .. }, Reply::Entries { added, changed, .. }) if added + changed == 1 => {
                 Some(*changed == 1)
@@ -384,13 +399,16 @@ impl Client {
             | (Wish::Remove { .. }, Reply::Done) => Some(true),
             // The session has expired: whether the request took effect is not known.
             (
-                Wish::Write { .. } | Wish::Remove { .. },
+                Wish::Write { .. } | Wish::Remove { .. } | Wish::Other { .. },
                 Reply::Refused {
                     code: Code::Stale,
                     reason,
                 },
             ) if reason.starts_with("session") => {
                 self.session = None;
+                return Ok(());
+            }
+            (Wish::Reap | Wish::ExpireSessions, Reply::Reaped(_)) | (Wish::Other { .. }, _) => {
                 return Ok(());
             }
             (wish, reply) => {
@@ -411,6 +429,7 @@ impl Wish {
     pub(crate) fn is_scratch(self) -> bool {
         match self {
             Wish::Write { key, .. } | Wish::Remove { key } | Wish::Read { key } => key > FILES,
+            Wish::Other { .. } => true,
             _ => false,
         }
     }
@@ -425,9 +444,16 @@ impl Wish {
     }
 
     /// The command that a node proposes, which has the scratch mount at `scratch`; `None` for a read.
-    pub(crate) fn command(self, now_ns: i64, padding: u64, scratch: Ino) -> Option<Command> {
+    pub(crate) fn command(
+        self,
+        now_ns: i64,
+        padding: u64,
+        meta: &Meta,
+        scratch: Ino,
+    ) -> Option<Command> {
         let command = match self {
             Wish::Read { .. } => return None,
+            Wish::Other { choice } => other::command(choice, meta, scratch),
             Wish::Mount => mount("/", "file:///simulated"),
             Wish::MountScratch => mount(&format!("/{SCRATCH}"), MountSpec::SCRATCH),
             Wish::OpenSession => Command::OpenSession {
@@ -494,7 +520,10 @@ fn mount(path: &str, uri: &str) -> Command {
         spec: MountSpec {
             path: path.to_owned(),
             uri: uri.to_owned(),
-            options: std::collections::BTreeMap::new(),
+            options: (path == "/")
+                .then(|| ("write".to_owned(), "through".to_owned()))
+                .into_iter()
+                .collect(),
             sync: SyncPolicy::Never,
             credentials: None,
         },
@@ -537,6 +566,7 @@ fn publish(scratch: Ino, value: u64, now_ns: i64) -> Op {
         mtime_ns: now_ns,
         details,
         replaces: None,
+        key: None,
     }
 }
 

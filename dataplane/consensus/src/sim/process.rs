@@ -276,7 +276,10 @@ impl Process {
             return Ok(());
         }
         let scratch = scratch.unwrap_or(Ino::ROOT);
-        match (wish, wish.command(now_ns, world.padding, scratch)) {
+        match (
+            wish,
+            wish.command(now_ns, world.padding, &self.machine.meta, scratch),
+        ) {
             (_, Some(command)) => {
                 let request = ticket.id;
                 let proposal = Proposal {

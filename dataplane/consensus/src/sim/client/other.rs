@@ -1,0 +1,101 @@
+//! Commands that change no register. They must have the same outcome on all masters, and take effect once.
+
+use super::{PUBLISHED, SCRATCH_MOUNT, name};
+use forebay_meta::{Command, Meta, ObjectCopy, RenameStep};
+use forebay_types::{Access, Details, Fingerprint, Ino, Op, ScratchContent, WorkerId, XattrChange};
+
+/// Beyond the keys of registers.
+const SPARE: u64 = 100;
+
+/// A command that fits what a node knows; it may well be refused.
+pub(super) fn command(choice: u8, meta: &Meta, scratch: Ino) -> Command {
+    let found = meta.lookup(scratch, &name(PUBLISHED)).ok().flatten();
+    let ino = found.map_or(scratch, |file| file.ino);
+    let (kind, value) = (choice % 8, u64::from(choice / 8));
+    let (one, other) = (name(SPARE + value % 2), name(SPARE + 1 - value % 2));
+    match kind {
+        0 => Command::Op(Op::SetXattr {
+            ino,
+            change: XattrChange {
+                name: "user.other".into(),
+                value: Some(vec![choice]),
+                must_exist: Some(value % 2 == 0),
+            },
+        }),
+        1 => Command::SetDetails {
+            ino,
+            details: Details {
+                atime_ns: Some(choice.into()),
+                ..Details::default()
+            },
+        },
+        2 => Command::ForgetContents {
+            contents: meta
+                .garbage(WorkerId(1), 2)
+                .unwrap_or_default()
+                .into_iter()
+                .chain([unknown(value)])
+                .collect(),
+        },
+        3 => Command::Op(Op::Link {
+            ino,
+            parent: scratch,
+            name: one,
+        }),
+        4 if value % 3 == 0 => Command::Op(Op::Remove {
+            parent: scratch,
+            name: one,
+        }),
+        4 => Command::Op(Op::Exchange {
+            parent: scratch,
+            name: one,
+            other_parent: scratch,
+            other_name: other,
+        }),
+        _ => rename(meta, value),
+    }
+}
+
+fn unknown(id: u64) -> ScratchContent {
+    let (worker, mount) = (WorkerId(2), SCRATCH_MOUNT);
+    ScratchContent { worker, mount, id }
+}
+
+/// The next step of renaming a directory of the root back and forth.
+fn rename(meta: &Meta, value: u64) -> Command {
+    if let Some((dir, rename)) = meta.renames().pop() {
+        let copy = ObjectCopy {
+            key: "file".into(),
+            original: Fingerprint::default(),
+            copy: unknown(value).fingerprint(0),
+        };
+        let step = match (rename.is_switched, value % 3) {
+            (false, 0) => RenameStep::Copied(vec![copy]),
+            (false, _) => RenameStep::Switch,
+            (true, 0) => RenameStep::Deleted(vec![copy.key]),
+            (true, 1) => RenameStep::Rekey(vec![dir]),
+            (true, _) => RenameStep::End,
+        };
+        return Command::AdvanceRename { dir, step };
+    }
+    let exists = |key: &u64| {
+        meta.lookup(Ino::ROOT, &name(*key))
+            .is_ok_and(|found| found.is_some())
+    };
+    match [SPARE, SPARE + 1].into_iter().find(exists) {
+        Some(key) => Command::BeginRename {
+            from: (Ino::ROOT, name(key)),
+            to: (Ino::ROOT, name(key ^ 1)),
+            is_switched: false,
+        },
+        None => Command::Op(Op::Mkdir {
+            parent: Ino::ROOT,
+            name: name(SPARE),
+            access: Access {
+                mode: 0o755,
+                uid: 0,
+                gid: 0,
+            },
+        }),
+    }
+}
