@@ -11,6 +11,7 @@ mod first_touch;
 mod masters;
 mod memory;
 mod op;
+mod rename;
 mod scale;
 mod stage;
 mod table;
@@ -49,6 +50,9 @@ pub fn run(groups: &[Group], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Resul
     }
     if chosen(Group::Writing) {
         rows.extend(writing::run(scale, say)?);
+    }
+    if chosen(Group::Rename) {
+        rows.extend(rename::run(scale, say)?);
     }
     if chosen(Group::Masters) {
         rows.extend(masters::run(scale, say)?);

@@ -30,6 +30,8 @@ pub enum Group {
     Memory,
     /// Files that programs write.
     Writing,
+    /// The rename of a large directory.
+    Rename,
     /// Metadata of three masters.
     Masters,
     /// Certificates and encryption against clear text.
