@@ -26,8 +26,11 @@ use std::{
         fs::{DirBuilderExt, PermissionsExt},
     },
     path::{Path, PathBuf},
+    pin::pin,
     sync::Arc,
+    time::Duration,
 };
+use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64;
 
 const DEFAULT_MEMORY: u64 = 512 << 20;
@@ -137,10 +140,41 @@ async fn serve(
         }
     };
     if stopped.is_ok() {
+        finish_renames(plan, &host, stop).await;
         finish_write_back(&mut host, stop).await;
     }
     host.unmount().await?;
     stopped
+}
+
+/// Waits until the under stores have followed the renames of directories. The next signal leaves that to the next start.
+async fn finish_renames(plan: &Plan, host: &FuseHost, stop: &mut StopSignals) {
+    let namespace = host.fs().namespace();
+    let mut renamed = pin!(async {
+        for mount in plan.mounts.iter().filter(|mount| mount.is_writable()) {
+            let top = namespace.resolve(&mount.path.clone().into()).await?;
+            namespace.await_renames(top.attr.ino).await?;
+        }
+        forebay_client::Result::Ok(())
+    });
+    let waited = async {
+        if let Ok(renamed) = timeout(Duration::from_secs(1), &mut renamed).await {
+            return renamed.is_ok();
+        }
+        tracing::info!(
+            "renaming a directory in the under store; interrupt again to leave it to the next start"
+        );
+        renamed.await.is_ok()
+    };
+    let is_done = tokio::select! {
+        is_done = waited => is_done,
+        () = stop.wait() => false,
+    };
+    if !is_done {
+        tracing::warn!(
+            "the under store has not finished renaming a directory: the next start goes on with it"
+        );
+    }
 }
 
 /// Stores what programs have written to mounts with `write=back`. The next signal leaves that to the next start.

@@ -1,6 +1,9 @@
 //! Locks of files that are written.
 
-use crate::{store::Store, writing::await_closed};
+use crate::{
+    store::Store,
+    writing::{THROUGH, await_closed},
+};
 use std::{
     fs::{self, File, TryLockError},
     io::Write as _,
@@ -51,4 +54,19 @@ fn a_timer_ends_the_wait_for_a_lock() {
         .arg(&path)
         .arg("true");
     assert_eq!(command.status().unwrap().code(), Some(7));
+}
+
+#[test]
+fn a_lock_follows_its_file_through_a_rename() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("log", b"old");
+    let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+    let old = File::open(at("log")).unwrap();
+    fs::rename(at("log"), at("log.1")).unwrap();
+    fs::write(at("log"), "new").unwrap();
+    old.lock().unwrap();
+    assert_eq!(
+        ["log", "log.1"].map(|name| is_locked(&File::open(at(name)).unwrap())),
+        [false, true]
+    );
 }

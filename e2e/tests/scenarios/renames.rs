@@ -2,7 +2,7 @@
 
 use crate::{
     store::Store,
-    world::{assert_same, eventually},
+    world::{BUCKET, assert_same, eventually},
     writing::{PATIENCE, THROUGH},
 };
 use forebay_testkit::{
@@ -224,7 +224,21 @@ fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
     store.put(&key("new", 0), b"X");
     copy.lift();
 
+    let read_only = world
+        .with_store("local")
+        .arg("--data-dir")
+        .arg(world.dir.path().join("state"));
+    let refused = read_only
+        .arg(world.dir.path().join("other"))
+        .arg(format!("s3://{BUCKET}"));
+    fs::create_dir(world.dir.path().join("other")).unwrap();
+    let said = String::from_utf8(refused.run().unwrap().stderr).unwrap();
+    assert!(said.contains("has not finished renaming"), "{said}");
+    let odd = inject(Effect::InvalidRequest, Op::Put, "new/3/3");
     let mut local = store.mount();
+    assert!(odd.wait_for_hits(1, PATIENCE));
+    odd.lift();
+    assert!(refusal.wait_for_hits(1, 3 * PATIENCE));
     eventually("the report has the reason", PATIENCE, || {
         report(&store).contains("retrying after")
     });
@@ -243,6 +257,19 @@ fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
     store.assert_has(&key("top/old", 0), "0");
     assert_eq!(files_below(&world.at("new")), FILES);
     assert_eq!(fs::read_to_string(world.at(&key("new", 7))).unwrap(), "7");
+}
+
+#[test]
+fn a_stopped_mount_finishes_its_renames() {
+    let [store, _] = Store::both(THROUGH);
+    fill(&store, "old");
+    let local = store.mount();
+    fs::rename(store.world.at("old"), store.world.at("new")).unwrap();
+    assert!(local.stop().unwrap().success());
+    assert_eq!(
+        (stored_below(&store, "new/"), stored_below(&store, "old/")),
+        (FILES, 0)
+    );
 }
 
 #[test]

@@ -527,6 +527,27 @@ fn a_truncation_by_path_is_stored_without_a_later_close() {
 }
 
 #[test]
+fn a_late_close_does_not_store_what_another_writer_has_emptied() {
+    let [store, _] = Store::both(THROUGH);
+    let (_local, path) = (store.mount(), store.world.at("file"));
+    let mut first = File::create(&path).unwrap();
+    first.write_all(b"first").unwrap();
+    first.sync_all().unwrap();
+    first.lock().unwrap();
+    let mut second = File::create(&path).unwrap();
+    let uploads = store
+        .world
+        .server
+        .inject(Fault::new(Effect::Delay(Duration::ZERO)).on(Op::Put));
+    drop(first);
+    // The FUSE host has heard of the close then.
+    second.lock().unwrap();
+    second.write_all(b"second").unwrap();
+    second.sync_all().unwrap();
+    assert_eq!(uploads.hits(), 1);
+}
+
+#[test]
 fn a_stopped_mount_stores_what_is_still_open() {
     let [_, store] = Store::both(THROUGH);
     let local = store.mount();

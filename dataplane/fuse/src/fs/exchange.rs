@@ -7,6 +7,9 @@ use forebay_proto::v1::ExchangeRow;
 use forebay_types::{Code, Ino, Op};
 use forebay_vfs::Place;
 
+/// Renames that make an exchange.
+const RENAMES: usize = 3;
+
 /// A directory and a name, as the kernel knows them.
 type Entry<'a> = (Ino, &'a [u8]);
 
@@ -114,23 +117,43 @@ impl<B: Backing> Fs<B> {
     ) -> Result<()> {
         let temporary = format!(".forebay-exchange-{}", exchange.request.number());
         let aside = (one.0, temporary.as_bytes());
-        let steps = [(one, aside), (other, one), (aside, other)];
+        // The last two undo the first two.
+        let steps = [
+            (one, aside),
+            (other, one),
+            (aside, other),
+            (one, other),
+            (aside, one),
+        ];
         let begun = exchange.begun.map(|begun| begun.step as usize);
-        for (step, (from, to)) in steps.into_iter().enumerate().skip(begun.unwrap_or(0)) {
+        let take = async |step: usize| {
             exchange.note(None, step);
-            let request = exchange.request.step(step, begun == Some(step));
-            let Err(failure) = self.rename(from, to, true, request).await else {
-                continue;
-            };
-            for (step, (to, from)) in steps.into_iter().enumerate().take(step).rev() {
-                let request = exchange.request.step(step, false);
-                if let Err(failure) = self.rename(from, to, true, request).await {
-                    tracing::error!(%failure, name = %one.1.escape_ascii(), kept = temporary, "an exchange has failed halfway: rename the file back");
-                    break;
-                }
+            let (from, to) = steps[step];
+            self.rename(
+                from,
+                to,
+                true,
+                exchange.request.step(step, begun == Some(step)),
+            )
+            .await
+        };
+        let (mut step, mut failure) = (
+            begun.unwrap_or(0),
+            Failure::of(Code::Internal, "an exchange has failed"),
+        );
+        while step < RENAMES {
+            match take(step).await {
+                Ok(()) if step + 1 == RENAMES => return Ok(()),
+                Ok(()) => step += 1,
+                Err(first) => (step, failure) = (steps.len() - step, first),
             }
-            return Err(failure);
         }
-        Ok(())
+        for step in step..steps.len() {
+            if let Err(failure) = take(step).await {
+                tracing::error!(%failure, name = %one.1.escape_ascii(), kept = temporary, "an exchange has failed halfway: rename the file back");
+                break;
+            }
+        }
+        Err(failure)
     }
 }

@@ -4,24 +4,44 @@
 //! descriptor for reading would not exclude one that has opened it for writing. So they are kept here, by serial number.
 
 use super::{Failure, Fs, Result, draft_log::DraftLog};
-use crate::inodes::Backing;
+use crate::inodes::{Backing, master_ino};
 use forebay_proto::v1::FlockRow;
-use forebay_types::Ino;
+use forebay_types::{Attr, Ino};
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::{collections::HashMap, time::Duration};
 use tokio::{sync::Notify, time::timeout};
 
 /// How long a program that does not want to wait does so anyway. The kernel tells of a `close` only after it has returned.
 const GRACE: Duration = Duration::from_millis(20);
 
-#[derive(Default)]
+/// Node ids whose serial numbers are remembered.
+const REMEMBERED: usize = 16_384;
+
 pub(super) struct Flocks {
     /// By owner, each with the place of its row in the log.
     held: Mutex<HashMap<u64, (FlockRow, Option<u64>)>>,
     released: Notify,
+    /// By node id. For a replaced inode, the masters answer with the file that has its name now, which may be another one.
+    serials: Cache<Ino, Ino>,
+}
+
+impl Default for Flocks {
+    fn default() -> Flocks {
+        Flocks {
+            held: Mutex::default(),
+            released: Notify::new(),
+            serials: Cache::new(REMEMBERED),
+        }
+    }
 }
 
 impl Flocks {
+    /// Notes a file that a program may open.
+    pub(super) fn looked_up(&self, file: &Attr) {
+        self.serials.insert(file.ino, file.serial);
+    }
+
     /// The locks that a predecessor has granted.
     pub(super) fn resume(log: &DraftLog) -> Flocks {
         let held = log.take_flocks().into_iter();
@@ -30,7 +50,7 @@ impl Flocks {
                 held.map(|(at, lock)| (lock.owner, (lock, Some(at))))
                     .collect(),
             ),
-            released: Notify::new(),
+            ..Flocks::default()
         }
     }
 }
@@ -43,7 +63,7 @@ impl<B: Backing> Fs<B> {
         let file = match held {
             Some(held) if held.exclusive == exclusive => return Ok(()),
             Some(held) => held.file,
-            None => self.serial(ino).await?.0,
+            None => self.serial(ino).await.0,
         };
         self.unlock(owner);
         let lock = FlockRow {
@@ -68,16 +88,16 @@ impl<B: Backing> Fs<B> {
         timeout(GRACE, locked).await.map_err(taken)
     }
 
-    async fn serial(&self, ino: Ino) -> Result<Ino> {
-        match self.drafts.get(ino) {
-            Some(draft) => Ok(draft.attr().serial),
-            None => Ok(self
-                .vfs
-                .attr(self.cluster_ino(ino).await?)
-                .await?
-                .value
-                .serial),
+    /// A file that the masters have forgotten can still be locked.
+    async fn serial(&self, ino: Ino) -> Ino {
+        let written = self.drafts.get(ino).map(|draft| draft.attr().serial);
+        if let Some(serial) = written.or_else(|| self.flocks.serials.get(&ino)) {
+            return serial;
         }
+        self.vfs
+            .attr(master_ino(ino))
+            .await
+            .map_or(ino, |attr| attr.value.serial)
     }
 
     fn try_lock(&self, lock: FlockRow) -> bool {

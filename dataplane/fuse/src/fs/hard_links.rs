@@ -44,6 +44,15 @@ impl<B: Backing> Fs<B> {
         Ok(self.vfs.keys_in(dir).await?.1 == SCRATCH_PREFIX)
     }
 
+    /// Stores a new file that the masters do not know yet.
+    async fn introduce(&self, written: Option<&(Ino, Arc<Draft>)>) -> Result<()> {
+        if let Some((ino, draft)) = written.filter(|(_, draft)| draft.ino() == Ino(0)) {
+            self.vfs.write_through(draft).await?;
+            self.record(*ino).await;
+        }
+        Ok(())
+    }
+
     /// Applies an operation in a scratch mount that moves names of some files, and removes one of `victim`.
     pub(super) async fn change_names(
         &self,
@@ -51,6 +60,9 @@ impl<B: Backing> Fs<B> {
         moved: &[Named],
         victim: Option<&Named>,
     ) -> Result<()> {
+        for file in moved {
+            self.introduce(file.written.as_ref()).await?;
+        }
         let all = || moved.iter().chain(victim);
         let files: Vec<_> = all().filter_map(|file| Some(file.attr?.ino)).collect();
         let drafts: Vec<_> = moved.iter().filter_map(Named::draft).collect();
@@ -85,6 +97,7 @@ impl<B: Backing> Fs<B> {
                 .drafts
                 .of_serial(self.vfs.attr(file).await?.value.serial),
         };
+        self.introduce(written.as_ref()).await?;
         let (number, draft) = written.unzip();
         let stored = Fs::<B>::renamed(&shown, is_link(ino))?;
         let link = || Op::Link {

@@ -211,8 +211,12 @@ impl<B: Backing> Fs<B> {
             ino: self.inodes.number(attr.ino),
             ..self.touched.show(attr)
         };
+        let value = found.value.map(numbered);
+        if let Some(file) = value.as_ref().filter(|_| self.writable) {
+            self.flocks.looked_up(file);
+        }
         Ok(Leased {
-            value: found.value.map(numbered),
+            value,
             valid: found.valid.min(parent.valid),
         })
     }

@@ -133,6 +133,9 @@ impl<B: Backing> Fs<B> {
             new_name: to.1.clone(),
             no_replace,
         };
+        if let Some((ino, _)) = &moved.written {
+            self.drafts.set_renamed(*ino, request);
+        }
         if moved.is_linked() || replaced.is_linked() {
             self.change_names(rename, &[moved], Some(&replaced)).await?;
             return self.remove_other(target.0, &target.1, is_link).await;
@@ -149,9 +152,6 @@ impl<B: Backing> Fs<B> {
         }
         let (ino, draft) = self.drafts.at(from.0, from.1).unzip();
         let (replaced_ino, replaced) = self.drafts.at(to.0, to.1).unzip();
-        if let Some(ino) = ino {
-            self.drafts.set_renamed(ino, request);
-        }
         let renamed = self
             .vfs
             .rename(from, to, no_replace, draft.as_ref(), replaced.as_ref());
@@ -186,8 +186,13 @@ impl<B: Backing> Fs<B> {
                 return Ok(false);
             }
             let Some(attr) = self.vfs.lookup(to.0, &to.1).await?.value else {
-                return Ok(false);
+                return Ok(self.link(to.0, &to.1).await?.value.is_some());
             };
+            if attr.kind == FileKind::Directory {
+                let (inos, open): (Vec<_>, Vec<_>) = self.drafts.all().into_iter().unzip();
+                self.vfs.resume_rename(&open).await;
+                self.record_all(inos.into_iter().map(Some)).await;
+            }
             if let Some((ino, draft)) = &source {
                 self.drafts.set_renamed(*ino, request);
                 self.vfs.settle(draft, to.clone(), attr.ino).await?;

@@ -300,8 +300,10 @@ impl<B: Backing> Fs<B> {
         } = self.drafts.counts(ino);
         let has_other_writers = writers > u64::from(writes) + u64::from(pending);
         // Half of what another program is writing must not replace a whole file.
-        let is_left_to_others =
-            |draft: &Draft| has_other_writers && (!writes || draft.is_kept() || draft.is_scratch());
+        let is_left_to_others = |draft: &Draft| {
+            has_other_writers
+                && (!writes || draft.is_kept() || draft.is_scratch() || draft.is_emptied())
+        };
         if let Some(draft) = self
             .drafts
             .get(ino)

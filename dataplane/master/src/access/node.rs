@@ -149,7 +149,7 @@ impl NodeAccess<'_> {
 
     /// Refuses a call that adds a name, if the tenant has too many.
     fn check_file_limit(&self, call: &What, tenant: &str) -> Result<()> {
-        use v1::operation::Op::{Create, Mkdir, Publish};
+        use v1::operation::Op::{Create, Link, Mkdir, Publish};
         let slack = match call {
             What::OpenFile(asked)
                 if !asked.new_name.is_empty() && asked.new_name != Name::PROBE =>
@@ -157,12 +157,12 @@ impl NodeAccess<'_> {
                 0
             }
             What::Operation(v1::Operation {
-                op: Some(Create(_) | Mkdir(_)),
+                op: Some(Create(_) | Link(_) | Mkdir(_)),
                 repeated: false,
                 ..
             }) => 0,
             What::Operation(v1::Operation {
-                op: Some(Create(_) | Mkdir(_) | Publish(_)),
+                op: Some(Create(_) | Link(_) | Mkdir(_) | Publish(_)),
                 ..
             }) => FILE_SLACK,
             _ => return Ok(()),

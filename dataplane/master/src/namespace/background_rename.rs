@@ -22,6 +22,8 @@ const JOBS: usize = 4;
 const PARALLEL: usize = 32;
 /// Objects or directories in a command.
 const BATCH: usize = 1_000;
+/// Longest key of S3, Google Cloud Storage and Azure, in bytes.
+const MAX_KEY: usize = 1024;
 /// Pause after a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
@@ -155,7 +157,10 @@ impl Renamer {
                     copy,
                 }));
             }
-            Err(error) if matches!(error.code, Code::Stale | Code::InvalidArgument) => error,
+            Err(error) if error.code == Code::Stale => error,
+            Err(error) if error.code == Code::InvalidArgument && self.is_too_long(rename, &key) => {
+                error
+            }
             Err(error) => return Err(error.into()),
         };
         match store.stat(&object.key).await {
@@ -169,6 +174,15 @@ impl Renamer {
             }
         }
         Ok(None)
+    }
+
+    /// Whether the store may refuse the new key of an object for its length. The URI stands for the mount's prefix.
+    fn is_too_long(&self, rename: &BackgroundRename, key: &[u8]) -> bool {
+        let above = self
+            .meta
+            .mount(rename.mount)
+            .map_or(0, |mount| mount.spec.uri.len());
+        rename.to.len() > rename.from.len() && above + rename.to.len() + key.len() > MAX_KEY
     }
 
     /// Deletes the originals of all copies. What others have stored there since stays.
@@ -213,7 +227,8 @@ impl Renamer {
                 .await?;
             self.advance(dir, RenameStep::Deleted(keys)).await?;
         }
-        if let Some(writer) = writer {
+        // After a store has renamed the directory itself, what has the old name is another one.
+        if let Some(writer) = writer.filter(|_| !rename.is_switched || rename.copied > 0) {
             writer.remove_directory(&rename.from).await?;
         }
         Ok(())

@@ -68,13 +68,14 @@ impl Mounts {
         let wanted = delayed.iter().chain(&opened).map(|m| m.spec.clone());
         let wanted: Vec<MountSpec> = wanted.collect();
         let obsolete = obsolete(&have, &wanted);
-        for (id, Mount { spec, .. }) in have.iter().filter(|(id, _)| obsolete.contains(id)) {
-            if spec.is_scratch() && self.meta.usage(*id).is_some_and(|usage| usage.files > 0) {
-                let text = format!(
-                    "the scratch mount at {} has files that exist nowhere else: start with it and delete them, or use another data directory",
-                    spec.path
-                );
-                return Err(Error::new(Code::NotEmpty, text));
+        for (id, mount) in &have {
+            let successor = wanted.iter().find(|spec| spec.path == mount.spec.path);
+            if obsolete.contains(id)
+                || successor.is_some_and(|spec| {
+                    spec.uri != mount.spec.uri || !spec.is_writable() && !spec.is_scratch()
+                })
+            {
+                self.require_dispensable(*id, &mount.spec)?;
             }
         }
         for mount in obsolete {
@@ -89,6 +90,28 @@ impl Mounts {
             self.keep(&spec, store)?;
         }
         Ok(delayed)
+    }
+
+    /// Fails if something would be lost because the configuration no longer has a mount, or no longer writes to it.
+    fn require_dispensable(&self, id: MountId, spec: &MountSpec) -> Result<()> {
+        let (reason, remedy) =
+            if spec.is_scratch() && self.meta.usage(id).is_some_and(|usage| usage.files > 0) {
+                ("has files that exist nowhere else", "delete them")
+            } else if self
+                .meta
+                .renames()
+                .iter()
+                .any(|(_, rename)| rename.mount == id)
+            {
+                ("has not finished renaming a directory", "wait for that")
+            } else {
+                return Ok(());
+            };
+        let MountSpec { uri, path, .. } = spec;
+        let text = format!(
+            "the mount of {uri} at {path} {reason}: start with it as before and {remedy}, or use another data directory"
+        );
+        Err(Error::new(Code::NotEmpty, text))
     }
 
     /// Mounts stores that replace others as soon as they are reachable. Until then the old ones are read.

@@ -137,7 +137,13 @@ impl Vfs {
         }
         let change = self.begin_change(draft).await?;
         let resized = change.content.set_len(size);
-        draft.state.lock().streaming.discarded(size);
+        {
+            let mut state = draft.state.lock();
+            state.streaming.discarded(size);
+            if size == 0 {
+                state.emptied_changes = state.changes + 1;
+            }
+        }
         draft.changed();
         resized.map_err(|error| failed("resize", &error))
     }

@@ -8,18 +8,16 @@ use forebay_types::{Attr, Code, Ino, Op};
 use std::sync::Arc;
 
 impl Vfs {
-    /// Applies an operation that adds, moves or removes names of the `files`. `drafts`: those of them that are written.
-    /// `victim`: the draft of a file that loses a name. `op` is called when the drafts have their inodes.
+    /// Applies an operation that adds, moves or removes names of the `files`. `drafts`: those of them that are written,
+    /// which the masters must know.
+    /// `victim`: the draft of a file that loses a name. `op` is called when their inodes cannot change.
     pub async fn change_names(
-        self: &Arc<Vfs>,
+        &self,
         op: impl FnOnce() -> Op,
         files: &[Ino],
         drafts: &[Arc<Draft>],
         victim: Option<&Arc<Draft>>,
     ) -> Result<Option<Attr>> {
-        for draft in drafts.iter().filter(|draft| draft.ino() == Ino(0)) {
-            self.write_through(draft).await?;
-        }
         let _alone = turns(drafts.iter().chain(victim)).await;
         let applied = self.namespace().apply(op()).await;
         for file in files {

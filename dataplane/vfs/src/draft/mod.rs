@@ -55,6 +55,10 @@ struct State {
     stored_changes: u64,
     /// The same for the last upload, even if it could not be published.
     uploaded_changes: u64,
+    /// The same for the last time that it was emptied.
+    emptied_changes: u64,
+    /// A background rename may have changed its key.
+    may_have_moved: bool,
     /// What the cache keeps until the under store has it.
     kept: Option<Kept>,
     /// No program has it open for writing.
@@ -123,6 +127,8 @@ impl Draft {
                 changes,
                 stored_changes: 0,
                 uploaded_changes: 0,
+                emptied_changes: 0,
+                may_have_moved: false,
                 kept: None,
                 closed: false,
                 unanswered: None,
@@ -273,6 +279,12 @@ impl Draft {
     pub fn is_changed(&self) -> bool {
         let state = self.state.lock();
         state.record.place.is_some() && state.changes != state.stored_changes
+    }
+
+    /// Whether it was emptied since it was stored.
+    pub fn is_emptied(&self) -> bool {
+        let state = self.state.lock();
+        state.emptied_changes > state.stored_changes
     }
 
     /// Whether the under store has what was written, although the masters may not know that.

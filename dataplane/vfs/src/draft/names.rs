@@ -229,17 +229,56 @@ impl Vfs {
         let stored = stored.buffer_unordered(UPLOADS);
         stored.try_collect::<()>().await?;
         let _alone = turns(&below).await;
-        let new = self.namespace().apply(rename).await?;
+        let Some(new) = self.namespace().apply(rename).await? else {
+            self.follow_moves(&below).await;
+            return Ok(());
+        };
         for draft in &below {
-            if let Some(new) = new {
-                self.follow(draft, new.ino, start).await?;
-            } else if let Some(place) = draft.place() {
-                // The inodes stay, and get their keys when the under store has followed.
-                self.namespace().await_renames(dir).await?;
-                self.namespace().distrust(draft.ino());
-                self.settle(draft, place, draft.ino()).await?;
+            self.follow(draft, new.ino, start).await?;
+        }
+        Ok(())
+    }
+
+    /// Updates the keys of drafts after a predecessor of this process has renamed a directory.
+    pub async fn resume_rename(&self, drafts: &[Arc<Draft>]) {
+        let _alone = turns(drafts).await;
+        self.follow_moves(drafts).await;
+    }
+
+    /// Gives drafts the keys that they have when the under store has followed a rename. If that fails, their next uploads do.
+    async fn follow_moves(&self, drafts: &[Arc<Draft>]) {
+        for draft in drafts {
+            let mut state = draft.state.lock();
+            state.may_have_moved = !state.record.is_scratch();
+        }
+        for draft in drafts {
+            if let Err(error) = self.follow_move(draft).await {
+                return tracing::warn!(%error, "files of a renamed directory cannot be stored before the under store has followed");
             }
         }
+    }
+
+    /// The same for one draft, in its turn.
+    pub(super) async fn follow_move(&self, draft: &Draft) -> Result<()> {
+        if !draft.state.lock().may_have_moved {
+            return Ok(());
+        }
+        let record = draft.record().0;
+        if let Some((dir, name)) = record.place {
+            self.namespace().await_renames(dir).await?;
+            if [&self.keys_in(dir).await?.1, name.as_bytes()].concat() != record.key {
+                let ino = match record.attr.ino {
+                    // A predecessor has stored it for the rename.
+                    Ino(0) => self.lookup(dir, &name).await?.value.map(|attr| attr.ino),
+                    ino => Some(ino),
+                };
+                if let Some(ino) = ino {
+                    self.namespace().distrust(ino);
+                    self.settle(draft, (dir, name), ino).await?;
+                }
+            }
+        }
+        draft.state.lock().may_have_moved = false;
         Ok(())
     }
 

@@ -99,6 +99,7 @@ impl Vfs {
 
     /// Stores content that has the first `changes`. To be called in the draft's turn, while nobody writes to that content.
     async fn store_now(&self, draft: &Draft, written: Arc<File>, changes: u64) -> Result<()> {
+        self.follow_move(draft).await?;
         let (mut record, _) = draft.record();
         let started_ns = now_ns();
         if !draft.is_changed() {
@@ -108,12 +109,14 @@ impl Vfs {
             self.publish_scratch(draft, &mut record, written, changes)
                 .await?
         } else {
+            // A marker such as `_SUCCESS` must not precede its data. Other errors show when it is published.
             if let Some((dir, _)) = &record.place
                 && record.stored.is_none()
                 && written.metadata().is_ok_and(|file| file.len() == 0)
+                && let Err(error) = self.namespace().await_renames(*dir).await
+                && error.code.is_transient()
             {
-                // A marker such as `_SUCCESS` must not precede its data.
-                self.namespace().await_renames(*dir).await?;
+                return Err(error);
             }
             let content = self.upload(draft, &mut record, written).await?;
             {

@@ -49,7 +49,8 @@ pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>>
         "files are missing after the rename"
     );
     let unlisted = rename("unlisted", "moved")?;
-    stage.finish()?;
+    // An ordinary end would wait for the bucket again.
+    drop(stage);
     let what = format!("rename of a directory with {files} files in a bucket: the call");
     Ok(vec![
         Row::bound("rename-call", &what, Unit::Milliseconds, listed, 10.0),

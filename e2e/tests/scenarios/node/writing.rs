@@ -215,6 +215,33 @@ fn the_next_fuse_host_keeps_locks_and_finishes_an_exchange() {
 }
 
 #[test]
+fn writers_follow_a_large_directory_that_a_killed_fuse_host_has_renamed() {
+    let mut node = Node::start();
+    let at = writable_volume(&node, "through");
+    for number in 0..1_100 {
+        node.world.put_bytes(&format!("x/old/{number}"), b"1");
+    }
+    let mut program = Program::start(&at);
+    eventually("the directory is there", PATIENCE, || {
+        at.join("old").exists()
+    });
+    program.run("file = open('old/log', 'wb', 0); file.write(b'before')");
+    let held = node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Put).below("x/new/999"));
+    program.send("os.rename('old', 'new')");
+    assert!(held.wait_for_hits(1, PATIENCE));
+    node.process.signal(Signal::KILL);
+    held.lift();
+    node.replace_host(true);
+    assert_eq!(program.answer().as_deref(), Some("ok"));
+    program.run("file.write(b', after'); file.close()");
+    assert_eq!(node.object("new/log"), Some(b"before, after".into()));
+    program.end();
+}
+
+#[test]
 fn a_writer_on_another_node_learns_that_its_directory_was_renamed() {
     let node = Node::start();
     let at = writable_volume(&node, "through");
