@@ -24,6 +24,8 @@ const PARALLEL: usize = 32;
 const BATCH: usize = 1_000;
 /// Longest key of S3, Google Cloud Storage and Azure, in bytes.
 const MAX_KEY: usize = 1024;
+/// Lets the answer reach the program before the job takes the processors.
+const HEAD_START: Duration = Duration::from_millis(20);
 /// Pause after a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
@@ -80,6 +82,7 @@ impl Renamer {
     }
 
     async fn attempt(&self, dir: Ino, rename: BackgroundRename) -> Ino {
+        sleep(HEAD_START).await;
         if let Err(error) = self.follow(dir, &rename).await {
             let (from, to) = (rename.from.escape_ascii(), rename.to.escape_ascii());
             if rename.failure.is_none() {
