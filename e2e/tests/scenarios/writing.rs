@@ -535,13 +535,15 @@ fn a_late_close_does_not_store_what_another_writer_has_emptied() {
     first.sync_all().unwrap();
     first.lock().unwrap();
     let mut second = File::create(&path).unwrap();
-    let uploads = store
-        .world
-        .server
-        .inject(Fault::new(Effect::Delay(Duration::ZERO)).on(Op::Put));
+    let uploads = store.world.server.inject(
+        Fault::new(Effect::Delay(Duration::ZERO))
+            .on(Op::Put)
+            .below("file"),
+    );
     drop(first);
-    // The FUSE host has heard of the close then.
+    // The FUSE host has heard of the close then, and an upload that it caused has ended before a later one.
     second.lock().unwrap();
+    fs::write(store.world.at("later"), "later").unwrap();
     second.write_all(b"second").unwrap();
     second.sync_all().unwrap();
     assert_eq!(uploads.hits(), 1);
