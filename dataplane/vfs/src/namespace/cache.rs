@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::{
     collections::{HashSet, VecDeque},
+    ops::RangeInclusive,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -32,6 +33,10 @@ const MISS_WINDOW: Duration = Duration::from_secs(30);
 
 /// Changing directories of which absent names are remembered, in up to 300 KB each.
 const CHANGING: usize = 16;
+
+/// Listings whose spans of inodes are remembered. Short ones are searched as quickly without.
+const SPANS: usize = 16_384;
+const SHORT: usize = 16;
 
 /// The lease of what never changes.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
@@ -80,6 +85,8 @@ pub(super) struct MetaCache {
     attrs: Cache<Ino, Cached<Attr>, Weight>,
     listings: Cache<Ino, Cached<Arc<Listing>>, Weight>,
     files: Cache<Ino, Cached<KnownFile>, Weight>,
+    /// By directory, the lowest and highest inode in its listing. Most changes need not search most listings.
+    spans: Cache<Ino, RangeInclusive<Ino>>,
     misses: Cache<Ino, Misses>,
     /// The most recent first.
     absent: Mutex<VecDeque<(Ino, Cached<Absent>)>>,
@@ -98,6 +105,7 @@ impl MetaCache {
             // One shard: a shard cannot hold an item heavier than itself, and listings are heavy.
             listings: bounded(listings, 1),
             files: bounded(files, 8),
+            spans: Cache::new(SPANS),
             misses: Cache::new(4_096),
             absent: Mutex::default(),
             epoch: AtomicU64::new(0),
@@ -357,7 +365,12 @@ impl MetaCache {
             MetadataChange::Entry(parent, _) => *parent == dir,
             MetadataChange::Inode(ino) => value.contains(*ino),
         };
+        let span = value.span().filter(|_| value.entries.len() > SHORT);
         let valid = self.put(mark, lease, now, affects, |lease| {
+            match span {
+                Some(span) => self.spans.insert(dir, span),
+                None => drop(self.spans.remove(&dir)),
+            }
             self.listings.insert(dir, lease.on(value.clone()));
         });
         Leased { value, valid }
@@ -431,8 +444,13 @@ impl MetaCache {
             order.changes.push(change.clone());
         }
         if !inodes.is_empty() {
-            self.listings
-                .retain(|_, listing| !listing.value.contains_any(&inodes));
+            self.listings.retain(|dir, listing| {
+                let is_long = listing.value.entries.len() > SHORT.max(inodes.len());
+                let span = is_long.then(|| self.spans.peek(dir)).flatten();
+                let is_apart =
+                    span.is_some_and(|span| !inodes.iter().any(|ino| span.contains(ino)));
+                !inodes.contains(dir) && (is_apart || !listing.value.contains_any(&inodes))
+            });
         }
     }
 
@@ -698,5 +716,28 @@ mod tests {
         assert!(!is_absent("c", now + LEASE));
         cache.distrust_all();
         assert!(!is_absent("c", now));
+    }
+
+    #[test]
+    fn a_long_listing_is_dropped_only_for_its_own_inodes() {
+        let (cache, now) = (cache(), Instant::now());
+        let is_kept = |first: u64, changed| {
+            let entry = |n: u64| {
+                (
+                    Name::new(format!("{n:03}")).unwrap(),
+                    attr_of(first + 2 * n),
+                )
+            };
+            let listing = Listing {
+                directory: attr_of(1),
+                parent: Ino(1),
+                entries: (0..100).map(entry).collect(),
+            };
+            cache.put_listing(cache.mark(), listing, LEASE, now);
+            cache.invalidate(&[MetadataChange::Inode(Ino(changed))]);
+            cache.listing(Ino(1), Trust::Leased(now)).is_some()
+        };
+        assert!(is_kept(100, 99) && is_kept(100, 101) && is_kept(100, 299));
+        assert!(!is_kept(100, 1) && !is_kept(100, 100) && !is_kept(100, 298) && !is_kept(500, 500));
     }
 }

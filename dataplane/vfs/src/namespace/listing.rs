@@ -3,6 +3,7 @@
 use forebay_types::{Attr, Ino, Name};
 use std::{
     collections::HashSet,
+    ops::RangeInclusive,
     time::{Duration, Instant},
 };
 
@@ -61,6 +62,12 @@ impl Listing {
         let own = Some(&self.directory).filter(|attr| attr.ino == ino);
         own.or_else(|| entries.find(|attr| attr.ino == ino))
             .copied()
+    }
+
+    /// From the lowest to the highest inode of its entries.
+    pub(super) fn span(&self) -> Option<RangeInclusive<Ino>> {
+        let inos = || self.entries.iter().map(|(_, attr)| attr.ino);
+        Some(inos().min()?..=inos().max()?)
     }
 
     pub(super) fn contains_any(&self, inodes: &HashSet<Ino>) -> bool {

@@ -41,7 +41,9 @@ pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>>
     // The journal is not busy with the listing any more.
     fs::create_dir(at("other"))?;
     let (begun, listed) = (Instant::now(), rename("listed", "renamed")?);
-    say("rename: the bucket follows");
+    say(&format!(
+        "rename: returned after {listed:.1} ms; the bucket follows"
+    ));
     File::open(at("renamed"))?.sync_all()?;
     let rate = files as f64 / begun.elapsed().as_secs_f64();
     ensure!(
