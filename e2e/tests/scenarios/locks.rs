@@ -57,16 +57,15 @@ fn a_timer_ends_the_wait_for_a_lock() {
 }
 
 #[test]
-fn a_lock_follows_its_file_through_a_rename() {
+fn a_lock_of_a_replaced_file_does_not_lock_its_successor() {
     let [store, _] = Store::both(THROUGH);
     store.put("log", b"old");
+    store.put("next", b"new");
     let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
     let old = File::open(at("log")).unwrap();
-    fs::rename(at("log"), at("log.1")).unwrap();
-    fs::write(at("log"), "new").unwrap();
+    fs::rename(at("next"), at("log")).unwrap();
+    // The FUSE host has heard of the rename before this returns.
+    fs::create_dir(at("later")).unwrap();
     old.lock().unwrap();
-    assert_eq!(
-        ["log", "log.1"].map(|name| is_locked(&File::open(at(name)).unwrap())),
-        [false, true]
-    );
+    assert!(!is_locked(&File::open(at("log")).unwrap()));
 }
