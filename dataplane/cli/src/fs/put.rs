@@ -85,7 +85,8 @@ async fn locate(editor: &Editor, entry: &Entry) -> forebay_client::Result<FileRe
     namespace
         .is_current(&namespace.file_ref(attr.ino, false).await?)
         .await?;
-    namespace.file_to_write(attr.ino).await
+    let present = namespace.file_ref(attr.ino, false).await?;
+    namespace.file_to_write(present.id.ino).await
 }
 
 fn send(source: &File, to: LocalUpload, pieces: &mpsc::Sender<PutRequest>) -> io::Result<()> {
