@@ -130,11 +130,11 @@ fn all_names_lead_to_the_new_content_and_the_last_one_frees_it() {
 
 #[test]
 fn a_file_with_several_names_is_reaped_once() {
-    let (mut world, before) = (linked(), World::mounted().meta.inode_count().unwrap());
+    let mut world = linked();
     let mount = content(&world, 0).mount;
     world.apply(Command::Unmount { mount });
     while world.reap(1) > 0 {}
-    assert_eq!(world.meta.inode_count().unwrap(), before);
+    assert_eq!(world.meta.inode_count().unwrap(), 1, "the root");
 }
 
 #[test]
