@@ -243,7 +243,8 @@ fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
         report(&store).contains("retrying after")
     });
     let unmount = world.fs_at_master(&["unmount", "/"]).run().unwrap();
-    assert!(!unmount.status.success());
+    let said = String::from_utf8(unmount.stderr).unwrap();
+    assert!(said.contains("still following the rename"), "{said}");
     local.process.kill();
     refusal.lift();
 
