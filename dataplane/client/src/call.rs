@@ -49,7 +49,7 @@ pub fn error_of(to: &Address, what: &str, status: &Status) -> Error {
     Error::new(code_of(status), format!("{what} at {to}: {reason}"))
 }
 
-/// Repeats a request for as long as a background rename is in its way. The masters report one that fails as `Busy`.
+/// Repeats a request for as long as a background rename blocks it. A failing rename ends the wait with `Busy`.
 pub async fn after_renames<T, F: Future<Output = crate::Result<T>>>(
     request: impl Fn() -> F,
 ) -> crate::Result<T> {

@@ -84,7 +84,7 @@ impl Session {
     /// Applies an operation once: repeats the call with the same request id while it fails for transient reasons.
     /// Waits for background renames that concern it.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
-        // With a new id each time: one that waits would hold up all later ones.
+        // Each attempt gets a new id, because a waiting id would block all later requests.
         after_renames(|| self.try_apply(&op)).await
     }
 

@@ -1,7 +1,7 @@
 //! The locks of `flock(2)` in mounts that can be written.
 //!
 //! The kernel keeps locks by node id, and each version of a file has its own. A program that locks a file through a
-//! descriptor for reading would not exclude one that has opened it for writing. So they are kept here, by serial number.
+//! descriptor for reading would not exclude a writer. So they are kept here, by serial number.
 
 use super::{Failure, Fs, Result, draft_log::DraftLog};
 use crate::inodes::{Backing, master_ino};
@@ -12,7 +12,7 @@ use quick_cache::sync::Cache;
 use std::{collections::HashMap, time::Duration};
 use tokio::{sync::Notify, time::timeout};
 
-/// How long a program that does not want to wait does so anyway. The kernel tells of a `close` only after it has returned.
+/// How long a non-blocking call waits anyway, because the kernel reports a `close` only after it has returned.
 const GRACE: Duration = Duration::from_millis(20);
 
 /// Node ids whose serial numbers are remembered.

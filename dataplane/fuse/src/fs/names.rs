@@ -176,7 +176,7 @@ impl<B: Backing> Fs<B> {
             drafts.partition(|(ino, _)| Some(*ino) == moved);
         let source = self.drafts.at(from.0, &from.1);
         if arrived.is_empty() {
-            // The masters cannot tell of a file that they may never have known. It is stored and renamed again.
+            // The masters may never have known the file, so it is stored and renamed again.
             if source
                 .as_ref()
                 .is_some_and(|(_, draft)| draft.ino() == Ino(0))

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 /// How often a thread is checked …
 const LOOK: Duration = Duration::from_millis(500);
-/// … and one that waits for a lock, which programs end with a timer.
+/// … and how often during a wait for a lock, which programs end with a timer.
 const LOOK_OFTEN: Duration = Duration::from_millis(50);
 /// SIGKILL in the mask of pending signals. Every other signal that ends a program becomes one.
 const SIGKILL: u64 = 1 << 8;

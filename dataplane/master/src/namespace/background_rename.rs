@@ -237,7 +237,7 @@ impl Renamer {
         Ok(())
     }
 
-    /// Gives the directories their new prefixes, from the top: those that are found meanwhile get theirs from above.
+    /// Gives the directories their new prefixes, top down, so that directories found meanwhile inherit a new prefix.
     async fn rekey(&self, dir: Ino) -> Result<()> {
         let mut waiting = vec![dir];
         while !waiting.is_empty() {

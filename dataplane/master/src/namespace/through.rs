@@ -50,7 +50,7 @@ pub(crate) struct WriteThrough {
     /// The successor of a FUSE host repeats a request in a new session. If that overtook the first attempt, the program
     /// could create a file that the first attempt then removes.
     names: Arc<Locks<(Ino, Name)>>,
-    /// Shared by operations from their checks to their commits, and exclusive while a background rename begins.
+    /// Shared by operations from their checks to their commits, and exclusive while a background rename starts.
     changing: Arc<Locks<MountId>>,
     rename_begun: Arc<Notify>,
 }

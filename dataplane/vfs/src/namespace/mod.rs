@@ -295,7 +295,7 @@ impl Namespace {
         file
     }
 
-    /// Where the under store has a file whose content is to be replaced. Never from the cache, because the rename of
+    /// Where the under store has a file that the caller will overwrite. Never from the cache, because the rename of
     /// a directory changes keys. `Stale`: it was replaced.
     pub async fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
         let request = v1::OpenFileRequest {
