@@ -6,27 +6,46 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-/// A process; killed at the end.
+/// How many lines of each log a failed test prints.
+const LAST_LINES: usize = 8;
+
+/// A process; killed at the end. If the test failed, its state and the end of its log are printed.
 pub(crate) struct Process {
     child: Child,
+    log: PathBuf,
 }
 
 impl Process {
     /// Starts it, with its output in a file of `dir`.
     pub(crate) fn start(dir: &Path, name: &str, command: &mut Command) -> Process {
-        let log = File::create(dir.join(format!("{name}.log"))).unwrap();
+        let log = dir.join(format!("{name}.log"));
+        let output = File::create(&log).unwrap();
         let child = command
             .stdin(Stdio::null())
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
+            .stdout(output.try_clone().unwrap())
+            .stderr(output)
             .spawn()
             .unwrap_or_else(|error| panic!("{name}: {error}"));
-        Process { child }
+        Process { child, log }
+    }
+
+    fn print_log(&mut self) {
+        let exit = self.child.try_wait().ok().flatten();
+        let state = exit.map_or("running".to_owned(), |status| status.to_string());
+        eprintln!("--- {} ({state})", self.log.display());
+        let text = std::fs::read_to_string(&self.log).unwrap_or_default();
+        let earlier = text.lines().count().saturating_sub(LAST_LINES);
+        for line in text.lines().skip(earlier) {
+            eprintln!("{line}");
+        }
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_log();
+        }
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
