@@ -33,22 +33,23 @@ fn forebay() -> Command {
 
 /// Starts the only master of a cluster; the port is given.
 pub(crate) fn master(dir: &Path, toml: &str, key: &[u8], at: u16, pass: &Pass) -> Process {
-    start(dir, toml, key, at, [1, 1], pass)
+    start(dir, toml, key, &[at], 1, pass)
 }
 
-/// Starts a master of several; the port of the first is given, the others have the next ones.
+/// Starts master `id`. `ports`: those of all masters, in the order of their ids.
 pub(crate) fn start(
     dir: &Path,
     toml: &str,
     key: &[u8],
-    at: u16,
-    [id, of]: [u16; 2],
+    ports: &[u16],
+    id: usize,
     pass: &Pass,
 ) -> Process {
-    let peers: Vec<String> = (1..=of)
-        .map(|id| format!("{{id={id},address=\"127.0.0.1:{}\"}}", at + id - 1))
+    let peers: Vec<String> = (1..)
+        .zip(ports)
+        .map(|(id, port)| format!("{{id={id},address=\"127.0.0.1:{port}\"}}"))
         .collect();
-    let at = at + id - 1;
+    let at = ports[id - 1];
     std::fs::create_dir_all(dir).unwrap();
     std::fs::write(dir.join("master.toml"), toml).unwrap();
     std::fs::write(dir.join("key"), key).unwrap();

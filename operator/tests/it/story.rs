@@ -146,8 +146,8 @@ where
     until(api, name, "gone", |object| object.is_none()).await;
 }
 
-/// An operator whose first master is at that port.
-pub(crate) fn settings(masters: u16) -> Settings {
+/// An operator whose only master is at that port.
+pub(crate) fn settings(master: u16) -> Settings {
     Settings {
         image: "forebay:test".to_owned(),
         host_paths: ["/var/lib/forebay"].into_iter().collect(),
@@ -160,7 +160,7 @@ pub(crate) fn settings(masters: u16) -> Settings {
         placements: Arc::default(),
         certificates: SocketAddr::from(([127, 0, 0, 1], port())),
         clear_text: false,
-        dial: Arc::new(move |_, id| format!("127.0.0.1:{}", masters + id as u16 - 1).parse()),
+        dial: Arc::new(move |_, _| format!("127.0.0.1:{master}").parse()),
     }
 }
 

@@ -3,12 +3,14 @@
 use super::{CLUSTER, cluster_says, operator, settings, until};
 use crate::{api_server::ApiServer, master, process::port};
 use forebay_crds::CacheCluster;
+use forebay_operator::Settings;
 use forebay_service::Shutdown;
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, ResourceQuota, Secret},
 };
 use kube::Api;
+use std::sync::Arc;
 
 /// From one master to three and back: the quorum follows, and pods go last.
 #[tokio::test(flavor = "multi_thread")]
@@ -17,8 +19,11 @@ async fn masters_come_and_go() {
     let server = ApiServer::start().await;
     let admin = server.client("admin");
     let shutdown = Shutdown::new();
-    let at = port();
-    let told = settings(at);
+    let ports = [port(), port(), port()];
+    let told = Settings {
+        dial: Arc::new(move |_, id| format!("127.0.0.1:{}", ports[id as usize - 1]).parse()),
+        ..settings(ports[0])
+    };
     let issuer = told.certificates;
     operator(server.client("operator"), told, &shutdown);
     server.apply(CLUSTER);
@@ -32,13 +37,13 @@ async fn masters_come_and_go() {
         .0
         .clone();
     let mut masters = Vec::new();
-    let mut start = async |id: u16, of: u16| {
+    let mut start = async |id: usize, of: usize| {
         let toml = maps.get("demo-master").await.unwrap().data.unwrap()["master.toml"].clone();
         let dir = server.dir.path().join(format!("master-{id}"));
         let pod = format!("demo-master-{id}");
         until(&pods, &pod, "there", |pod| pod.is_some()).await;
         let pass = server.pass(issuer, &pod);
-        masters.push(master::start(&dir, &toml, &key, at, [id, of], &pass));
+        masters.push(master::start(&dir, &toml, &key, &ports[..of], id, &pass));
     };
     start(1, 1).await;
     cluster_says(&clusters, "Ready", "False", "NoNodes").await;
