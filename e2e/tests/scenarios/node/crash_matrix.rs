@@ -1,12 +1,18 @@
-//! The crash matrix: each victim is killed during each kind of call, with `write=through` and with `write=back` and two
-//! copies. A ledger records what was acknowledged, and both the mount and the bucket must match it.
+//! The crash matrix: each victim is killed during each kind of call, with `write=through`, with `write=back` and two
+//! copies, and in scratch. A ledger records what was acknowledged, and both the mount and the bucket must match it. In
+//! scratch, the volume of another worker takes the place of the bucket.
 //!
-//! Five victims, ten moments and two modes make 100 crashes with 140 SIGKILLs, because a node has three processes. The 20
+//! Five victims, ten moments and three modes make 150 crashes with 210 SIGKILLs, because a node has three processes. The 20
 //! crashes of the store come on top. It runs in the test's process, so it drops its connections and requests instead.
 
 mod ledger;
 
-use super::{program::Program, write_back::RECOVERY, writing::writable_volume, *};
+use super::{
+    program::Program,
+    write_back::RECOVERY,
+    writing::{volume_at, writable_volume},
+    *,
+};
 use forebay_testkit::{
     http::{get, metric},
     proc::thread_states,
@@ -50,6 +56,8 @@ struct Cluster {
     victim: Victim,
     mode: Mode,
     at: PathBuf,
+    /// In scratch, the volume of the other worker.
+    other: Option<PathBuf>,
     store: SocketAddr,
     /// The successors of the playground's processes, by their configuration.
     restarted: BTreeMap<PathBuf, Running>,
@@ -61,8 +69,17 @@ struct Cluster {
 impl Cluster {
     fn start(victim: Victim, mode: Mode) -> Cluster {
         let node = Node::in_cluster(if victim == Victim::Leader { 3 } else { 1 }, 2);
+        let (at, other) = match mode {
+            Mode::Through => (writable_volume(&node, "through"), None),
+            Mode::Back => (writable_volume(&node, "back"), None),
+            Mode::Scratch => {
+                let [at, other] = scratch::volumes(&node);
+                (at, Some(other))
+            }
+        };
         Cluster {
-            at: writable_volume(&node, &format!("{mode:?}").to_lowercase()),
+            at,
+            other,
             store: node.world.server.address(),
             node,
             victim,
@@ -135,6 +152,10 @@ impl Cluster {
         if self.victim != Victim::Leader {
             return self.node.worker(0).clone();
         }
+        self.leader()
+    }
+
+    fn leader(&self) -> Member {
         let mut leader = None;
         eventually("a master leads", RECOVERY, || {
             leader = self.node.playground.role("master").find(|master| {
@@ -161,6 +182,7 @@ impl Cluster {
         match moment.waits_for {
             WaitsFor::FuseHost => stop(self.node.process.pid()),
             WaitsFor::Worker => stop(self.pid(self.node.worker(0))),
+            _ if self.mode == Mode::Scratch => stop(self.pid(&self.leader())),
             WaitsFor::Copy if self.mode == Mode::Back => stop(self.pid(self.node.worker(1))),
             WaitsFor::Copy => hold(Op::Put),
             WaitsFor::Store(op) => hold(op),
@@ -193,18 +215,17 @@ impl Cluster {
             Victim::FuseHost => self.node.replace_host(true),
             Victim::Worker | Victim::Leader => self.restart(member),
             Victim::Node => {
-                self.abort_mount();
+                self.abort_mounts();
                 self.node.keeper.kill();
                 self.restart(member);
                 self.node.keeper = start_keeper(self.node.world.dir.path());
                 self.node.replace_host(true);
-                let volume = Volume {
-                    writable: true,
-                    ..self.node.volume("1", "/ns/x")
-                };
-                eventually("the volume is attached again", RECOVERY, || {
-                    self.node.attach(&volume).is_ok()
-                });
+                for worker in 0..self.mounts().count() {
+                    let volume = volume_at(&self.node, worker);
+                    eventually("the volume is attached again", RECOVERY, || {
+                        self.node.attach(&volume).is_ok()
+                    });
+                }
             }
             Victim::Store => {
                 let (address, world) = (self.store, &mut self.node.world);
@@ -225,9 +246,15 @@ impl Cluster {
     }
 
     /// Fails the calls that wait. Until then, a killed keeper cannot exit if it waits for a directory that they have locked.
-    fn abort_mount(&self) {
-        let _ = unmount(&self.at, UnmountFlags::FORCE | UnmountFlags::DETACH)
-            .or_else(|_| unmount(&self.at, UnmountFlags::DETACH));
+    fn abort_mounts(&self) {
+        for at in self.mounts() {
+            let _ = unmount(at, UnmountFlags::FORCE | UnmountFlags::DETACH)
+                .or_else(|_| unmount(at, UnmountFlags::DETACH));
+        }
+    }
+
+    fn mounts(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.at].into_iter().chain(&self.other)
     }
 
     fn bucket(&self, dir: &str) -> Tree {
@@ -246,20 +273,6 @@ impl Cluster {
         files.collect()
     }
 
-    fn mounted(&self, dir: &str) -> io::Result<Tree> {
-        let mut tree = Tree::new();
-        for file in fs::read_dir(self.at.join(dir))? {
-            let file = file?;
-            let name = file.file_name().to_string_lossy().into_owned();
-            if file.file_type()?.is_dir() {
-                tree.insert(format!("{name}/"), String::new());
-            } else {
-                tree.insert(name, fs::read_to_string(file.path())?);
-            }
-        }
-        Ok(tree)
-    }
-
     /// Waits until nothing is dirty, and both the bucket and the mount have what the ledger allows.
     fn verify(&self, entry: &Entry) {
         let deadline = Instant::now() + RECOVERY;
@@ -272,23 +285,30 @@ impl Cluster {
     fn compare(&self, entry: &Entry) -> Result<(), String> {
         // First, because a late upload could still change the bucket.
         let (is_clean, label) = (self.node.is_clean(), &entry.label);
-        let stored = self.bucket(entry.dir);
-        entry.check("bucket", &stored)?;
+        let (place, stored) = match &self.other {
+            Some(other) => {
+                let shown = mounted(&other.join(entry.dir));
+                let failed = |error| format!("{label}: the other node answers {error}");
+                ("other node", shown.map_err(failed)?)
+            }
+            None => ("bucket", self.bucket(entry.dir)),
+        };
+        entry.check(place, &stored)?;
         if !is_clean {
             return Err(format!("{label}: a worker still has dirty files"));
         }
-        let shown = self.mounted(entry.dir);
+        let shown = mounted(&self.at.join(entry.dir));
         if shown.as_ref().is_ok_and(|shown| *shown == stored) {
             return Ok(());
         }
-        if !entry.is_acknowledged {
+        if !entry.is_acknowledged && self.mode != Mode::Scratch {
             // The store may have a change that the masters learn of only with the next sync.
             let masters = self.node.master.addresses().to_string();
             let sync = Forebay::new("fs").unwrap().args(["sync", "-r", "--master"]);
             let _ = sync.arg(masters).arg(format!("/ns/x/{}", entry.dir)).run();
         }
         Err(format!(
-            "{label}: the mount has {shown:?}, but the bucket has {stored:?}"
+            "{label}: the mount has {shown:?}, but the {place} has {stored:?}"
         ))
     }
 }
@@ -296,11 +316,25 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.node.process.signal(Signal::KILL);
-        self.abort_mount();
+        self.abort_mounts();
     }
 }
 
-/// Runs all moments in both modes, and returns the number of SIGKILLs.
+fn mounted(dir: &Path) -> io::Result<Tree> {
+    let mut tree = Tree::new();
+    for file in fs::read_dir(dir)? {
+        let file = file?;
+        let name = file.file_name().to_string_lossy().into_owned();
+        if file.file_type()?.is_dir() {
+            tree.insert(format!("{name}/"), String::new());
+        } else {
+            tree.insert(name, fs::read_to_string(file.path())?);
+        }
+    }
+    Ok(tree)
+}
+
+/// Runs all moments in all modes, and returns the number of SIGKILLs.
 fn crash_at_every_moment(victim: Victim) -> usize {
     let run = |mode: Mode| {
         let (mut cluster, mut ledger) = (Cluster::start(victim, mode), Vec::new());
@@ -321,35 +355,39 @@ fn crash_at_every_moment(victim: Victim) -> usize {
         );
         cluster.kills
     };
-    thread::scope(|scope| {
+    let kills = thread::scope(|scope| {
         let back = scope.spawn(|| run(Mode::Back));
         run(Mode::Through) + back.join().unwrap()
-    })
+    });
+    match victim {
+        Victim::Store => kills,
+        _ => kills + run(Mode::Scratch),
+    }
 }
 
 #[test]
 fn a_killed_program_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Program), 20);
+    assert_eq!(crash_at_every_moment(Victim::Program), 30);
 }
 
 #[test]
 fn a_killed_fuse_host_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::FuseHost), 20);
+    assert_eq!(crash_at_every_moment(Victim::FuseHost), 30);
 }
 
 #[test]
 fn a_killed_worker_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Worker), 20);
+    assert_eq!(crash_at_every_moment(Victim::Worker), 30);
 }
 
 #[test]
 fn a_killed_node_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Node), 60);
+    assert_eq!(crash_at_every_moment(Victim::Node), 90);
 }
 
 #[test]
 fn a_killed_leader_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Leader), 20);
+    assert_eq!(crash_at_every_moment(Victim::Leader), 30);
 }
 
 #[test]

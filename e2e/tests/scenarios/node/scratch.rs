@@ -1,9 +1,13 @@
 //! A scratch mount in a cluster: one worker holds a file, and all nodes use it.
 
-use super::{program::Program, writing::write_while_replaced, *};
+use super::{
+    program::Program,
+    writing::{volume_at, write_while_replaced},
+    *,
+};
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
-fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
+pub(super) fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
     let spec = MountSpec {
         path: "/ns/x".to_owned(),
         uri: MountSpec::SCRATCH.to_owned(),
@@ -12,15 +16,7 @@ fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
         credentials: None,
     };
     node.runtime.block_on(node.master.mount(&spec)).unwrap();
-    std::array::from_fn(|n| {
-        let socket = node.world.dir.path().join(format!("pg/w{n}.sock"));
-        let volume = Volume {
-            writable: true,
-            worker_socket: socket.to_str().unwrap().to_owned(),
-            ..node.volume(&(n + 1).to_string(), &spec.path)
-        };
-        node.attach(&volume).unwrap()
-    })
+    std::array::from_fn(|worker| node.attach(&volume_at(node, worker)).unwrap())
 }
 
 #[test]

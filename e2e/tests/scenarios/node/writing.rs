@@ -60,14 +60,20 @@ fn stored(node: &Node, key: &str) -> Vec<u8> {
     found.content.bytes(0..found.meta.size).unwrap()
 }
 
+/// The writable volume of `/ns/x` on the node of a worker.
+pub(super) fn volume_at(node: &Node, worker: usize) -> Volume {
+    let socket = node.world.dir.path().join(format!("pg/w{worker}.sock"));
+    Volume {
+        writable: true,
+        worker_socket: socket.to_str().unwrap().to_owned(),
+        ..node.volume(&(worker + 1).to_string(), "/ns/x")
+    }
+}
+
 pub(super) fn writable_volume(node: &Node, mode: &str) -> PathBuf {
     let secret = &node.world.credentials.secret_key;
     node.mount("/ns/x", "x", secret, mode).unwrap();
-    let volume = Volume {
-        writable: true,
-        ..node.volume("1", "/ns/x")
-    };
-    node.attach(&volume).unwrap()
+    node.attach(&volume_at(node, 0)).unwrap()
 }
 
 #[test]

@@ -19,6 +19,7 @@ pub(super) enum Victim {
 pub(super) enum Mode {
     Through,
     Back,
+    Scratch,
 }
 
 /// What a call waits for. That is stalled, so that the kill lands during the call.
@@ -26,8 +27,9 @@ pub(super) enum Mode {
 pub(super) enum WaitsFor {
     FuseHost,
     Worker,
-    /// The store with `through`, the other worker with `back`.
+    /// The store with `through`, the other worker with `back`, the leader in scratch.
     Copy,
+    /// The leader in scratch.
     Store(Op),
 }
 
