@@ -145,8 +145,7 @@ fn through(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
 fn memory(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Row> {
     const BUDGET_MIB: u32 = 256;
     say("write=through, memory");
-    // The server keeps all of it in memory.
-    let size = scale.large / 4;
+    let size = scale.large;
     let mut stage = Stage::new(WRITERS * size)?;
     stage.mount_with(
         WRITERS * size,

@@ -378,8 +378,7 @@ impl S3 for Service {
         )?;
         let upload = self.uploads.take(&input.upload_id);
         let upload = upload.ok_or(S3ErrorCode::NoSuchUpload)?;
-        let content: Vec<u8> = upload.parts.into_values().flatten().collect();
-        let content = Content::from(Bytes::from(content));
+        let content = upload.content();
         Ok(S3Response::new(CompleteMultipartUploadOutput {
             e_tag: Some(self.store(object, content, upload.metadata)?),
             ..CompleteMultipartUploadOutput::default()

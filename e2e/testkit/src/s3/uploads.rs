@@ -1,5 +1,6 @@
 //! Uploads in parts, and the metadata that clients give their objects.
 
+use super::Content;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use s3s::dto::Metadata;
@@ -13,7 +14,31 @@ use std::{
 pub(super) struct Upload {
     pub(super) metadata: Option<Metadata>,
     /// By number.
-    pub(super) parts: BTreeMap<i32, Bytes>,
+    parts: BTreeMap<i32, Bytes>,
+}
+
+impl Upload {
+    /// A part that equals the first one shares its memory, so benchmarks can upload more than the machine has.
+    fn add(&mut self, number: i32, content: Bytes) {
+        let first = self.parts.values().next();
+        let shared = first.filter(|first| **first == content).cloned();
+        self.parts.insert(number, shared.unwrap_or(content));
+    }
+
+    /// The parts, one after the other.
+    pub(super) fn content(&self) -> Content {
+        let parts: Vec<&[u8]> = self.parts.values().map(|part| &part[..]).collect();
+        match self.parts.values().next() {
+            Some(first) if parts.iter().all(|part| std::ptr::eq(*part, &first[..])) => {
+                Content::Memory {
+                    block: first.clone(),
+                    start: 0,
+                    size: (parts.len() * first.len()) as u64,
+                }
+            }
+            _ => Bytes::from(parts.concat()).into(),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -38,9 +63,7 @@ impl Uploads {
     pub(super) fn add(&self, id: &str, number: i32, content: Bytes) -> bool {
         let mut started = self.started.lock();
         let upload = started.get_mut(id);
-        upload
-            .map(|upload| upload.parts.insert(number, content))
-            .is_some()
+        upload.map(|upload| upload.add(number, content)).is_some()
     }
 
     pub(super) fn incomplete(&self) -> usize {
@@ -61,5 +84,24 @@ impl Uploads {
 
     pub(super) fn metadata(&self, etag: &str) -> Option<Metadata> {
         self.metadata.lock().get(etag).cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_parts_share_their_memory() {
+        for (parts, stored) in [(["ab", "ab", "ab"], 2), (["ab", "ab", "a"], 5)] {
+            let mut upload = Upload::default();
+            for number in [1, 0, 2] {
+                upload.add(number as i32, parts[number].to_owned().into());
+            }
+            let content = upload.content();
+            let bytes = content.bytes(0..content.size()).unwrap();
+            assert_eq!(bytes, parts.concat().as_bytes());
+            assert!(matches!(content, Content::Memory { block, .. } if block.len() == stored));
+        }
     }
 }
