@@ -29,6 +29,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .btree_map(".")
+        // Every call and answer is moved several times, and would be as large as these.
+        .boxed(".forebay.v1.Call.what.operation")
+        .boxed(".forebay.v1.LookupResponse.directory")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -131,7 +131,7 @@ impl Calls {
             repeated,
             ..operation_to_wire(request, op)
         };
-        match self.call(CallKind::Operation(operation)).await? {
+        match self.call(CallKind::Operation(Box::new(operation))).await? {
             AnswerKind::Attr(attr) => Ok(Some(attr)),
             AnswerKind::Done(_) => Ok(None),
             _ => Err(garbled()),
@@ -402,5 +402,11 @@ mod tests {
         stream.answer(vec![done(0)]);
         let unknown = transient(Status::unimplemented("an old master"));
         assert_eq!(code_of(&unknown), Code::Unsupported);
+    }
+
+    /// Calls and answers are moved many times. If one grows, box its large part in `proto/build.rs`.
+    #[test]
+    fn calls_and_answers_stay_small() {
+        assert!(size_of::<v1::Call>() <= 64 && size_of::<v1::Answer>() <= 144);
     }
 }

@@ -41,9 +41,11 @@ impl LivenessProbe {
         if let Ok(answer) = timeout(PATIENCE, &mut call).await {
             return answer;
         }
+        // Boxed, because it is large and few calls need it.
+        let lost = Box::pin(self.lost());
         tokio::select! {
             answer = &mut call => answer,
-            () = self.lost() => Err(status(Code::Unavailable, "the master is not responding")),
+            () = lost => Err(status(Code::Unavailable, "the master is not responding")),
         }
     }
 

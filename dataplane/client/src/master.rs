@@ -19,7 +19,7 @@ use forebay_proto::{
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_types::{Address, Addresses, Code};
-use futures::{FutureExt as _, future::BoxFuture};
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use parking_lot::{Mutex, RwLock};
 use std::{
     future::Future,
@@ -71,12 +71,12 @@ struct Group {
 #[derive(Debug)]
 struct Members {
     /// The configured masters, followed by those learned from hints.
-    known: Vec<Member>,
+    known: Vec<Arc<Member>>,
     /// Index of the master that calls go to.
     current: usize,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Member {
     address: Address,
     channel: Channel,
@@ -88,20 +88,20 @@ struct Member {
 
 impl Member {
     /// With the channel to its address.
-    fn new(address: &Address, channel: Channel) -> Member {
-        Member {
+    fn new(address: &Address, channel: Channel) -> Arc<Member> {
+        Arc::new(Member {
             address: address.clone(),
             calls: Calls::new(channel.clone()),
             questions: Calls::to_any_voter(channel.clone()),
             liveness: LivenessProbe::new(channel.clone()),
             channel,
-        }
+        })
     }
 
-    fn leader(self) -> Voter {
+    fn leader(&self) -> Voter {
         Voter {
-            calls: self.calls,
-            channel: self.channel,
+            calls: self.calls.clone(),
+            channel: self.channel.clone(),
             any: false,
         }
     }
@@ -116,12 +116,9 @@ fn keep<'a, T: Send>(
     call: impl Future<Output = std::result::Result<T, Status>> + Send + 'a,
     answer: &'a Mutex<Option<T>>,
 ) -> Attempt<'a> {
-    async move {
-        let received = call.await?;
-        *answer.lock() = Some(received);
-        Ok(())
-    }
-    .boxed()
+    // An `async` block would hold the call twice.
+    call.map_ok(|received| *answer.lock() = Some(received))
+        .boxed()
 }
 
 impl Master {
@@ -181,7 +178,7 @@ impl Master {
 
     /// The master that the next call goes to.
     pub fn address(&self) -> Address {
-        self.group.current().address
+        self.group.current().address.clone()
     }
 
     /// Sends a query: to the chosen voter if reads are spread and it responds, else to the leader
@@ -226,28 +223,32 @@ impl Master {
 
     /// Queries about single inodes, and changes (which [`crate::Session`] numbers).
     pub fn calls(&self) -> Calls {
-        self.group.current().calls
+        self.group.current().calls.clone()
+    }
+
+    fn channel(&self) -> Channel {
+        self.group.current().channel.clone()
     }
 
     /// The rest of the namespace service: sessions, listings, invalidations.
     pub fn metadata(&self) -> MetadataClient<Channel> {
-        MetadataClient::new(self.group.current().channel).max_decoding_message_size(MAX_MESSAGE)
+        MetadataClient::new(self.channel()).max_decoding_message_size(MAX_MESSAGE)
     }
 
     pub fn registry(&self) -> RegistryClient<Channel> {
-        RegistryClient::new(self.group.current().channel).max_decoding_message_size(MAX_MESSAGE)
+        RegistryClient::new(self.channel()).max_decoding_message_size(MAX_MESSAGE)
     }
 
     pub fn write_back(&self) -> WriteBackClient<Channel> {
-        WriteBackClient::new(self.group.current().channel)
+        WriteBackClient::new(self.channel())
     }
 
     pub fn scratch(&self) -> ScratchClient<Channel> {
-        ScratchClient::new(self.group.current().channel)
+        ScratchClient::new(self.channel())
     }
 
     pub fn admin(&self) -> AdminClient<Channel> {
-        AdminClient::new(self.group.current().channel).max_decoding_message_size(MAX_MESSAGE)
+        AdminClient::new(self.channel()).max_decoding_message_size(MAX_MESSAGE)
     }
 
     /// Repeats an idempotent call until it succeeds, fails permanently, or times out. `call` must
@@ -307,21 +308,19 @@ impl Master {
             let started = Instant::now();
             let mut search = LeaderSearch::new(&self.group, waits);
             loop {
-                let Member {
-                    address, liveness, ..
-                } = self.group.current();
+                let member = self.group.current();
                 let answer = if self.group.is_alone() {
                     call().await
                 } else {
                     // Another master may be the leader by now.
-                    liveness.during(call()).await
+                    member.liveness.during(call()).await
                 };
                 let status = match answer {
                     Ok(()) => return Ok(()),
                     Err(status) => status,
                 };
-                let error = error_of(&address, what, &status);
-                let pause = search.turn(&address, &error, leader_of(&status));
+                let error = error_of(&member.address, what, &status);
+                let pause = search.turn(&member.address, &error, leader_of(&status));
                 let over = started.elapsed() >= self.limit;
                 if over || !error.code.is_transient() {
                     return Err(error);
@@ -334,12 +333,12 @@ impl Master {
 
     /// The liveness of the master that calls go to.
     pub(crate) fn liveness(&self) -> LivenessProbe {
-        self.group.current().liveness
+        self.group.current().liveness.clone()
     }
 }
 
 impl Group {
-    fn current(&self) -> Member {
+    fn current(&self) -> Arc<Member> {
         let members = self.members.read();
         members.known[members.current].clone()
     }
@@ -349,11 +348,11 @@ impl Group {
         let at = self.choice.as_ref()?.lock().now(Instant::now())?;
         let member = self.members.read().known[at].clone();
         let voter = Voter {
-            calls: member.questions,
-            channel: member.channel,
+            calls: member.questions.clone(),
+            channel: member.channel.clone(),
             any: true,
         };
-        Some((at, voter, member.liveness))
+        Some((at, voter, member.liveness.clone()))
     }
 
     fn leave_voter(&self, at: usize) {

@@ -111,7 +111,8 @@ impl Session {
                         && !renewed =>
                 {
                     renewed = true;
-                    self.renew(id.session).await?;
+                    // Boxed, because it is large and rare.
+                    Box::pin(self.renew(id.session)).await?;
                 }
                 answer => return Ok(answer?.map(Attr::from)),
             }

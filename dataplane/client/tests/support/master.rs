@@ -309,7 +309,7 @@ impl FakeMaster {
         Ok(v1::LookupResponse {
             attr,
             lease_ms: self.lease_ms(),
-            directory,
+            directory: directory.map(Box::new),
         })
     }
 

@@ -156,15 +156,11 @@ impl NodeAccess<'_> {
             {
                 0
             }
-            What::Operation(v1::Operation {
-                op: Some(Create(_) | Link(_) | Mkdir(_)),
-                repeated: false,
-                ..
-            }) => 0,
-            What::Operation(v1::Operation {
-                op: Some(Create(_) | Link(_) | Mkdir(_) | Publish(_)),
-                ..
-            }) => FILE_SLACK,
+            What::Operation(operation) => match operation.op {
+                Some(Create(_) | Link(_) | Mkdir(_)) if !operation.repeated => 0,
+                Some(Create(_) | Link(_) | Mkdir(_) | Publish(_)) => FILE_SLACK,
+                _ => return Ok(()),
+            },
             _ => return Ok(()),
         };
         match self.meta.file_limit(tenant, slack) {

@@ -113,7 +113,7 @@ impl Calls {
                 continue;
             };
             let operation = match what {
-                Request::Operation(operation) => operation,
+                Request::Operation(operation) => *operation,
                 read => {
                     self.metrics.call(method(&read));
                     reads.push((call.id, read));
@@ -357,7 +357,7 @@ fn looked_up(
     Ok(Response::Lookup(v1::LookupResponse {
         attr: attr.map(Into::into),
         lease_ms: millis(lease),
-        directory: directory.map(whole),
+        directory: directory.map(whole).map(Box::new),
     }))
 }
 

@@ -51,7 +51,7 @@ impl View {
             Ok(mut answer) => {
                 let directory = answer.directory.take();
                 let found = self.put_lookup((parent, &name), &answer, mark, asked);
-                let listing = directory.and_then(|whole| self.put_whole(whole, mark, asked));
+                let listing = directory.and_then(|whole| self.put_whole(*whole, mark, asked));
                 (Ok(found), listing)
             }
             Err(error) => (Err(error), None),

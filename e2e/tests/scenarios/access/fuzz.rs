@@ -38,14 +38,14 @@ fn fuzz_calls_of_a_node() {
         .unwrap()
         .id();
     let operation = |op| {
-        What::Operation(operation_to_wire(
+        What::Operation(Box::new(operation_to_wire(
             RequestId {
                 session,
                 sequence: 0,
                 acknowledged: 0,
             },
             op,
-        ))
+        )))
     };
     let Op::Mkdir {
         parent,
@@ -125,10 +125,8 @@ fn fuzz_calls_of_a_node() {
                 return;
             };
             // A number that was used before would only return the earlier outcome.
-            if let Some(What::Operation(v1::Operation {
-                request: Some(request),
-                ..
-            })) = &mut call.what
+            if let Some(What::Operation(operation)) = &mut call.what
+                && let Some(request) = &mut operation.request
             {
                 sequence += 1;
                 (request.sequence, request.acknowledged) = (sequence, sequence);
