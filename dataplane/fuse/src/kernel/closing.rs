@@ -25,7 +25,12 @@ pub(super) fn process_of(thread: u32) -> u32 {
 /// Whether a file stays open for writing that `thread` has closed. `opener`: the process that opened it. Another one has
 /// inherited the descriptor. The kernel shows the file as its node id `ino`, or after a `stat` as its `serial` number.
 pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino, serial: Ino) -> bool {
-    let process = process_of(thread);
+    // The main thread has the number of its process.
+    let process = if thread == opener {
+        opener
+    } else {
+        process_of(thread)
+    };
     opener != 0 && process != 0 && (process != opener || writes(process, ino, serial))
 }
 
