@@ -113,7 +113,7 @@ field: build
 OPS ?= 100000
 fsx: build $(CACHE)/tools/bin/fsx
 	PATH="$(CACHE)/tools/bin:$$PATH" OPS=$(OPS) \
-	$(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --exact writing::random_operations_on_a_file_find_no_wrong_byte
+	$(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --exact fsx::random_operations_on_a_file_find_no_wrong_byte
 
 $(CACHE)/tools/bin/fsx:
 	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.3.2 fsx

@@ -12,6 +12,7 @@ mod bad_input;
 mod command_line;
 mod editing;
 mod first_touch;
+mod fsx;
 mod full_disk;
 mod killed;
 mod links;
