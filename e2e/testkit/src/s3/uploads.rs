@@ -29,7 +29,7 @@ impl Upload {
     pub(super) fn content(&self) -> Content {
         let parts: Vec<&[u8]> = self.parts.values().map(|part| &part[..]).collect();
         match self.parts.values().next() {
-            Some(first) if parts.iter().all(|part| std::ptr::eq(*part, &first[..])) => {
+            Some(first) if parts.iter().all(|part| std::ptr::eq(*part, first.as_ref())) => {
                 Content::Memory {
                     block: first.clone(),
                     start: 0,
