@@ -11,14 +11,15 @@ use forebay_types::{Address, Addresses, MountSpec};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 use std::{
-    fs,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    fs, io,
+    net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::Stdio,
     time::Duration,
 };
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
+    net::TcpSocket,
     process::{Child, ChildStdout, Command},
     time::timeout,
 };
@@ -96,6 +97,7 @@ struct Member {
 struct Cluster {
     children: Vec<(&'static str, Child)>,
     members: Vec<Member>,
+    ports: Ports,
 }
 
 /// Starts the cluster, prints one JSON line, and stops it on SIGINT or SIGTERM.
@@ -117,6 +119,7 @@ pub(crate) async fn run(dialer: &Dialer, args: PlaygroundArgs) -> Result<(), Fai
     let mut cluster = Cluster {
         children: Vec::new(),
         members: Vec::new(),
+        ports: Ports::default(),
     };
     let started = tokio::select! {
         started = cluster.start(dialer, &args, &mounts) => started,
@@ -149,7 +152,7 @@ impl Cluster {
             .await?;
         let mut sockets = Vec::new();
         for n in 0..args.workers {
-            let [listen, http] = two_ports()?;
+            let (listen, http) = (self.ports.reserve()?, self.ports.reserve()?);
             let address = Address::Tcp(listen.to_string());
             let home = dir.join(format!("worker-{n}"));
             sockets.push(dir.join(format!("w{n}.sock")));
@@ -171,7 +174,7 @@ impl Cluster {
                 .await?;
         }
         for n in 0..args.mounts {
-            let [_, http] = two_ports()?;
+            let http = self.ports.reserve()?;
             let mount_point = dir.join(format!("mount-{n}"));
             make_dir(&mount_point)?;
             let config = FuseFile {
@@ -195,7 +198,8 @@ impl Cluster {
         count: u16,
         mounts: &[MountSpec],
     ) -> Result<Addresses, Failure> {
-        let ports = ports(2 * usize::from(count))?;
+        let ports = (0..2 * count).map(|_| self.ports.reserve());
+        let ports = ports.collect::<io::Result<Vec<_>>>()?;
         let peer = |(id, listen): (u64, &SocketAddr)| Peer {
             id,
             address: Address::Tcp(listen.to_string()),
@@ -343,23 +347,46 @@ async fn leader(dialer: &Dialer, masters: &Addresses) -> Result<u64, Failure> {
     Ok(master.retrying("start", ask).await?.into_inner().leader)
 }
 
-/// Free ports on loopback, reserved together so that they differ. If another program takes one
-/// before our process binds it, that process reports the error.
-fn ports(count: usize) -> Result<Vec<SocketAddr>, Failure> {
-    let listeners: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .collect::<Result<_, _>>()?;
-    let addresses = listeners.iter().map(TcpListener::local_addr);
-    Ok(addresses.collect::<Result<_, _>>()?)
-}
+/// The ports of the cluster.
+///
+/// Each is held by a socket that is bound with `SO_REUSEADDR` and does not listen. Linux gives such a port to no program
+/// that asks for any free one, but our process can listen on it, also after a restart.
+#[derive(Default)]
+struct Ports(Vec<TcpSocket>);
 
-/// For gRPC and HTTP.
-fn two_ports() -> Result<[SocketAddr; 2], Failure> {
-    let two = ports(2)?;
-    Ok([two[0], two[1]])
+impl Ports {
+    /// Reserves a free port on loopback until this is dropped.
+    fn reserve(&mut self) -> io::Result<SocketAddr> {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_reuseaddr(true)?;
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        let address = socket.local_addr()?;
+        self.0.push(socket);
+        Ok(address)
+    }
 }
 
 fn make_dir(dir: &Path) -> Result<(), Failure> {
     fs::create_dir_all(dir)
         .map_err(|error| Failure::run(format!("cannot create {}: {error}", dir.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_reserved_port_is_free_only_for_its_server() {
+        let mut ports = Ports::default();
+        let reserved: Vec<_> = (0..100).map(|_| ports.reserve().unwrap()).collect();
+        for address in &reserved {
+            TcpListener::bind(address).unwrap();
+        }
+        // Without the reservation, about 1 in 70 would get one of them.
+        for _ in 0..2_000 {
+            let any = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+            assert!(!reserved.contains(&any.local_addr().unwrap()));
+        }
+    }
 }

@@ -20,11 +20,7 @@ use forebay_testkit::{
     s3::{Backend as _, Effect, Fault, FaultHandle, Op, Query, S3Server},
 };
 use ledger::{Entry, MOMENTS, Mode, Moment, Tree, Victim, WITNESSES, WaitsFor};
-use std::{
-    collections::BTreeMap,
-    io,
-    net::{SocketAddr, TcpStream},
-};
+use std::{collections::BTreeMap, io, net::SocketAddr};
 
 fn send_signal(pid: u32, signal: Signal) -> rustix::io::Result<()> {
     kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal)
@@ -96,9 +92,6 @@ impl Cluster {
         println!("victim {victim:?}, moment {dir}, mode {mode:?}");
         self.node.await_workers();
         let member = self.member();
-        // Connections that the victim closes keep other tests from getting its ports.
-        let ports = member.address.iter().chain([&member.http]);
-        let _ports: Vec<_> = ports.map(TcpStream::connect).collect();
 
         let mut program = Program::start(&self.at);
         program.run(&format!("cell = b'{dir}'; os.mkdir(cell); os.chdir(cell)"));
