@@ -373,7 +373,7 @@ fn kills_lose_nothing_that_was_acknowledged() {
                 });
             }
             let killed = AtomicBool::new(false);
-            thread::scope(|scope| {
+            let mut logs = thread::scope(|scope| {
                 let writers: Vec<_> = (0u64..)
                     .zip(&mut ledgers)
                     .map(|(writer, ledger)| {
@@ -386,12 +386,15 @@ fn kills_lose_nothing_that_was_acknowledged() {
                 killed.store(true, Ordering::SeqCst);
                 local.process.kill();
                 changes += writers.into_iter().map(|w| w.join().unwrap()).sum::<u64>();
-                // Not before: they would write to the directory below.
-                drop(local);
+                local.process.stderr()
             });
+            // Not before: the writers would write to the directory below.
+            drop(local);
             if writes_back {
                 // The next start stores what the cache has kept.
-                assert!(store.mount().stop().unwrap().success());
+                let mut next = store.mount();
+                assert!(next.process.terminate().unwrap().success());
+                logs += &next.process.stderr();
             }
             eventually("what was sent before the kill is done", PATIENCE, || {
                 store.world.server.is_idle()
@@ -409,10 +412,11 @@ fn kills_lose_nothing_that_was_acknowledged() {
                     found == known.acknowledged
                         || pending.contains(&found)
                         || writes_back && pending.iter().any(is_part),
-                    "{name} in round {round}: the store has {:?} bytes, acknowledged were {:?}, sent {:?}",
+                    "{store}, {name} in round {round}: the store has {:?} bytes, acknowledged were {:?}, sent {:?}\nkeys: {:?}\n{logs}",
                     found.as_ref().map(Vec::len),
                     known.acknowledged.as_ref().map(Vec::len),
                     pending.first().map(|bytes| bytes.as_ref().map(Vec::len)),
+                    store.keys(),
                 );
                 known.acknowledged = found;
             }
