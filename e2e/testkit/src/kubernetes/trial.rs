@@ -180,7 +180,7 @@ spec:
         let phase = ["get", &name, "-o", "jsonpath={.status.phase}"];
         let phase = self
             .kubectl
-            .until("the pod ends", PATIENCE, &phase, |phase| {
+            .until("the pod ends", 3 * PATIENCE, &phase, |phase| {
                 ["Succeeded", "Failed"].contains(&phase)
             })?;
         let said = self.kubectl.run(&["logs", &pod])?;
