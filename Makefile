@@ -47,7 +47,7 @@ reproducible: image
 
 # Only what the demo needs: the operator and its Kubernetes client would double the first build.
 demo: deps
-	$(CARGO) build $(PROFILE) -p forebay-cli -p forebay-testkit --bins
+	$(CARGO) build $(PROFILE) --workspace --bin forebay --bin forebay-demo
 	$(BIN)/forebay-demo
 
 test: deps links fmt lint deny build
