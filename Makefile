@@ -191,6 +191,8 @@ fmt:
 
 lint: deps
 	$(CARGO) clippy $(PROFILE) --workspace --all-targets -- -D warnings
+	@# As `build` and `demo` compile them: without the features that tests enable.
+	$(CARGO) check $(PROFILE) --workspace --bins
 
 # Which crate may depend on what, licences, sources (deny.toml).
 deny: $(CACHE)/tools/bin/cargo-deny
