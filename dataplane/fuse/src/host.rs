@@ -198,9 +198,11 @@ impl FuseHost {
     }
 
     /// Stores the files that programs have closed and that the under store does not have yet (`write=back`). What it
-    /// does not take, and all if the caller gives up, is stored by the next start.
+    /// does not take, and all if the caller gives up, is stored by the next start. To be called once.
     pub async fn finish_write_back(&mut self) {
         self.write_back.abort();
+        // It runs on until its next await, and a file that it takes from the queue meanwhile would not be stored.
+        let _aborted = (&mut self.write_back).await;
         self.fs.finish_write_back().await;
     }
 
