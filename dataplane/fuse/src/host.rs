@@ -77,7 +77,9 @@ impl FuseHost {
             if config.writable {
                 fs = fs.writable();
             }
-            fs.resume_write_back().await;
+            fs.resume_write_back().await.context(
+                "cannot resume the files that the under store does not have; they stay in the cache, so start again",
+            )?;
             let cpu_latency = Arc::new(CpuLatencyGuard::default());
             if config.keep_cores_awake {
                 guard_cpu_latency(cpu_latency.clone(), Mounter::Own, shutdown);

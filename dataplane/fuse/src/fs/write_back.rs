@@ -317,14 +317,10 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// Goes on with the files that the cache has kept since an earlier process ended.
-    pub async fn resume_write_back(&self) {
-        let kept = match self.vfs.kept_drafts().await {
-            Ok(kept) => kept,
-            Err(error) => {
-                return tracing::error!(%error, "files that the under store does not have stay in the cache");
-            }
-        };
+    /// Goes on with the files that the cache has kept since an earlier process ended. After a failure the mount must not
+    /// serve, because it would show older contents than were acknowledged.
+    pub async fn resume_write_back(&self) -> Result<()> {
+        let kept = self.vfs.kept_drafts().await?;
         if !kept.is_empty() {
             tracing::info!(
                 files = kept.len(),
@@ -335,6 +331,7 @@ impl<B: Backing> Fs<B> {
             let ino = self.drafts.add_pending(draft);
             self.store_later(ino, Duration::ZERO);
         }
+        Ok(())
     }
 }
 
