@@ -132,7 +132,7 @@ async fn serve(
         http::serve(listen, Arc::new(registry), readiness, shutdown).await?;
     }
     print_ready(&plan.mount_point.display().to_string());
-    let stopped = tokio::select! {
+    let mut stopped = tokio::select! {
         stopped = stop.wait_or(shutdown) => stopped,
         () = host.ended() => {
             tracing::info!("another process unmounted the file system");
@@ -141,7 +141,7 @@ async fn serve(
     };
     if stopped.is_ok() {
         finish_renames(plan, &host, stop).await;
-        finish_write_back(&mut host, stop).await;
+        stopped = finish_write_back(&mut host, stop).await;
     }
     host.unmount().await?;
     stopped
@@ -178,12 +178,13 @@ async fn finish_renames(plan: &Plan, host: &FuseHost, stop: &mut StopSignals) {
 }
 
 /// Stores what programs have written to mounts with `write=back`. The next signal leaves that to the next start.
-async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) {
+/// Fails if files are left, so that no script takes the cache for dispensable.
+async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) -> Result<(), Failure> {
     // What is open is in the cache then, too.
     host.fs().save_all().await;
     let files = host.fs().pending();
     if files == 0 {
-        return;
+        return Ok(());
     }
     tracing::info!(
         files,
@@ -193,12 +194,11 @@ async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) {
         () = host.finish_write_back() => {}
         () = stop.wait() => {}
     }
-    let left = host.fs().pending();
-    if left > 0 {
-        tracing::warn!(
-            files = left,
-            "the under store does not have all that was written: the cache keeps it, and the next start stores it"
-        );
+    match host.fs().pending() {
+        0 => Ok(()),
+        left => Err(Failure::run(format!(
+            "the under store lacks {left} of the files that were written: keep the cache, and start the same mount again to store them"
+        ))),
     }
 }
 

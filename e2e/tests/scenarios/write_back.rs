@@ -76,7 +76,8 @@ fn what_the_store_refuses_at_the_end_is_stored_by_the_next_start() {
         fs::write(at("denied"), "not yet").unwrap();
         let mut open = File::create(at("open")).unwrap();
         open.write_all(b"not closed").unwrap();
-        assert!(local.stop().unwrap().success());
+        // Only a bucket refuses the file.
+        assert_eq!(local.stop().unwrap().success(), store.is_directory);
         store.assert_has("before", "before");
         denied.lift();
         let _local = store.mount();
