@@ -8,7 +8,7 @@ use crate::{
     metrics::Metrics,
     pending::table::Table,
     source::{Reach, Sources, schedule::Urgency},
-    upload::streaming::Streams,
+    upload::{buffer::Buffers, streaming::Streams},
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
@@ -55,6 +55,7 @@ pub struct Engine {
     pub(crate) metrics: Metrics,
     pub(crate) shutdown: Shutdown,
     pub(crate) streams: Streams,
+    pub(crate) buffers: Buffers,
     /// The directory with a record of each multipart upload.
     pub(crate) upload_records: PathBuf,
     /// For files of cloned volumes, a cached file with the same bytes.
@@ -115,6 +116,7 @@ impl Engine {
             metrics,
             shutdown: shutdown.clone(),
             streams: Streams::default(),
+            buffers: Buffers::default(),
             upload_records: data_dir.join("uploads"),
             aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),

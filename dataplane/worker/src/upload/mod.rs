@@ -1,5 +1,6 @@
 //! Files that are written on this node, and their way to the under stores.
 
+pub(crate) mod buffer;
 mod incomplete;
 pub(crate) mod streaming;
 
@@ -286,11 +287,10 @@ impl Engine {
     }
 
     pub(crate) async fn part(&self, content: &Arc<File>, range: Range<u64>) -> Result<Bytes> {
-        let content = content.clone();
+        let (content, mut buffer) = (content.clone(), self.buffers.take(range.end - range.start));
         let read = self.disk.blocking(move || {
-            let mut bytes = vec![0; (range.end - range.start) as usize];
-            content.read_exact_at(&mut bytes, range.start)?;
-            Ok(bytes.into())
+            content.read_exact_at(&mut buffer.bytes, range.start)?;
+            Ok(Bytes::from_owner(buffer))
         });
         read.await.map_err(|error| unreadable(&error))
     }
