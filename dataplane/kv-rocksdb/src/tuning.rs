@@ -53,6 +53,9 @@ pub(crate) fn options(wanted: &Options) -> rocksdb::Options {
     options.set_write_buffer_manager(&manager);
     options.set_write_buffer_size((buffers / 2).clamp(1 << 20, 64 << 20));
     options.set_max_write_buffer_number(4);
+    // Most changes first look for a name that does not exist. A filter of about 10 bits a row spares that search.
+    options.set_memtable_prefix_bloom_ratio(0.02);
+    options.set_memtable_whole_key_filtering(true);
     options.set_target_file_size_base(32 << 20);
     options.set_max_bytes_for_level_base(128 << 20);
     options.set_level_compaction_dynamic_level_bytes(true);
