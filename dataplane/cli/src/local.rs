@@ -178,7 +178,7 @@ async fn finish_renames(plan: &Plan, host: &FuseHost, stop: &mut StopSignals) {
 }
 
 /// Stores what programs have written to mounts with `write=back`. The next signal leaves that to the next start.
-/// Fails if files are left, so that no script takes the cache for dispensable.
+/// Fails if files are left, because a script may delete the cache after a success.
 async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) -> Result<(), Failure> {
     // What is open is in the cache then, too.
     host.fs().save_all().await;
