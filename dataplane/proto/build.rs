@@ -31,6 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".")
         // Every call and answer is moved several times, and would be as large as these.
         .boxed(".forebay.v1.Call.what.operation")
+        .boxed(".forebay.v1.Answer.what.applied")
         .boxed(".forebay.v1.LookupResponse.directory")
         .compile_fds(descriptors)?;
     Ok(())

@@ -7,13 +7,12 @@
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, status, to_any_voter},
-    operation::operation_to_wire,
     v1::{
         self, answer::What as AnswerKind, call::What as CallKind, metadata_client::MetadataClient,
     },
 };
 use forebay_rpc::MAX_MESSAGE;
-use forebay_types::{Code, Op, RequestId};
+use forebay_types::Code;
 use futures::Stream;
 use parking_lot::Mutex;
 use std::{
@@ -119,23 +118,18 @@ impl Calls {
         open_file, OpenFile: v1::OpenFileRequest => v1::FileRef;
     }
 
-    /// Applies an operation, or repeats its first answer: the attributes that it returns, if any. `repeated`: the request was
-    /// sent before.
-    pub async fn apply(
-        &self,
-        request: RequestId,
-        op: Op,
-        repeated: bool,
-    ) -> Result<Option<v1::Attr>, Status> {
-        let operation = v1::Operation {
-            repeated,
-            ..operation_to_wire(request, op)
+    /// Applies an operation, or repeats its first answer.
+    pub async fn apply(&self, operation: v1::Operation) -> Result<v1::Applied, Status> {
+        let attr = match self.call(CallKind::Operation(Box::new(operation))).await? {
+            AnswerKind::Applied(applied) => return Ok(*applied),
+            AnswerKind::Attr(attr) => Some(attr),
+            AnswerKind::Done(_) => None,
+            _ => return Err(garbled()),
         };
-        match self.call(CallKind::Operation(Box::new(operation))).await? {
-            AnswerKind::Attr(attr) => Ok(Some(attr)),
-            AnswerKind::Done(_) => Ok(None),
-            _ => Err(garbled()),
-        }
+        Ok(v1::Applied {
+            attr,
+            ..v1::Applied::default()
+        })
     }
 
     /// Fails with `Renaming` while the under store is following a rename of a directory, or of one above or below it.

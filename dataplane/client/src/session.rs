@@ -1,7 +1,7 @@
 //! A session with the masters: operations on the namespace that take effect exactly once, however often they are sent.
 
 use crate::{Error, Result, call::after_renames, master::Master, sequence::Sequence};
-use forebay_proto::v1;
+use forebay_proto::{operation::operation_to_wire, v1};
 use forebay_types::{Attr, Code, Op, RequestId, SessionId};
 use parking_lot::Mutex;
 use std::sync::{
@@ -84,11 +84,17 @@ impl Session {
     /// Applies an operation once: repeats the call with the same request id while it fails for transient reasons.
     /// Waits for background renames that concern it.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
-        // Each attempt gets a new id, because a waiting id would block all later requests.
-        after_renames(|| self.try_apply(&op)).await
+        let applied = after_renames(|| self.try_apply(&op, false)).await?;
+        Ok(applied.attr.map(Attr::from))
     }
 
-    async fn try_apply(&self, op: &Op) -> Result<Option<Attr>> {
+    /// The same for a client that caches attributes: the answer may contain those of the changed directory.
+    pub async fn apply_with_directory(&self, op: Op) -> Result<v1::Applied> {
+        after_renames(|| self.try_apply(&op, true)).await
+    }
+
+    /// Each attempt gets a new id, because an id that waits for a rename would block all later requests.
+    async fn try_apply(&self, op: &Op, with_directory: bool) -> Result<v1::Applied> {
         let mut renewed = false;
         loop {
             let request = self.begin().await;
@@ -98,9 +104,13 @@ impl Session {
                 .shared
                 .master
                 .retrying(op.kind(), || {
-                    let repeated = sent.fetch_add(1, Ordering::Relaxed) > 0;
-                    let (calls, op) = (self.shared.master.calls(), op.clone());
-                    async move { calls.apply(id, op, repeated).await }
+                    let operation = v1::Operation {
+                        repeated: sent.fetch_add(1, Ordering::Relaxed) > 0,
+                        with_directory,
+                        ..operation_to_wire(id, op.clone())
+                    };
+                    let calls = self.shared.master.calls();
+                    async move { calls.apply(operation).await }
                 })
                 .await;
             match answer {
@@ -114,7 +124,7 @@ impl Session {
                     // Boxed, because it is large and rare.
                     Box::pin(self.renew(id.session)).await?;
                 }
-                answer => return Ok(answer?.map(Attr::from)),
+                answer => return answer,
             }
         }
     }

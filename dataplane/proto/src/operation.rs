@@ -104,7 +104,7 @@ pub fn operation_to_wire(request: RequestId, op: Op) -> v1::Operation {
     v1::Operation {
         request: Some(request),
         op: Some(op),
-        repeated: false,
+        ..v1::Operation::default()
     }
 }
 
@@ -366,7 +366,7 @@ mod tests {
         let unnamed = v1::Operation {
             op: Some(WireOp::Remove(v1::RemoveRequest::default())),
             request: Some(v1::RequestId::default()),
-            repeated: false,
+            ..v1::Operation::default()
         };
         let unknown = v1::Operation {
             op: None,

@@ -5,7 +5,7 @@ use crate::{
     world::{BUCKET, World, assert_same, eventually},
     writing::{PATIENCE, await_closed, noise},
 };
-use forebay_testkit::process::Local;
+use forebay_testkit::{http, port, process::Local};
 use std::{
     fs::{self, File, OpenOptions},
     io::{ErrorKind, Read, Write},
@@ -96,6 +96,40 @@ fn contents_are_deleted_with_their_files_but_readers_keep_them() {
     }
     store.assert_has("kept", "kept");
     store.assert_has("replaced", "renamed");
+}
+
+#[test]
+fn a_change_of_a_name_brings_the_attributes_of_its_directory() {
+    const ROUNDS: u64 = 50;
+    let store = Store::scratch();
+    let address = port::reserve().unwrap().to_string();
+    let local = store.mount_with(&["--http", &address]);
+    let dir = store.world.at("dir");
+    let asked = || {
+        let (_, metrics) = http::get(&address, "/metrics").unwrap();
+        let line = "forebay_master_calls_total{method=\"GetAttr\"} ";
+        let count = metrics.lines().find_map(|text| text.strip_prefix(line));
+        count.unwrap().parse::<u64>().unwrap()
+    };
+    let stat = || {
+        let dir = fs::metadata(&dir).unwrap();
+        (dir.nlink(), dir.modified().unwrap())
+    };
+    fs::create_dir(&dir).unwrap();
+    let (mut last, before) = (stat(), asked());
+    for round in 1..=ROUNDS {
+        fs::create_dir(dir.join(format!("below-{round}"))).unwrap();
+        assert_eq!(stat().0, 2 + round);
+        fs::write(dir.join(format!("file-{round}")), "x").unwrap();
+        assert!(stat().1 > last.1);
+        last = stat();
+    }
+    // Otherwise one for each change.
+    let asked = asked() - before;
+    assert!(asked < ROUNDS / 2, "{asked} calls");
+    assert!(local.stop().unwrap().success());
+    let _local = store.mount();
+    assert_eq!(stat(), last);
 }
 
 #[test]

@@ -27,6 +27,14 @@ impl Source {
         }
     }
 
+    /// The namespace of a leader. It shows the operations that this master has applied, but may lack later ones.
+    pub(crate) fn of_leader(&self) -> Option<&Namespace> {
+        match self {
+            Source::Leader(term) => Some(&term.namespace),
+            Source::Follower(_) => None,
+        }
+    }
+
     /// What applies an operation that has to change an under store; `None` if the journal alone does.
     pub(crate) fn through(&self, op: &Op) -> Option<WriteThrough> {
         match self {

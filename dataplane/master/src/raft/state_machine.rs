@@ -62,12 +62,14 @@ impl StateMachine for Machine {
         let outcomes = self.meta().apply(&entries).map_err(|error| {
             if is_full(&error) {
                 // Entries may have been applied before the disk was full, and were not published.
-                self.hub.publish(&EVERYTHING);
+                self.hub.publish(&EVERYTHING, 0);
             }
             failed(first, error)
         })?;
-        for outcome in outcomes.iter().flatten() {
-            self.hub.publish(&outcome.invalidated);
+        for (index, outcomes) in (first..).zip(&outcomes) {
+            for outcome in outcomes {
+                self.hub.publish(&outcome.invalidated, index);
+            }
         }
         Ok(outcomes)
     }
@@ -102,7 +104,7 @@ impl StateMachine for Machine {
         let meta = installed.map_err(|e| Fatal::caused("cannot install a snapshot", e))?;
         *self.flushed.lock() = meta.applied();
         *self.meta.write() = meta;
-        self.hub.publish(&EVERYTHING);
+        self.hub.publish(&EVERYTHING, 0);
         Ok(())
     }
 }

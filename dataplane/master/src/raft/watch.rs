@@ -45,8 +45,8 @@ impl Hub {
         Hub::default()
     }
 
-    /// Called by the apply thread: never blocks.
-    pub(crate) fn publish(&self, invalidated: &Invalidated) {
+    /// Reports the changes of the journal's entry `index`. Called by the apply thread: never blocks.
+    pub(crate) fn publish(&self, invalidated: &Invalidated, index: u64) {
         if *invalidated == Invalidated::default() {
             return;
         }
@@ -54,7 +54,7 @@ impl Hub {
             let Some(subscriber) = subscriber.upgrade() else {
                 return false;
             };
-            subscriber.add(invalidated);
+            subscriber.add(invalidated, index);
             subscriber.arrived.notify_one();
             true
         });
@@ -92,7 +92,7 @@ impl Hub {
 }
 
 impl Subscriber {
-    fn add(&self, invalidated: &Invalidated) {
+    fn add(&self, invalidated: &Invalidated, index: u64) {
         let mut pending = self.pending.lock();
         if pending.all {
             return;
@@ -106,6 +106,7 @@ impl Subscriber {
             };
             return;
         }
+        pending.index = index;
         pending
             .entries
             .extend(
@@ -150,6 +151,7 @@ impl Subscriber {
             entries: pending.entries.drain(..entries).collect(),
             inodes: pending.inodes.drain(..inodes).collect(),
             all: false,
+            index: pending.index,
         }
     }
 }
@@ -179,14 +181,14 @@ mod tests {
     #[tokio::test]
     async fn subscribers_hear_what_is_published_after_they_came() {
         let hub = Hub::new();
-        hub.publish(&change(1, 1));
+        hub.publish(&change(1, 1), 1);
         let mut stream = Box::pin(hub.subscribe(Shutdown::new()));
         assert_eq!(stream.next().await.unwrap(), v1::Invalidation::default());
-        hub.publish(&change(2, 1));
-        hub.publish(&change(3, 0));
+        hub.publish(&change(2, 1), 7);
+        hub.publish(&change(3, 0), 8);
         let message = stream.next().await.unwrap();
         assert_eq!(message.inodes, [2, 3]);
-        assert_eq!(message.entries.len(), 1);
+        assert_eq!((message.entries.len(), message.index), (1, 8));
     }
 
     #[tokio::test]
@@ -195,11 +197,11 @@ mod tests {
         let mut stream = Box::pin(hub.subscribe(Shutdown::new()));
         stream.next().await;
         for _ in 0..3 {
-            hub.publish(&change(1, PENDING_MAX / 2));
+            hub.publish(&change(1, PENDING_MAX / 2), 1);
         }
         let message = stream.next().await.unwrap();
         assert!(message.all && message.entries.is_empty());
-        hub.publish(&change(4, 0));
+        hub.publish(&change(4, 0), 1);
         let message = stream.next().await.unwrap();
         assert_eq!((message.all, message.inodes), (false, vec![4]));
     }
@@ -209,12 +211,12 @@ mod tests {
         let hub = Hub::new();
         let mut stream = Box::pin(hub.subscribe(Shutdown::new()));
         stream.next().await;
-        hub.publish(&change(1, MESSAGE_MAX * 2));
+        hub.publish(&change(1, MESSAGE_MAX * 2), 1);
         let mut received = 0;
         while received < MESSAGE_MAX * 2 + 1 {
             let message = stream.next().await.unwrap();
             let items = message.entries.len() + message.inodes.len();
-            assert!(items > 0 && items <= MESSAGE_MAX);
+            assert!(items > 0 && items <= MESSAGE_MAX && message.index == 1);
             received += items;
         }
     }
@@ -237,7 +239,7 @@ mod tests {
         shutdown.begin();
         assert_eq!(stream.next().await, None);
         drop(stream);
-        hub.publish(&change(1, 1));
+        hub.publish(&change(1, 1), 1);
         assert!(hub.subscribers.lock().is_empty());
     }
 }

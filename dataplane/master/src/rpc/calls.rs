@@ -20,7 +20,7 @@ use forebay_proto::{
     operation::operation_from_wire,
     v1::{self, answer::What as Response, call::What as Request},
 };
-use forebay_types::{Attr, Code, Ino, Name};
+use forebay_types::{Attr, Code, Ino, Name, Op};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
     pin::Pin,
@@ -120,19 +120,24 @@ impl Calls {
                     continue;
                 }
             };
-            let repeated = operation.repeated;
+            let (repeated, with_directory) = (operation.repeated, operation.with_directory);
             match operation_from_wire(operation) {
                 Ok((request, op)) => {
                     self.metrics.call(op.kind());
+                    let dir = directory_of(&op).filter(|_| with_directory);
                     if let Some(through) = self.source.through(&op) {
+                        let source = self.source.clone();
                         let answer = async move {
                             let reply = through.apply(request, op, repeated).await;
-                            to_answer(call.id, reply.and_then(outcome))
+                            to_answer(
+                                call.id,
+                                reply.and_then(|reply| outcome(reply, dir, &source)),
+                            )
                         };
                         self.slow.push(answer.boxed());
                         continue;
                     }
-                    ids.push(call.id);
+                    ids.push((call.id, dir));
                     commands.push((Some(request), Command::Op(op)));
                 }
                 Err(status) => answers.push(refused(call.id, &status)),
@@ -147,14 +152,14 @@ impl Calls {
             }
         }
         if !commands.is_empty() {
-            let proposer = self.proposer.clone();
+            let (proposer, source) = (self.proposer.clone(), self.source.clone());
             let outcomes = async move {
                 let replies = proposer.propose_all(commands).await;
-                let answer = |(at, id): (usize, u32)| match &replies {
+                let answer = |(at, (id, dir))| match &replies {
                     Ok(replies) => {
                         let lost = || Error::new(Code::Internal, "an operation without an outcome");
-                        let reply = replies.get(at).cloned().ok_or_else(lost);
-                        to_answer(id, reply.and_then(outcome))
+                        let reply = replies.get::<usize>(at).cloned().ok_or_else(lost);
+                        to_answer(id, reply.and_then(|reply| outcome(reply, dir, &source)))
                     }
                     Err(error) => to_answer(id, Err(error.clone())),
                 };
@@ -263,14 +268,41 @@ fn refused(id: u32, status: &Status) -> v1::Answer {
     }
 }
 
-/// The answer to an operation.
-fn outcome(reply: Reply) -> Result<Response> {
-    match reply {
-        Reply::Attr(attr) => Ok(Response::Attr(attr.into())),
-        Reply::Done => Ok(Response::Done(v1::Done {})),
-        Reply::Refused { code, reason } => Err(Error::new(code, reason)),
-        _ => Err(Error::new(Code::Internal, "the outcome of another command")),
+/// The directory in which an operation adds or removes a single name.
+fn directory_of(op: &Op) -> Option<Ino> {
+    match op {
+        Op::Create { parent, .. }
+        | Op::Mkdir { parent, .. }
+        | Op::Remove { parent, .. }
+        | Op::RemoveDir { parent, .. }
+        | Op::Publish { parent, .. }
+        | Op::Link { parent, .. } => Some(*parent),
+        _ => None,
     }
+}
+
+/// The answer to an operation, with the attributes of `dir` if they can be read at once.
+fn outcome(reply: Reply, dir: Option<Ino>, source: &Source) -> Result<Response> {
+    let attr = match reply {
+        Reply::Attr(attr) => Some(attr.into()),
+        Reply::Done => None,
+        Reply::Refused { code, reason } => return Err(Error::new(code, reason)),
+        _ => return Err(Error::new(Code::Internal, "the outcome of another command")),
+    };
+    // No barrier is needed, because the client's `Watch` stream reports whatever the attributes lack.
+    if let Some((dir, namespace)) = dir.zip(source.of_leader())
+        // First, so that the attributes are not older.
+        && let index = namespace.meta().applied()
+        && let Ok(Some(found)) = namespace.attr_now(dir)
+    {
+        let directory = Some(attributes(found));
+        return Ok(Response::Applied(Box::new(v1::Applied {
+            attr,
+            directory,
+            index,
+        })));
+    }
+    Ok(attr.map_or(Response::Done(v1::Done {}), Response::Attr))
 }
 
 fn method(what: &Request) -> &'static str {
@@ -296,7 +328,7 @@ fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Response>> {
         }
         Request::GetAttr(asked) => {
             let found = namespace.attr_now(Ino(asked.ino))?;
-            found.map(|(attr, lease)| attributes(attr, lease))
+            found.map(attributes).map(Response::GetAttr)
         }
         Request::OpenFile(asked) => {
             let ino = Ino(asked.ino);
@@ -326,8 +358,8 @@ async fn later(namespace: &Namespace, what: Request) -> Result<Response> {
             looked_up(namespace, &lookup, found)
         }
         Request::GetAttr(asked) => {
-            let (attr, lease) = namespace.attr(Ino(asked.ino)).await?;
-            Ok(attributes(attr, lease))
+            let found = namespace.attr(Ino(asked.ino)).await?;
+            Ok(Response::GetAttr(attributes(found)))
         }
         Request::Resolve(resolve) => {
             let Resolved { attr, parent, name } = match resolve.ino {
@@ -375,9 +407,9 @@ pub(super) fn whole(directory: SmallDir) -> v1::ReadDirResponse {
     }
 }
 
-fn attributes(attr: Attr, lease: Duration) -> Response {
-    Response::GetAttr(v1::GetAttrResponse {
+fn attributes((attr, lease): (Attr, Duration)) -> v1::GetAttrResponse {
+    v1::GetAttrResponse {
         attr: Some(attr.into()),
         lease_ms: millis(lease),
-    })
+    }
 }

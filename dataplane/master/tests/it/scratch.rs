@@ -2,7 +2,7 @@
 
 use crate::fixture::{Cluster, Stores, eventually};
 use forebay_client::{Master, Session};
-use forebay_proto::{convert::code_of, v1};
+use forebay_proto::{convert::code_of, operation::operation_to_wire, v1};
 use forebay_rpc::Dialer;
 use forebay_types::{Access, Code, Ino, MountSpec, Name, Op, RequestId, SessionId};
 use forebay_ufs::memory::{MemStore, Operation};
@@ -143,23 +143,30 @@ async fn an_operation_sent_again_takes_effect_once() {
     let calls = cluster.calls();
     // In one message, and later.
     let twice = tokio::join!(
-        calls.apply(id(1), create(s, "a"), false),
-        calls.apply(id(1), create(s, "a"), false)
+        calls.apply(operation_to_wire(id(1), create(s, "a"))),
+        calls.apply(operation_to_wire(id(1), create(s, "a")))
     );
-    let first = twice.0.unwrap().unwrap();
-    assert_eq!(twice.1.unwrap(), Some(first));
+    let first = twice.0.unwrap();
+    assert!(first.attr.is_some());
+    assert_eq!(twice.1.unwrap(), first);
     assert_eq!(
-        calls.apply(id(1), create(s, "a"), false).await.unwrap(),
-        Some(first)
+        calls
+            .apply(operation_to_wire(id(1), create(s, "a")))
+            .await
+            .unwrap(),
+        first
     );
-    let other = calls.apply(id(2), create(s, "a"), false).await.unwrap_err();
+    let other = calls
+        .apply(operation_to_wire(id(2), create(s, "a")))
+        .await
+        .unwrap_err();
     assert_eq!(code_of(&other), Code::AlreadyExists);
     let nobody = RequestId {
         session: SessionId(999),
         ..id(3)
     };
     let lost = calls
-        .apply(nobody, create(s, "b"), false)
+        .apply(operation_to_wire(nobody, create(s, "b")))
         .await
         .unwrap_err();
     assert_eq!(code_of(&lost), Code::Stale);

@@ -2,7 +2,7 @@
 
 use crate::fixture::Cluster;
 use forebay_client::{Master, Session};
-use forebay_proto::{convert::code_of, v1};
+use forebay_proto::{convert::code_of, operation::operation_to_wire, v1};
 use forebay_rpc::Dialer;
 use forebay_types::{Access, Code, Ino, Name, Op, RequestId, SessionId};
 use std::{fs, path::PathBuf};
@@ -107,21 +107,30 @@ async fn a_request_that_is_sent_again_does_not_delete_what_came_after_it() {
     };
     let calls = cluster.calls();
     let twice = tokio::join!(
-        calls.apply(id(1), remove(w, "a"), false),
-        calls.apply(id(1), remove(w, "a"), false)
+        calls.apply(operation_to_wire(id(1), remove(w, "a"))),
+        calls.apply(operation_to_wire(id(1), remove(w, "a")))
     );
     assert!(twice.0.is_ok() && twice.1.is_ok());
     assert!(!store.join("a").exists());
     fs::write(store.join("a"), "new").unwrap();
     cluster.sync("/w").await.unwrap();
-    calls.apply(id(1), remove(w, "a"), false).await.unwrap();
+    calls
+        .apply(operation_to_wire(id(1), remove(w, "a")))
+        .await
+        .unwrap();
     assert_eq!(fs::read(store.join("a")).unwrap(), b"new");
     assert_eq!(cluster.names("/w").await, ["a", "b"]);
     // A file that was replaced is removed as it is.
     fs::write(store.join("b"), "replaced").unwrap();
-    calls.apply(id(2), remove(w, "b"), false).await.unwrap();
+    calls
+        .apply(operation_to_wire(id(2), remove(w, "b")))
+        .await
+        .unwrap();
     assert_eq!(cluster.names("/w").await, ["a"]);
-    let gone = calls.apply(id(3), remove(w, "b"), false).await.unwrap_err();
+    let gone = calls
+        .apply(operation_to_wire(id(3), remove(w, "b")))
+        .await
+        .unwrap_err();
     assert_eq!(code_of(&gone), Code::NotFound);
     cluster.stop().await;
 }
@@ -154,23 +163,30 @@ async fn a_new_leader_accepts_what_the_last_one_has_done_in_the_store() {
         sequence,
         acknowledged: 0,
     };
+    let repeated = |id, op| v1::Operation {
+        repeated: true,
+        ..operation_to_wire(id, op)
+    };
     // Two programs that create a lock must not both succeed.
-    assert!(calls.apply(id(1), mkdir, true).await.is_err());
+    assert!(calls.apply(repeated(id(1), mkdir)).await.is_err());
     for (sequence, op) in (1..).zip([rename, remove(w, "b")]) {
         assert!(
             calls
-                .apply(id(2 * sequence), op.clone(), false)
+                .apply(operation_to_wire(id(2 * sequence), op.clone()))
                 .await
                 .is_err()
         );
         // What was refused stays refused.
         assert!(
             calls
-                .apply(id(2 * sequence), op.clone(), true)
+                .apply(repeated(id(2 * sequence), op.clone()))
                 .await
                 .is_err()
         );
-        calls.apply(id(2 * sequence + 1), op, true).await.unwrap();
+        calls
+            .apply(repeated(id(2 * sequence + 1), op))
+            .await
+            .unwrap();
     }
     assert_eq!(cluster.names("/w").await, ["c", "d"]);
     cluster.stop().await;

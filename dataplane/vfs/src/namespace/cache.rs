@@ -10,7 +10,7 @@
 use super::{
     absent::Absent,
     bounded::{Cached, EntryKey, KnownFile, Lease, Weight, bounded, split},
-    change_log::{ChangeLog, MetadataChange},
+    change_log::{ChangeLog, MetadataChange, UNKNOWN_INDEX},
     listing::{Leased, Listing},
 };
 use forebay_types::{Attr, FileKind, FileRef, Ino, Name};
@@ -31,7 +31,7 @@ const MISSES: [u32; 4] = [4, 16, 64, 256];
 /// Misses further apart than this do not add up.
 const MISS_WINDOW: Duration = Duration::from_secs(30);
 
-/// Changing directories of which absent names are remembered, in up to 300 KB each.
+/// Changing directories of which absent names (up to 300 KB each) and the journal index are remembered.
 const CHANGING: usize = 16;
 
 /// Listings whose spans of inodes are remembered. Short ones are searched as quickly without.
@@ -74,6 +74,8 @@ pub(super) enum Miss {
 /// Orders insertions and invalidations.
 struct Order {
     changes: ChangeLog,
+    /// The directories that this client has changed last, each with a journal index that its attributes reflect.
+    reflected: VecDeque<(Ino, u64)>,
     epoch: u64,
     /// Whether the master reports changes: no lease is granted while it does not.
     watched: bool,
@@ -111,6 +113,7 @@ impl MetaCache {
             epoch: AtomicU64::new(0),
             order: Mutex::new(Order {
                 changes: ChangeLog::default(),
+                reflected: VecDeque::new(),
                 epoch: 0,
                 watched: false,
             }),
@@ -346,6 +349,20 @@ impl MetaCache {
         })
     }
 
+    /// Keeps the attributes of a directory that came with the answer to an operation, and that reflect the journal up to
+    /// `index`. They stay when the master reports that operation. [`MetaCache::invalidate_up_to`] must precede this.
+    pub(super) fn put_directory(&self, mark: u64, attr: Attr, index: u64, until: Instant) {
+        let mut order = self.order.lock();
+        let affects = |change: &MetadataChange| *change == MetadataChange::Inode(attr.ino);
+        if order.watched && !order.changes.any_since(mark, index, affects) {
+            let epoch = order.epoch;
+            self.attrs.insert(attr.ino, Lease { until, epoch }.on(attr));
+            order.reflected.retain(|(dir, _)| *dir != attr.ino);
+            order.reflected.push_front((attr.ino, index));
+            order.reflected.truncate(CHANGING);
+        }
+    }
+
     /// Keeps a listing. If it equals the one that was kept before, that one stays, so that callers which compare
     /// by identity see no change.
     pub(super) fn put_listing(
@@ -407,7 +424,7 @@ impl MetaCache {
         insert: impl FnOnce(Lease),
     ) -> Duration {
         let order = self.order.lock();
-        if valid.is_zero() || order.changes.any_since(mark, affects) {
+        if valid.is_zero() || order.changes.any_since(mark, 0, affects) {
             return Duration::ZERO;
         }
         if order.watched {
@@ -427,6 +444,11 @@ impl MetaCache {
 
     /// Removes all answers that the changes concern.
     pub(super) fn invalidate(&self, changes: &[MetadataChange]) {
+        self.invalidate_up_to(changes, UNKNOWN_INDEX);
+    }
+
+    /// The same for changes whose index in the journal is `index` at most.
+    pub(super) fn invalidate_up_to(&self, changes: &[MetadataChange], index: u64) {
         let mut order = self.order.lock();
         let mut inodes = HashSet::new();
         for change in changes {
@@ -436,12 +458,15 @@ impl MetaCache {
                     self.change_name(*parent, name);
                 }
                 MetadataChange::Inode(ino) => {
-                    self.attrs.remove(ino);
+                    let mut reflected = order.reflected.iter();
+                    if !reflected.any(|(dir, up_to)| dir == ino && index <= *up_to) {
+                        self.attrs.remove(ino);
+                    }
                     self.files.remove(ino);
                     inodes.insert(*ino);
                 }
             }
-            order.changes.push(change.clone());
+            order.changes.push(change.clone(), index);
         }
         if !inodes.is_empty() {
             self.listings.retain(|dir, listing| {
@@ -475,6 +500,7 @@ impl MetaCache {
 
     fn begin_epoch(&self, order: &mut Order) {
         order.changes.push_all();
+        order.reflected.clear();
         order.epoch += 1;
         self.epoch.store(order.epoch, Ordering::Release);
         self.misses.clear();
@@ -508,6 +534,35 @@ mod tests {
             parent: Ino(1),
             entries,
         }
+    }
+
+    #[test]
+    fn a_directory_that_came_with_an_answer_gives_way_to_later_changes_only() {
+        let (dir, now) = ([MetadataChange::Inode(Ino(1))], Instant::now());
+        // The answer reflects index 7. Another change is reported before or after it.
+        for (other, stays) in [(7, true), (8, false), (UNKNOWN_INDEX, false)] {
+            for is_before in [true, false] {
+                let cache = cache();
+                let mark = cache.mark();
+                if is_before {
+                    cache.invalidate_up_to(&dir, other);
+                }
+                cache.invalidate_up_to(&dir, 7);
+                cache.put_directory(mark, attr_of(1), 7, now + LEASE);
+                if !is_before {
+                    cache.invalidate_up_to(&dir, other);
+                }
+                let kept = cache.attr(Ino(1), Trust::Leased(now));
+                assert_eq!(kept.is_some(), stays, "{other}, {is_before}");
+            }
+        }
+        // Changes may have been missed.
+        let cache = cache();
+        let mark = cache.mark();
+        cache.unwatched();
+        cache.watched();
+        cache.put_directory(mark, attr_of(1), 7, now + LEASE);
+        assert!(cache.attr(Ino(1), Trust::Leased(now)).is_none());
     }
 
     #[test]

@@ -4,8 +4,11 @@
 use forebay_types::{Ino, Name, Op};
 use std::collections::VecDeque;
 
-/// ChangeLog remembered; a question older than all of them is taken to be affected.
+/// Changes that are remembered; a question older than all of them is taken to be affected.
 const REMEMBERED: usize = 4096;
+
+/// The journal index of a change that may be the latest of all.
+pub(super) const UNKNOWN_INDEX: u64 = u64::MAX;
 
 /// What changed in the namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +60,8 @@ impl MetadataChange {
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {
     next: u64,
-    recent: VecDeque<MetadataChange>,
+    /// Each with an upper bound of its index in the journal.
+    recent: VecDeque<(MetadataChange, u64)>,
 }
 
 impl ChangeLog {
@@ -66,12 +70,12 @@ impl ChangeLog {
         self.next
     }
 
-    /// Records a change.
-    pub(super) fn push(&mut self, change: MetadataChange) {
+    /// Records a change whose index in the journal is `index` at most.
+    pub(super) fn push(&mut self, change: MetadataChange, index: u64) {
         if self.recent.len() == REMEMBERED {
             self.recent.pop_front();
         }
-        self.recent.push_back(change);
+        self.recent.push_back((change, index));
         self.next += 1;
     }
 
@@ -81,10 +85,18 @@ impl ChangeLog {
         self.next += 1;
     }
 
-    /// Whether a change since `mark` is among those that `affects` picks, or may be.
-    pub(super) fn any_since(&self, mark: u64, affects: impl Fn(&MetadataChange) -> bool) -> bool {
+    /// Whether a change since `mark` is among those that `affects` picks, or may be. Changes up to the journal index
+    /// `reflected` do not count.
+    pub(super) fn any_since(
+        &self,
+        mark: u64,
+        reflected: u64,
+        affects: impl Fn(&MetadataChange) -> bool,
+    ) -> bool {
         let since = (self.next - mark) as usize;
-        since > self.recent.len() || self.recent.iter().rev().take(since).any(affects)
+        let mut recent = self.recent.iter().rev().take(since);
+        since > self.recent.len()
+            || recent.any(|(change, index)| *index > reflected && affects(change))
     }
 }
 
@@ -99,12 +111,12 @@ mod tests {
     #[test]
     fn only_later_changes_count() {
         let mut changes = ChangeLog::default();
-        changes.push(MetadataChange::Inode(Ino(1)));
+        changes.push(MetadataChange::Inode(Ino(1)), 5);
         let mark = changes.mark();
-        assert!(!changes.any_since(mark, inode(1)));
-        changes.push(MetadataChange::Inode(Ino(2)));
-        assert!(!changes.any_since(mark, inode(1)));
-        assert!(changes.any_since(mark, inode(2)));
+        assert!(!changes.any_since(mark, 0, inode(1)));
+        changes.push(MetadataChange::Inode(Ino(2)), 5);
+        assert!(!changes.any_since(mark, 0, inode(1)));
+        assert!(changes.any_since(mark, 0, inode(2)));
     }
 
     #[test]
@@ -112,12 +124,12 @@ mod tests {
         let mut changes = ChangeLog::default();
         let mark = changes.mark();
         for _ in 0..=REMEMBERED {
-            changes.push(MetadataChange::Inode(Ino(2)));
+            changes.push(MetadataChange::Inode(Ino(2)), 5);
         }
-        assert!(changes.any_since(mark, inode(1)));
+        assert!(changes.any_since(mark, 0, inode(1)));
         let mark = changes.mark();
         changes.push_all();
-        assert!(changes.any_since(mark, inode(1)));
-        assert!(!changes.any_since(changes.mark(), inode(1)));
+        assert!(changes.any_since(mark, 0, inode(1)));
+        assert!(!changes.any_since(changes.mark(), 0, inode(1)));
     }
 }

@@ -321,10 +321,25 @@ impl Namespace {
         let none = || Error::new(Code::Unsupported, "operations need a session");
         let session = self.session.as_ref().ok_or_else(none)?;
         let changes = MetadataChange::by(&op);
-        let applied = session.apply(op).await;
-        // Also after an error, because it may have taken effect.
-        self.view.cache.invalidate(&changes);
-        applied
+        let cache = &self.view.cache;
+        let (mark, asked) = (cache.mark(), Instant::now());
+        let applied = session.apply_with_directory(op).await;
+        if let Ok(v1::Applied {
+            directory: Some(directory),
+            index,
+            ..
+        }) = applied
+            && let Some(attr) = directory.attr
+            && directory.lease_ms > 0
+        {
+            cache.invalidate_up_to(&changes, index);
+            let until = asked + Duration::from_millis(directory.lease_ms);
+            cache.put_directory(mark, attr.into(), index, until);
+        } else {
+            // Also after an error, because it may have taken effect.
+            cache.invalidate(&changes);
+        }
+        Ok(applied?.attr.map(Attr::from))
     }
 
     /// The last known attributes of an inode, once no master can be reached; never resolves if there

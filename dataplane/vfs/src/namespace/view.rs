@@ -2,7 +2,7 @@
 
 use super::{
     cache::{MetaCache, Trust},
-    change_log::MetadataChange,
+    change_log::{MetadataChange, UNKNOWN_INDEX},
     reachability::Reachability,
 };
 use bytes::Bytes;
@@ -92,7 +92,11 @@ impl View {
         if changes.is_empty() {
             return;
         }
-        self.cache.invalidate(&changes);
+        let index = match message.index {
+            0 => UNKNOWN_INDEX,
+            index => index,
+        };
+        self.cache.invalidate_up_to(&changes, index);
         for change in changes {
             self.invalidate(match change {
                 MetadataChange::Entry(parent, name) => Invalidation::Entry(parent, name),

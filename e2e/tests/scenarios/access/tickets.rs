@@ -3,7 +3,7 @@
 use super::{PATIENCE, Scene, node};
 use crate::world::eventually;
 use forebay_client::{Master, ReadAhead, RemoteReader, Session};
-use forebay_proto::v1;
+use forebay_proto::{operation::operation_to_wire, v1};
 use forebay_testkit::{http, tls_cluster::worker};
 use forebay_types::{
     Access, Code, FileRef, Ino, Name, Op, Principal, RequestId, SetAttr, XattrChange,
@@ -266,7 +266,12 @@ fn a_node_changes_its_own_writable_volumes_only() {
         sequence: 1 << 40,
         acknowledged: 1 << 40,
     };
-    let hijacked = scene.call(async || thief.calls().apply(request, mkdir(own, "z"), false).await);
+    let hijacked = scene.call(async || {
+        thief
+            .calls()
+            .apply(operation_to_wire(request, mkdir(own, "z")))
+            .await
+    });
     assert_eq!(hijacked, Err(Code::Stale));
 }
 
