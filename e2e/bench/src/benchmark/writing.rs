@@ -17,20 +17,16 @@ const LATENCY: Duration = Duration::from_millis(20);
 const WRITERS: u64 = 16;
 /// Small files that the cache keeps until the store has them: fewer than the most that it would.
 const FILES: u64 = 800;
+const SCRATCH: &str = "scratch:";
 
 pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     let bucket = format!("s3://{BUCKET}");
-    let mut rows = on_disk(
+    // First, because the others delete many files: ext4 without a journal creates files slowly for a minute after that.
+    let mut rows = on_disk(("scratch", "scratch"), SCRATCH, &[], scale, say)?;
+    rows.extend(on_disk(
         ("write-back", "write=back"),
         &bucket,
         &["write=back"],
-        scale,
-        say,
-    )?;
-    rows.extend(on_disk(
-        ("scratch", "scratch"),
-        "scratch:",
-        &[],
         scale,
         say,
     )?);
@@ -78,11 +74,17 @@ fn on_disk(
     });
     // First, because the disk is busy for a while after a large file, and a commit has to wait for it.
     say(&format!("{mode}, small files"));
-    for _ in 0..scale.rounds {
+    for round in 1..=scale.rounds {
         for (writers, row) in &mut small {
             let [native, ours] = sides.map(|side| {
-                let rate = op::write_files(side, FILES.min(scale.files), 4096, *writers)?;
-                remove_files(side).map(|()| rate)
+                let directory = side.join(format!("small-{writers}-{round}"));
+                fs::create_dir(&directory)?;
+                let rate = op::write_files(&directory, FILES.min(scale.files), 4096, *writers)?;
+                if uri != SCRATCH {
+                    // The cache would not keep the files of all rounds for the store.
+                    remove_files(&directory)?;
+                }
+                anyhow::Ok(rate)
             });
             row.round(native?, ours?);
         }
