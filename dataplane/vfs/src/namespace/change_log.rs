@@ -85,8 +85,8 @@ impl ChangeLog {
         self.next += 1;
     }
 
-    /// Whether a change since `mark` is among those that `affects` picks, or may be. Changes up to the journal index
-    /// `reflected` do not count.
+    /// Whether a change since `mark` matches `affects`, ignoring changes up to the journal index `reflected`. Also true if
+    /// the log no longer has all changes since `mark`.
     pub(super) fn any_since(
         &self,
         mark: u64,
