@@ -49,6 +49,8 @@ pub struct Keep {
     pub is_durable: bool,
     /// The content has changed since it was last kept, not only the record.
     pub is_modified: bool,
+    /// It takes the place of the kept content that it was copied from. That can be kept again while its owner has it open.
+    pub is_snapshot: bool,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
     pub since_ns: i64,
 }

@@ -422,6 +422,7 @@ impl LocalWorker for SocketWorker {
             file: Some(keep.record.into()),
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
+            is_snapshot: keep.is_snapshot,
             since_ns: keep.since_ns,
         });
         Ok(self.call_again(call, Some(&content)).await?.0.is_kept)

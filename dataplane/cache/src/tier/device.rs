@@ -276,17 +276,15 @@ impl Device {
         })
     }
 
-    /// Takes the name and the record from a file that is no longer pending.
+    /// Takes the record from a file that is no longer pending. Without it, the file is deleted with the next start.
+    pub(crate) fn remove_record(&self, number: u64) -> io::Result<()> {
+        remove_if_present(&self.pending_path(number).with_extension(RECORD))
+    }
+
+    /// Takes its name, too.
     pub(crate) fn remove_pending(&self, number: u64) -> io::Result<()> {
-        let path = self.pending_path(number);
-        // Without its record, it would be deleted with the next start.
-        for path in [path.with_extension(RECORD), path] {
-            match std::fs::remove_file(path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
+        self.remove_record(number)?;
+        remove_if_present(&self.pending_path(number))
     }
 
     /// All pending files. Deletes what has no record, because nobody was told that it is kept.
@@ -397,6 +395,13 @@ pub(crate) fn give_name(file: &File, dir: impl AsFd, path: impl Arg) -> Result<(
     match fs::linkat(fs::CWD, descriptor, dir, path, AtFlags::SYMLINK_FOLLOW) {
         Err(Errno::XDEV) => Err(Errno::NOENT),
         linked => linked,
+    }
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
     }
 }
 

@@ -110,6 +110,7 @@ impl Vfs {
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
+            is_snapshot: false,
         };
         match worker.keep_draft(content.clone(), keep).await {
             Ok(true) => {}

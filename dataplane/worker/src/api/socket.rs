@@ -226,6 +226,7 @@ impl Connection {
             file,
             is_durable,
             is_modified,
+            is_snapshot,
             since_ns,
         } = keep;
         let record = file
@@ -239,6 +240,7 @@ impl Connection {
                     record,
                     is_durable,
                     is_modified,
+                    is_snapshot,
                     since_ns,
                 },
             )

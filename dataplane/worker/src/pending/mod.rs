@@ -9,6 +9,7 @@ pub(crate) mod holder;
 mod power_cut;
 pub(crate) mod recovery;
 mod replicate;
+mod suspended;
 pub(crate) mod table;
 pub(crate) mod unsent;
 
@@ -28,6 +29,11 @@ use table::{Entry, random_id};
 
 fn id_of(content: &File) -> Result<ContentId> {
     ContentId::of(content).map_err(|error| unreadable(&error))
+}
+
+/// Whether the lock of [`Engine::keep_draft`] is still held. `content` must be opened anew.
+fn is_owned(content: &File) -> bool {
+    content.try_lock().is_err() || content.unlock().is_err()
 }
 
 /// The path of a key in the cluster's tree.
@@ -75,6 +81,15 @@ impl Engine {
 
     /// Keeps a file until [`Engine::forget_draft`]. `false`: its under store has to have it now.
     pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
+        let snapshot = keep.is_snapshot.then(|| id_of(&content)).transpose()?;
+        let is_kept = self.keep_replicated(content, keep).await?;
+        if is_kept && let Some(snapshot) = snapshot {
+            self.suspend_original(snapshot).await;
+        }
+        Ok(is_kept)
+    }
+
+    async fn keep_replicated(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
         let (mount, id) = (keep.record.mount, id_of(&content)?);
         let mounted = self.written(mount).await?;
         let spec = mounted.spec();
@@ -160,6 +175,7 @@ impl Engine {
                 store.keep_pending(&content, &new.row.encode_to_vec(), new.row.is_durable)?;
             if is_kept {
                 let mut table = table.lock();
+                table.suspended.remove(&new.content);
                 let entry = table.entries.entry(new.content).or_insert(new.clone());
                 (entry.row, entry.size) = (new.row, new.size);
                 entry.uploaded.take_if(|_| is_modified);
@@ -205,7 +221,10 @@ impl Engine {
     async fn remove_pending(&self, content: Arc<File>) -> Result<()> {
         let (store, table, id) = (self.store.clone(), self.pending.clone(), id_of(&content)?);
         let removed = self.disk.run(move || {
-            table.lock().entries.remove(&id);
+            let mut table = table.lock();
+            table.entries.remove(&id);
+            table.suspended.remove(&id);
+            drop(table);
             store.remove_pending(&content)
         });
         removed.await.map_err(|error| from_cache(&error))
@@ -247,10 +266,16 @@ impl Engine {
                 && let Some(record) = entry.row.file.clone().and_then(DraftRecord::read)
             {
                 let path = path_of(&path, entry.key());
+                // A program that has outlived its mount can still write in passthrough: the cache must not take that file.
+                let adopted = record.adopted || is_owned(&content);
                 drafts.push(KeptDraft {
                     since_ns: entry.row.since_ns,
                     is_durable: entry.row.is_durable,
-                    record: DraftRecord { mount, ..record },
+                    record: DraftRecord {
+                        mount,
+                        adopted,
+                        ..record
+                    },
                     content,
                     path,
                 });

@@ -1,6 +1,6 @@
 //! Finds dirty files whose owner is gone, and stores them.
 
-use super::table::Entry;
+use super::{is_owned, table::Entry};
 use crate::engine::Engine;
 use forebay_client::{DraftRecord, Error, Master, Result, Upload};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow};
@@ -85,6 +85,7 @@ impl Recovery {
                 }
             }
             self.take_over(&unowned).await;
+            self.engine.remove_suspended().await;
             join_all(
                 origins
                     .into_iter()
@@ -97,7 +98,7 @@ impl Recovery {
 
     async fn is_unlocked(&self, entry: &Entry) -> bool {
         let content = self.engine.open_pending(entry).await;
-        matches!(content, Ok(Some(content)) if content.try_lock().is_ok())
+        matches!(content, Ok(Some(content)) if !is_owned(&content))
     }
 
     fn is_unmounted(&self, entry: &Entry) -> bool {

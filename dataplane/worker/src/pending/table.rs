@@ -86,6 +86,8 @@ impl Entry {
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(super) entries: HashMap<ContentId, Entry>,
+    /// Contents that snapshots have replaced, and that their owners may ask to keep again.
+    pub(super) suspended: HashSet<ContentId>,
     /// The number of the next record.
     pub(super) next: u64,
     /// Changes whenever files may have been lost. Until then, a missing file was stored or removed.
@@ -103,6 +105,7 @@ impl Default for Table {
     fn default() -> Table {
         Table {
             entries: HashMap::new(),
+            suspended: HashSet::new(),
             next: 0,
             incarnation: random_id(),
             recovered: VecDeque::new(),
