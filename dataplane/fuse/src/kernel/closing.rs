@@ -4,9 +4,11 @@
 //! file, duplicates the descriptor and closes the original before anything is written.
 
 use forebay_types::Ino;
+use rustix::fs::{Dir, Mode, OFlags, open, readlinkat_raw};
 use std::{
     fs::{self, File},
     io::Read as _,
+    iter,
     path::Path,
 };
 
@@ -25,27 +27,50 @@ pub(super) fn process_of(thread: u32) -> u32 {
 /// Whether a file stays open for writing that `thread` has closed. `opener`: the process that opened it. Another one has
 /// inherited the descriptor. The kernel shows the file as its node id `ino`, or after a `stat` as its `serial` number.
 pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino, serial: Ino) -> bool {
+    if opener == 0 {
+        return false;
+    }
     // The main thread has the number of its process.
-    let process = if thread == opener {
-        opener
-    } else {
-        process_of(thread)
-    };
-    opener != 0 && process != 0 && (process != opener || writes(process, ino, serial))
+    if thread == opener || Path::new(&format!("/proc/{opener}/task/{thread}")).exists() {
+        return writes(opener, ino, serial);
+    }
+    process_of(thread) != 0
 }
 
 /// Whether a process has a descriptor to write to a file.
 fn writes(process: u32, ino: Ino, serial: Ino) -> bool {
-    let Ok(descriptors) = fs::read_dir(format!("/proc/{process}/fdinfo")) else {
+    let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let Ok(links) = open(format!("/proc/{process}/fd"), flags, Mode::empty()).and_then(Dir::new)
+    else {
         return false;
     };
-    let mut texts = descriptors.filter_map(|entry| read_start(entry.ok()?.path()));
-    texts.any(|text| {
+    descriptors_of_files(links).any(|number| {
+        let Some(text) = read_start(format!("/proc/{process}/fdinfo/{number}")) else {
+            return false;
+        };
         let flags = field(&text, "flags:", 8).unwrap_or(0) as u32;
         let number = field(&text, "ino:", 10).map(Ino);
         // A serial number may be small, and belong to a file of another file system, too.
         let is_ours = || field(&text, "mnt_id:", 10).is_some_and(|id| is_forebay(process, id));
         flags & ACCESS != 0 && (number == Some(ino) || (number == Some(serial) && is_ours()))
+    })
+}
+
+/// The descriptors in `/proc/PID/fd` other than those of sockets, pipes and the like, whose links are no paths. To read
+/// a link takes a quarter of the time for `fdinfo`.
+fn descriptors_of_files(mut links: Dir) -> impl Iterator<Item = u32> {
+    iter::from_fn(move || {
+        loop {
+            let entry = links.read()?.ok()?;
+            let mut start = [0];
+            let read = readlinkat_raw(links.fd().ok()?, entry.file_name(), &mut start);
+            // A path may be too long for a link.
+            if (read.is_err() || start == *b"/")
+                && let Ok(number) = entry.file_name().to_string_lossy().parse()
+            {
+                return Some(number);
+            }
+        }
     })
 }
 
