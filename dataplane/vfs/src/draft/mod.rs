@@ -19,6 +19,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, LocalWorker, Result};
 use forebay_types::{Attr, Code, FileRef, Ino, MountId, Name, NameError, Xattrs};
+use rustix::fs::{FallocateFlags, FsWord, fallocate, fstatfs};
 use std::{
     fs::File,
     io,
@@ -449,6 +450,16 @@ impl Vfs {
 /// blocks for every later write into it: 18 µs instead of 4 for a folio of 1 MiB.
 fn write_at(content: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
     const PIECE: usize = 64 << 10;
+    const EXT4: FsWord = 0xef53;
+    if bytes.len() >= 4 * PIECE && fstatfs(content).is_ok_and(|disk| disk.f_type == EXT4) {
+        // Otherwise ext4 reserves each block by itself, which takes a fifth of the time. The write reports any error.
+        let _ = fallocate(
+            content,
+            FallocateFlags::KEEP_SIZE,
+            offset,
+            bytes.len() as u64,
+        );
+    }
     let mut pieces = bytes.chunks(PIECE).enumerate();
     pieces.try_for_each(|(number, piece)| {
         content.write_all_at(piece, offset.saturating_add((number * PIECE) as u64))
