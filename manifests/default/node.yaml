@@ -182,8 +182,9 @@ spec:
           limits: {memory: 1Gi}
         securityContext:
           # SYS_ADMIN: FUSE passthrough requires it. The process forbids itself to mount, to enter namespaces and
-          # to start programs. DAC_OVERRIDE: the sockets of workers belong to their user.
-          capabilities: {drop: [ALL], add: [SYS_ADMIN, DAC_OVERRIDE]}
+          # to start programs. DAC_OVERRIDE: the sockets of workers belong to their user. FOWNER and LEASE: so do
+          # the files that the kernel writes in passthrough.
+          capabilities: {drop: [ALL], add: [SYS_ADMIN, DAC_OVERRIDE, FOWNER, LEASE]}
           seccompProfile: {type: RuntimeDefault}
           runAsUser: 0
           readOnlyRootFilesystem: true

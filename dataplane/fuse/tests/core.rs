@@ -318,7 +318,7 @@ async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
     let mut truncation = pin!(vfs.resize(&draft, 0));
     assert!(truncation.as_mut().now_or_never().is_none());
     // This worker cannot upload, but the file is copied before that.
-    vfs.store_kept(&draft).await.unwrap_err();
+    vfs.store_kept(&draft, async {}).await.unwrap_err();
     assert!(!draft.is_safe());
     drop(hold);
     truncation.await.unwrap();

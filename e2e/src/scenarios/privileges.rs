@@ -6,8 +6,8 @@ use forebay_testkit::{
     kubernetes::{PATIENCE, Reader, Trial},
 };
 
-/// `CAP_DAC_OVERRIDE` and `CAP_SYS_ADMIN`; the filter of the container runtime and its own.
-const FUSE_HOST: [&str; 2] = ["CapBnd:\t0000000000200002", "Seccomp_filters:\t2"];
+/// `CAP_DAC_OVERRIDE`, `CAP_FOWNER`, `CAP_SYS_ADMIN` and `CAP_LEASE`; the filter of the container runtime and its own.
+const FUSE_HOST: [&str; 2] = ["CapBnd:\t000000001020000a", "Seccomp_filters:\t2"];
 const WORKER: [&str; 2] = ["CapBnd:\t0000000000000000", "Uid:\t65532"];
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
@@ -35,27 +35,12 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     )?;
     reader.reads_on(PATIENCE)?;
 
-    let selector = format!("--field-selector=spec.nodeName={node}");
-    let host = kubectl.run(&[
-        "get",
-        "pod",
-        "-n",
-        "forebay-system",
-        "-l",
-        "app.kubernetes.io/component=node",
-        &selector,
-        "-o",
-        "jsonpath={.items[0].metadata.name}",
-    ])?;
-    let metrics = format!("/api/v1/namespaces/forebay-system/pods/{host}:7201/proxy/metrics");
+    let metrics = host_metrics(trial, node)?;
     kubectl.until(
         "files are passed through",
         PATIENCE,
         &["get", "--raw", &metrics],
-        |metrics| {
-            metrics.contains("feature=\"passthrough\"} 0")
-                || metric(metrics, "forebay_fuse_opens_total{mode=\"passthrough\"}") > 0.0
-        },
+        |metrics| passthrough_opens(metrics).is_none_or(|opens| opens > 0.0),
     )?;
     let read_ahead =
         "cat /sys/class/bdi/$(grep ' /data ' /proc/self/mountinfo | cut -d' ' -f3)/read_ahead_kb";
@@ -79,4 +64,29 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         &["dataset/privileges", "cachecluster/privileges"],
     )?;
     Ok("as the manifests say".to_owned())
+}
+
+/// The path of the API server that has the metrics of a node's FUSE host.
+pub(super) fn host_metrics(trial: &Trial, node: &str) -> anyhow::Result<String> {
+    let selector = format!("--field-selector=spec.nodeName={node}");
+    let host = trial.kubectl.run(&[
+        "get",
+        "pod",
+        "-n",
+        "forebay-system",
+        "-l",
+        "app.kubernetes.io/component=node",
+        &selector,
+        "-o",
+        "jsonpath={.items[0].metadata.name}",
+    ])?;
+    Ok(format!(
+        "/api/v1/namespaces/forebay-system/pods/{host}:7201/proxy/metrics"
+    ))
+}
+
+/// `None`: the kernel has no passthrough.
+pub(super) fn passthrough_opens(metrics: &str) -> Option<f64> {
+    let opens = metric(metrics, "forebay_fuse_opens_total{mode=\"passthrough\"}");
+    (!metrics.contains("feature=\"passthrough\"} 0")).then_some(opens)
 }

@@ -1,5 +1,6 @@
 //! A pod writes to a Dataset.
 
+use super::privileges::{host_metrics, passthrough_opens};
 use anyhow::{Context, ensure};
 use forebay_testkit::kubernetes::{PATIENCE, Trial};
 
@@ -101,11 +102,35 @@ spec:
     ensure!(count == written, "{count} of {written} files are right");
     let sums = trial.bucket.get("/writing/set/sums")?;
     ensure!(sums.lines().count() as u64 == written, "{sums}");
+    if trial.throw_away.is_some() {
+        edit_in_passthrough(trial, first)?;
+    }
     kubectl.run(&["delete", "pod/writer", "--timeout=40s"])?;
     trial.delete("default", &["dataset/writing", "cachecluster/writing"])?;
     Ok(format!(
         "{written} files written, {killed} processes killed, all pods replaced: no error, no file lost"
     ))
+}
+
+/// The capabilities of the FUSE host suffice for files that belong to the worker.
+fn edit_in_passthrough(trial: &Trial, node: &str) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    let metrics = ["get", "--raw", &host_metrics(trial, node)?];
+    let exec = |script| ["exec", "writer", "--", "sh", "-c", script];
+    kubectl.run(&exec("dd if=/dev/zero of=/data/large bs=1M count=16"))?;
+    let before = passthrough_opens(&kubectl.run(&metrics)?);
+    let edit = exec("echo edited | dd of=/data/large conv=notrunc");
+    kubectl.until("a file is written in passthrough", PATIENCE, &edit, |_| {
+        kubectl
+            .run(&metrics)
+            .is_ok_and(|now| before.is_none() || passthrough_opens(&now) > before)
+    })?;
+    let stored = trial.bucket.get("/writing/set/large")?;
+    ensure!(
+        stored.starts_with("edited") && stored.len() == 16 << 20,
+        "the bucket lacks the change"
+    );
+    Ok(())
 }
 
 fn rounds(log: &str) -> u64 {

@@ -1,6 +1,7 @@
 //! What POSIX says of attributes and special files, in mounts that can be written.
 
 use crate::{
+    node::program::Program,
     store::Store,
     world::eventually,
     writing::{BACK, PATIENCE, THROUGH, await_closed},
@@ -309,5 +310,42 @@ fn pjdfstest_passes() {
         assert!(failed.is_empty(), "{store}:\n{}", failed.join("\n"));
         assert!(passed > 250, "{store}: {text}");
         assert!(local.stop().unwrap().success());
+    }
+}
+
+#[test]
+fn unprivileged_changes_clear_the_set_id_bits() {
+    let store = Store::scratch();
+    let _local = store.mount_with(&["--allow-other"]);
+    let mut program = Program::start(&store.world.mount_point());
+    program.run("os.chmod('.', 0o777); opened = lambda flags: os.open(name, flags)");
+    let changes = [
+        "os.write(opened(os.O_WRONLY), b'x')",
+        "os.write(opened(os.O_RDWR), b'x')",
+        "os.posix_fallocate(opened(os.O_WRONLY), 0, 9)",
+        "opened(os.O_WRONLY | os.O_TRUNC)",
+        "os.truncate(name, 1)",
+    ];
+    // The kernel writes the larger one in passthrough.
+    for size in [2, 16 << 20] {
+        for (n, change) in changes.into_iter().enumerate() {
+            for user in [0, 1000] {
+                let truncates = change.to_lowercase().contains("trunc");
+                let mode = if user == 0 && !truncates {
+                    "0o6777"
+                } else {
+                    "0o777"
+                };
+                let name = format!("{size}-{n}-{user}");
+                program.run(&format!(
+                    "name = '{name}'; write(name, bytes({size})); os.chmod(name, 0o6777)"
+                ));
+                await_closed(&store.world.at(&name));
+                program.run(&format!("os.seteuid({user}); {change}; os.seteuid(0)"));
+                program.run(&format!(
+                    "assert os.stat(name).st_mode & 0o7777 == {mode}, name"
+                ));
+            }
+        }
     }
 }

@@ -758,6 +758,8 @@ spec:
             add:
             - SYS_ADMIN
             - DAC_OVERRIDE
+            - FOWNER
+            - LEASE
             drop:
             - ALL
           readOnlyRootFilesystem: true

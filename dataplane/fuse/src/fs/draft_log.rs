@@ -1,15 +1,19 @@
 //! Open files that are written, as a successor of this process finds them: the keeper has the content of each, and a
 //! memory file has the rest. That also has the locks of `flock`, and the exchanges that are under way.
 
-use super::drafts::{Counts, Drafts};
+use super::{
+    drafts::{Counts, Drafts},
+    passthrough::with_backing,
+};
 use crate::{
+    inodes::Backing,
     keeper::{CONTENT_PREFIX, KeeperClient},
     slot_file::SlotFile,
 };
 use forebay_client::DraftRecord;
 use forebay_proto::v1::{DraftRow, ExchangeRow, FlockRow};
 use forebay_types::{Ino, Name};
-use forebay_vfs::{Draft, Place};
+use forebay_vfs::{Draft, Passthrough, Place};
 use parking_lot::Mutex;
 use prost::Message;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -83,10 +87,11 @@ impl Role {
 }
 
 impl DraftLog {
-    /// The log of a volume, and the files that a predecessor had open.
-    pub(crate) async fn open(
+    /// The log of a volume, and the files that a predecessor had open. `adopt` names a backing file of it by its number.
+    pub(crate) async fn open<B: Backing>(
         keeper: &Arc<KeeperClient>,
         volume: &str,
+        adopt: impl Fn(u32) -> B,
     ) -> io::Result<(DraftLog, Drafts)> {
         let name = format!("drafts/{volume}");
         let file = if let Some(left) = keeper.get(&name)? {
@@ -111,7 +116,7 @@ impl DraftLog {
         };
         let drafts = Drafts::default();
         for (at, row) in rows {
-            match log.resume(at, &row, &drafts) {
+            match log.resume(at, &row, &drafts, &adopt) {
                 Ok(()) => {}
                 Err(error) => {
                     tracing::error!(%error, volume, "what a program was writing when the last FUSE host ended is lost");
@@ -130,7 +135,13 @@ impl DraftLog {
         Ok((log, drafts))
     }
 
-    fn resume(&self, at: u64, bytes: &[u8], drafts: &Drafts) -> io::Result<()> {
+    fn resume<B: Backing>(
+        &self,
+        at: u64,
+        bytes: &[u8],
+        drafts: &Drafts,
+        adopt: impl Fn(u32) -> B,
+    ) -> io::Result<()> {
         let row = DraftRow::decode_length_delimited(bytes)?;
         if row.flock.is_some() || row.exchange.is_some() {
             let mut rows = self.rows.lock();
@@ -154,6 +165,9 @@ impl DraftLog {
         };
         let content = open(Role::Current)?.ok_or(io::ErrorKind::NotFound)?;
         let (kept_ns, is_durable) = (row.kept_ns, row.durable);
+        let passthrough = row
+            .backing
+            .map(|number| with_backing(adopt(number), row.mappable));
         let (counts, mut record) = decode(row).ok_or(io::ErrorKind::InvalidData)?;
         let draft = if let Some(since_ns) = kept_ns {
             record.maybe_stored = true;
@@ -170,6 +184,9 @@ impl DraftLog {
             };
             Draft::resume(record, content, changes)
         };
+        if let Some(passthrough) = passthrough {
+            draft.resume_passthrough(passthrough);
+        }
         draft.set_closed(counts.pending && counts.writers <= 1);
         let mut rows = self.rows.lock();
         rows.written.insert(ino, (at, Vec::new()));
@@ -267,6 +284,7 @@ impl DraftLog {
             rows.slots.clear(at);
         }
         // Before the contents: a record must not say that an old one may be changed.
+        let passthrough = draft.as_ref().and_then(|draft| draft.passthrough());
         let record = draft.as_ref().map(|draft| draft.record().0);
         for role in ROLES {
             let content = draft.as_ref().and_then(|draft| role.of(draft));
@@ -279,7 +297,7 @@ impl DraftLog {
         let row = DraftRow {
             kept_ns: draft?.kept_ns(),
             durable: kept.is_some_and(|(_, is_durable)| is_durable),
-            ..encode(ino, counts, record?)
+            ..encode(ino, counts, record?, passthrough.as_ref())
         };
         rows.put(ino, row.encode_length_delimited_to_vec());
         None
@@ -314,15 +332,23 @@ impl Rows {
     }
 }
 
-fn encode(ino: Ino, counts: Counts, record: DraftRecord) -> DraftRow {
+fn encode(
+    ino: Ino,
+    counts: Counts,
+    record: DraftRecord,
+    passthrough: Option<&Passthrough>,
+) -> DraftRow {
+    // The cache may have it as soon as nobody writes to it. A scratch file may be published at any time.
+    let is_adopted = record.adopted || counts.writers == 0 || counts.pending || record.is_scratch();
     DraftRow {
         ino: ino.0,
         opens: counts.opens,
         writers: counts.writers,
         last: counts.last,
         renamed: counts.renamed,
-        // The cache may have it as soon as nobody writes to it. A scratch file may be published at any time.
-        adopted: record.adopted || counts.writers == 0 || counts.pending || record.is_scratch(),
+        adopted: is_adopted && passthrough.is_none(),
+        backing: passthrough.map(|passthrough| passthrough.number),
+        mappable: passthrough.is_some_and(|passthrough| passthrough.is_mappable),
         maybe_stored: record.maybe_stored || (record.is_scratch() && !record.adopted),
         pending: counts.pending,
         ..record.into()

@@ -359,6 +359,13 @@ impl Drafts {
         })
     }
 
+    /// Calls `then` if programs have a file open exactly so often. None can open or close it meanwhile.
+    pub(super) fn if_opened<T>(&self, ino: Ino, opens: u64, then: impl FnOnce() -> T) -> Option<T> {
+        let table = self.0.lock();
+        let entry = table.files.get(&ino)?;
+        (entry.opens == opens + u64::from(entry.pending)).then(then)
+    }
+
     /// Counts a close. With the last one, the content on this node is dropped. Returns `false` if the file is pending from
     /// now on instead: the caller was its last writer, and the cache keeps it for the under store.
     pub(super) fn close(&self, ino: Ino, writes: bool, request: RequestId) -> bool {
@@ -381,13 +388,19 @@ impl Drafts {
         true
     }
 
-    /// Makes a file pending that programs have open, and that the cache keeps. Returns whether that is new.
+    /// Makes a file pending that programs have open, and that the cache keeps or a mapping may outlive. Returns whether
+    /// that is new.
     pub(super) fn set_pending(&self, ino: Ino) -> bool {
         let mut table = self.0.lock();
         let Some(entry) = table.files.get_mut(&ino) else {
             return false;
         };
-        if entry.pending || !entry.content.get().is_some_and(|draft| draft.is_kept()) {
+        if entry.pending
+            || !entry
+                .content
+                .get()
+                .is_some_and(|draft| draft.is_kept() || draft.is_mappable())
+        {
             return false;
         }
         entry.pending = true;
@@ -396,14 +409,16 @@ impl Drafts {
         true
     }
 
-    /// A pending file was stored. Returns `false` if it has changed since, and stays pending.
+    /// A pending file was stored. Returns `false` if it has changed since or may be mapped, and stays pending.
     pub(super) fn end_pending(&self, ino: Ino) -> bool {
         let mut table = self.0.lock();
         let Some(entry) = table.files.get_mut(&ino).filter(|entry| entry.pending) else {
             return true;
         };
         let draft = entry.content.get();
-        if draft.is_some_and(|draft| draft.is_kept() || (draft.is_changed() && draft.is_closed())) {
+        if draft.is_some_and(|draft| {
+            draft.is_kept() || draft.is_mappable() || (draft.is_changed() && draft.is_closed())
+        }) {
             return false;
         }
         entry.pending = false;

@@ -13,9 +13,11 @@ mod links;
 mod mount_root;
 mod names;
 pub(crate) mod ownership;
+pub(crate) mod passthrough;
 mod quota;
 mod request;
 mod serial;
+pub(crate) mod set_ids;
 mod touched;
 pub(crate) mod usage;
 mod write_back;
@@ -25,6 +27,7 @@ mod xattr;
 pub use failure::{Failure, Result};
 pub use mount_root::MountRoot;
 pub use request::RequestId;
+pub use writing::OpenDraft;
 pub use xattr::{MASTER_XATTR, ROOT_XATTR};
 
 use crate::{
@@ -182,6 +185,14 @@ impl<B: Backing> Fs<B> {
     pub async fn usage(&self) -> Usage {
         let path = self.root.to_string();
         self.usage.get(self.namespace(), &path).await
+    }
+
+    /// The numbers of the backing files that the kernel writes to.
+    pub(crate) fn written_backings(&self) -> Vec<u32> {
+        let drafts = self.drafts.all().into_iter();
+        drafts
+            .filter_map(|(_, draft)| Some(draft.passthrough()?.number))
+            .collect()
     }
 
     /// Open inodes.

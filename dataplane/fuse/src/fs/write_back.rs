@@ -141,7 +141,7 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// Queues an open file, if the cache keeps it.
+    /// Queues an open file, if the cache keeps it or a mapping may outlive it.
     pub(super) fn set_pending(&self, ino: Ino) {
         if self.drafts.set_pending(ino) {
             self.store_later(ino, REST);
@@ -267,6 +267,10 @@ impl<B: Backing> Fs<B> {
         let Some(draft) = self.drafts.get(ino) else {
             return Ok(());
         };
+        if self.end_passthrough(ino, 0).await {
+            // What a mapping has written last. A conflict was logged before.
+            let _ = self.vfs.keep_changes(&draft, false).await;
+        }
         let now = SystemTime::now();
         let is_recent = |since| (time_ns(now - OPEN_REST)..=time_ns(now)).contains(&since);
         let is_closed = draft.is_closed();
@@ -277,12 +281,18 @@ impl<B: Backing> Fs<B> {
             self.keep_for_readers(draft.ino()).await;
         }
         if !is_closed {
-            return Ok(self.vfs.store_kept(&draft).await?);
+            return Ok(self.vfs.store_kept(&draft, self.record(ino)).await?);
         }
         if let Err(error) = self.vfs.store_closed(&draft).await
             // If another program has stored something else, both are kept by now.
             && draft.is_changed()
         {
+            // It was pending only for a mapping, and `close` has reported the failure.
+            let is_refused =
+                draft.has_had_passthrough() && draft.passthrough().is_none() && !draft.is_kept();
+            if is_refused && self.vfs.give_up(&draft, &error).await {
+                return Ok(());
+            }
             let is_settled = (draft.is_uploaded() || error.code == Code::NotFound)
                 && match self.vfs.refusal(&draft).await {
                     Some(Code::NotFound) => self.vfs.give_up(&draft, &error).await,

@@ -9,8 +9,10 @@ use super::{
 use crate::inodes::{Backing, master_ino};
 use forebay_types::{Access, Attr, Code, Ino, Name, NameError, Op, SetAttr, Special};
 use forebay_vfs::{Data, Draft, Leased, Place};
-use rustix::fs::FallocateFlags;
+use rustix::fs::{FallocateFlags, OFlags};
 use std::{
+    fs::File,
+    io,
     ops::Range,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -18,6 +20,18 @@ use std::{
 
 /// Attempts to open a file for writing that is replaced in the under store at the same time.
 const ATTEMPTS: usize = 4;
+
+/// How the kernel reads and writes an open draft.
+#[derive(Debug)]
+pub enum OpenDraft<B> {
+    /// By itself.
+    Passthrough(B),
+    /// Through this process.
+    Served {
+        /// What the kernel may have cached of the file is still right.
+        keep_cache: bool,
+    },
+}
 
 /// An open under way; undone when dropped.
 struct Opening<'a, B: Backing> {
@@ -139,28 +153,40 @@ impl<B: Backing> Fs<B> {
         unknown(ino)
     }
 
-    /// Opens a file that is written. Returns whether the kernel may keep what it has cached of it.
+    /// Opens a file that is written. `register` makes its content known to the kernel, if that is to write it by itself.
     pub async fn open_draft(
         &self,
         ino: Ino,
-        writes: bool,
-        truncates: bool,
+        flags: OFlags,
         request: RequestId,
-    ) -> Result<bool> {
+        register: impl FnOnce(&File) -> io::Result<B>,
+    ) -> Result<OpenDraft<B>> {
         let _claim = self.record_claim(ino);
-        let keeps_cache = self.open_content(ino, writes, truncates, request).await?;
+        let (writes, truncates) = (
+            flags.intersects(OFlags::ACCMODE),
+            flags.contains(OFlags::TRUNC),
+        );
+        let (opening, draft, is_first) = self.open_content(ino, writes, truncates, request).await?;
+        let backing = self.backing_of((ino, &draft), flags, register).await;
+        std::mem::forget(opening);
         self.record(ino).await;
-        Ok(keeps_cache && !request.is_repeated())
+        Ok(match backing {
+            Some(backing) => OpenDraft::Passthrough(backing),
+            None => OpenDraft::Served {
+                keep_cache: !(is_first || request.is_repeated() || draft.has_had_passthrough()),
+            },
+        })
     }
 
-    /// A predecessor may have counted a repeated request, and ended before it truncated the file.
+    /// Also returns whether this open has made the draft. A predecessor may have counted a repeated request, and ended before
+    /// it truncated the file.
     async fn open_content(
         &self,
         ino: Ino,
         writes: bool,
         truncates: bool,
         request: RequestId,
-    ) -> Result<bool> {
+    ) -> Result<(Opening<'_, B>, Arc<Draft>, bool)> {
         let opened = self.drafts.open(ino, writes, request);
         let (place, content) = opened.ok_or_else(|| unknown(ino))?;
         let opening = Opening {
@@ -176,10 +202,9 @@ impl<B: Backing> Fs<B> {
         };
         let draft = content.get_or_try_init(edit).await?;
         if truncates && !is_first {
-            self.vfs.resize(draft, 0).await?;
+            self.resize_draft(ino, draft, 0).await?;
         }
-        std::mem::forget(opening);
-        Ok(!is_first)
+        Ok((opening, draft.clone(), is_first))
     }
 
     async fn edit(&self, ino: Ino, place: Option<Place>, truncated: bool) -> Result<Arc<Draft>> {
@@ -242,8 +267,26 @@ impl<B: Backing> Fs<B> {
 
     /// The serial number of a file, if the under store lacks something that was written to it.
     pub fn changed_serial(&self, ino: Ino) -> Option<Ino> {
-        let draft = self.drafts.get(ino).filter(|draft| draft.is_changed())?;
-        Some(draft.attr().serial)
+        let draft = self.drafts.get(ino)?;
+        draft.notice_writes();
+        draft.is_changed().then(|| draft.attr().serial)
+    }
+
+    /// Saves a write with `O_SYNC`, `O_DSYNC` or their flags of `pwritev2`. The kernel syncs only what it has written
+    /// through the page cache, which is for opens with `O_RDWR` outside of passthrough.
+    pub async fn sync_write(&self, ino: Ino, flags: OFlags) -> Result<()> {
+        let is_passthrough = || {
+            self.drafts
+                .get(ino)
+                .is_some_and(|draft| draft.passthrough().is_some())
+        };
+        if flags.intersects(OFlags::SYNC)
+            && (flags & OFlags::ACCMODE == OFlags::WRONLY || is_passthrough())
+        {
+            // Boxed, because it would enlarge the future of every write.
+            Box::pin(self.save(ino, true)).await?;
+        }
+        Ok(())
     }
 
     /// Waits until what was written to a file is safe, as its mount wants it. With `is_durable`, it survives a power cut.
@@ -266,6 +309,7 @@ impl<B: Backing> Fs<B> {
             Failure::of(Code::Internal, text)
         };
         let draft = self.drafts.get(ino).ok_or_else(lost)?;
+        draft.notice_writes();
         // A successor must know of every upload that the worker is about to learn of.
         self.record(ino).await;
         let saved = self.save_draft(&draft, is_durable).await;
@@ -275,6 +319,7 @@ impl<B: Backing> Fs<B> {
     }
 
     async fn save_draft(&self, draft: &Arc<Draft>, is_durable: bool) -> Result<()> {
+        draft.notice_writes();
         if draft.is_changed() {
             self.keep_for_readers(draft.ino()).await;
         }
@@ -295,14 +340,17 @@ impl<B: Backing> Fs<B> {
         if self.drafts.done(request).is_some() {
             return;
         }
+        let ends_passthrough = self.end_passthrough(ino, 1).await;
         let Counts {
             writers, pending, ..
         } = self.drafts.counts(ino);
         let has_other_writers = writers > u64::from(writes) + u64::from(pending);
         // Half of what another program is writing must not replace a whole file.
         let is_left_to_others = |draft: &Draft| {
-            has_other_writers
-                && (!writes || draft.is_kept() || draft.is_scratch() || draft.is_emptied())
+            let may_be_mapped = !writes && draft.is_mappable();
+            may_be_mapped
+                || (has_other_writers
+                    && (!writes || draft.is_kept() || draft.is_scratch() || draft.is_emptied()))
         };
         if let Some(draft) = self
             .drafts
@@ -319,7 +367,7 @@ impl<B: Backing> Fs<B> {
             {
                 self.vfs.rescue(&draft, &failure).await;
             }
-            if writes && writers == 1 && !draft.is_changed() {
+            if (writes || ends_passthrough) && writers == u64::from(writes) && !draft.is_changed() {
                 let frozen = draft.freeze();
                 if let Some(log) = &self.draft_log {
                     // First: a successor must not write into what the cache has.
@@ -409,25 +457,32 @@ impl<B: Backing> Fs<B> {
         Ok(ino.await?.value)
     }
 
+    async fn resize_draft(&self, ino: Ino, draft: &Arc<Draft>, size: u64) -> Result<()> {
+        if size == 0 && draft.passthrough().is_some() {
+            self.vfs.preserve_kept(draft).await?;
+            self.record(ino).await;
+        }
+        Ok(self.vfs.resize(draft, size).await?)
+    }
+
     async fn resize(&self, ino: Ino, size: u64, by_path: bool, request: RequestId) -> Result<()> {
         if !by_path && let Some(draft) = self.drafts.get(ino) {
             self.charge(&draft, size).await?;
-            return Ok(self.vfs.resize(&draft, size).await?);
+            return self.resize_draft(ino, &draft, size).await;
         }
         // Opens, truncates and closes the file, even if it counts as open: the kernel releases it after `close` has returned.
         if !is_draft(ino) {
             return Err(self.claim(ino));
         }
         let _claim = self.record_claim(ino);
-        self.open_content(ino, true, size == 0, request).await?;
+        let (opening, draft, _) = self.open_content(ino, true, size == 0, request).await?;
         let resized = async {
-            let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;
             self.charge(&draft, size).await?;
-            self.vfs.resize(&draft, size).await?;
+            self.resize_draft(ino, &draft, size).await?;
             self.save_draft(&draft, false).await
         };
         let resized = resized.await;
-        self.close_draft(ino, true, request);
+        drop(opening);
         self.record(ino).await;
         resized
     }

@@ -18,7 +18,10 @@ use super::{
     },
 };
 use crate::{
-    fs::{Fs, RequestId, directory::rows, drafts::is_draft, usage::waiting},
+    fs::{
+        Fs, RequestId, directory::rows, drafts::is_draft, passthrough::needs_host,
+        set_ids::clears_set_ids, usage::waiting, writing::OpenDraft,
+    },
     inodes::master_ino,
     metrics::Op,
     mounter::Mounter,
@@ -117,6 +120,10 @@ fn request_id(of: &Request) -> RequestId {
     RequestId(of.unique().into())
 }
 
+fn open_flags(flags: OpenFlags) -> OFlags {
+    OFlags::from_bits_retain(flags.0 as u32)
+}
+
 impl Adapter {
     /// What a program only writes need not be in the page cache twice, as content of this mount and as that of the draft.
     /// What another one reads of it meanwhile must not be, because the kernel would go on showing it. `flags`: those of the
@@ -132,26 +139,29 @@ impl Adapter {
         }
     }
 
-    fn open_draft(
-        &self,
-        req: &Request,
-        ino: Ino,
-        writes: bool,
-        flags: OpenFlags,
-        reply: ReplyOpen,
-    ) {
-        let fs = self.fs.clone();
+    fn open_draft(&self, req: &Request, ino: Ino, flags: OpenFlags, reply: ReplyOpen) {
+        let (fs, device) = (self.fs.clone(), self.device.clone());
+        let (direct, flags) = (self.past_page_cache(flags.0), open_flags(flags));
+        let writes = flags.intersects(OFlags::ACCMODE);
         let opener = if writes { process_of(req.pid()) } else { 0 };
-        let truncates = flags.0 & OFlags::TRUNC.bits() as i32 != 0;
-        let direct = self.past_page_cache(flags.0);
         let request = request_id(req);
         self.serve(Op::Open, req, async move {
-            match fs.open_draft(ino, writes, truncates, request).await {
-                Ok(keep_cache) => {
-                    let mut flags = direct;
-                    flags.set(FopenFlags::FOPEN_KEEP_CACHE, keep_cache);
-                    flags.set(FopenFlags::FOPEN_NOFLUSH, !writes);
-                    reply.opened(handle(request, opener, false), flags);
+            let register = |file: &_| BackingFile::register(&device, file);
+            let opened = fs.open_draft(ino, flags, request, register).await;
+            if flags.contains(OFlags::TRUNC) && opened.is_ok() {
+                // The file has changed, so the masters are not asked.
+                let _ = fs.clear_set_ids(ino).await;
+            }
+            let (handle, mut answer) = (handle(request, opener, false), FopenFlags::empty());
+            answer.set(FopenFlags::FOPEN_NOFLUSH, !writes);
+            match opened {
+                Ok(OpenDraft::Passthrough(backing)) => {
+                    answer.set(FopenFlags::FOPEN_DIRECT_IO, needs_host(flags));
+                    backing.answer(reply, handle, answer);
+                }
+                Ok(OpenDraft::Served { keep_cache }) => {
+                    answer.set(FopenFlags::FOPEN_KEEP_CACHE, keep_cache);
+                    reply.opened(handle, answer | direct);
                 }
                 Err(failure) => reply.error(errno(&fs, Op::Open, &failure)),
             }
@@ -194,6 +204,8 @@ impl Filesystem for Adapter {
             let _ = config.add_capabilities(InitFlags::FUSE_ATOMIC_O_TRUNC);
             // Linux 6.6 has it.
             let _ = config.add_capabilities(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
+            // Saves a request before each write.
+            let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
             // The locks of `fcntl` stay in the kernel.
             let _ = config.add_capabilities(InitFlags::FUSE_FLOCK_LOCKS);
         } else {
@@ -263,11 +275,10 @@ impl Filesystem for Adapter {
     }
 
     fn open(&self, req: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        let writes = flags.acc_mode() != OpenAccMode::O_RDONLY;
         if is_draft(Ino(ino.0)) {
-            return self.open_draft(req, Ino(ino.0), writes, flags, reply);
+            return self.open_draft(req, Ino(ino.0), flags, reply);
         }
-        if writes {
+        if flags.acc_mode() != OpenAccMode::O_RDONLY {
             let failure = self.fs.claim(Ino(ino.0));
             return reply.error(Errno::from_i32(failure.errno));
         }
@@ -621,12 +632,17 @@ impl Filesystem for Adapter {
             mtime_ns: mtime.map(set_time_ns),
             atime_ns: atime.map(set_time_ns),
         };
-        let request = request_id(req);
+        let (ino, request) = (Ino(ino.0), request_id(req));
+        let clears = clears_set_ids(set, size.is_some());
         self.serve(Op::Other, req, async move {
-            match fs
-                .setattr(Ino(ino.0), size, owner.change(set), fh.is_none(), request)
-                .await
-            {
+            let changed = async {
+                let mut set = owner.change(set);
+                if clears {
+                    set.mode = fs.mode_without_set_ids(ino).await?;
+                }
+                fs.setattr(ino, size, set, fh.is_none(), request).await
+            };
+            match changed.await {
                 Ok(attr) => reply.attr(&Duration::ZERO, &numbered_stat(&fs, &attr)),
                 Err(failure) => reply.error(errno(&fs, Op::Other, &failure)),
             }
@@ -678,8 +694,8 @@ impl Filesystem for Adapter {
         _fh: FileHandle,
         offset: u64,
         data: &[u8],
-        _write_flags: WriteFlags,
-        _flags: OpenFlags,
+        write_flags: WriteFlags,
+        flags: OpenFlags,
         _lock_owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
@@ -693,14 +709,20 @@ impl Filesystem for Adapter {
             Vec::new()
         };
         self.serve_since(started, Op::Write, req, async move {
-            let written = match written {
-                Some(written) => {
-                    fs.finish_write(ino).await;
-                    written
+            let written = async {
+                match written {
+                    Some(written) => {
+                        fs.finish_write(ino).await;
+                        written?;
+                    }
+                    None => fs.write(ino, offset, &data).await?,
                 }
-                None => fs.write(ino, offset, &data).await,
+                if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+                    fs.clear_set_ids(ino).await?;
+                }
+                fs.sync_write(ino, open_flags(flags)).await
             };
-            match written {
+            match written.await {
                 Ok(()) => reply.written(length),
                 Err(failure) => reply.error(errno(&fs, Op::Write, &failure)),
             }

@@ -63,11 +63,13 @@ pub(crate) fn resend(mut device: &File) -> io::Result<()> {
 }
 
 /// Closes the backing files that a predecessor registered for files that are not open: the kernel would keep
-/// them, and their blocks on the disk, as long as the mount lives. Returns the rows of open files.
+/// them, and their blocks on the disk, as long as the mount lives. `written`: those of drafts, which have no rows.
+/// Returns the rows of open files.
 pub(crate) fn close_idle(
     device: &File,
     handover: &mut HandoverTable,
     rows: Vec<(u64, Row)>,
+    written: Vec<u32>,
 ) -> Vec<(u64, Row)> {
     let numbers = |rows: &[(u64, Row)]| -> BTreeSet<u32> {
         let kinds = rows.iter().map(|(_, row)| row.kind);
@@ -83,7 +85,8 @@ pub(crate) fn close_idle(
     let (open, idle): (Vec<_>, Vec<_>) = rows.into_iter().partition(|(_, row)| row.opens > 0);
     let unrecorded = last.saturating_sub(UNRECORDED)..=last.saturating_add(UNRECORDED);
     let left: BTreeSet<u32> = numbers(&idle).into_iter().chain(unrecorded).collect();
-    for number in left.difference(&numbers(&open)) {
+    let used = numbers(&open).into_iter().chain(written).collect();
+    for number in left.difference(&used) {
         // Most of the unrecorded ones do not exist.
         let _ = backing::close(device, *number);
     }

@@ -147,7 +147,8 @@ pub(super) async fn take_over(
     let prepared = prepare(node, &volume).await.map_err(refused)?;
     let table = handover.file.try_clone().and_then(HandoverTable::open);
     let (mut table, rows) = table.map_err(failed)?;
-    let open = takeover::close_idle(&handover.device, &mut table, rows);
+    let written = prepared.fs.written_backings();
+    let open = takeover::close_idle(&handover.device, &mut table, rows, written);
     prepared.record_in(table, open);
     let device = handover.device.try_clone().map_err(failed)?;
     let link = Link::Inherited(device, handover.capabilities);
@@ -182,16 +183,18 @@ async fn prepare(node: &NodeContext, volume: &Volume) -> Result<Prepared, Status
     });
     let vfs = Vfs::new(cluster.namespace.clone(), local, cluster.remote.clone());
     let mut fs = Fs::new(vfs, root, node.passthrough, node.metrics.clone());
+    let device = Device::default();
     if volume.writable {
         fs = fs.writable();
         if let Some(keeper) = &node.keeper {
-            let drafts = DraftLog::open(keeper, &volume.id).await;
+            let adopt = |number| BackingFile::adopt(&device, number);
+            let drafts = DraftLog::open(keeper, &volume.id, adopt).await;
             fs = fs.with_drafts(drafts.map_err(|error| Status::internal(error.to_string()))?);
         }
     }
     Ok(Prepared {
         fs,
-        device: Device::default(),
+        device,
         part,
         cluster,
     })

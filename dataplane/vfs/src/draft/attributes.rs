@@ -17,6 +17,8 @@ impl Vfs {
             attr.atime_ns = set.atime_ns.unwrap_or(attr.atime_ns);
             Ok(Op::SetAttr { ino: attr.ino, set })
         };
+        // Otherwise the time of an earlier write would replace the one that is set now.
+        draft.notice_writes();
         self.change_record(draft, change).await
     }
 

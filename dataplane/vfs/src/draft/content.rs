@@ -129,10 +129,11 @@ impl Vfs {
         change().await
     }
 
-    /// Cuts the content, or extends it with zeros.
+    /// Cuts the content, or extends it with zeros. In passthrough, [`Vfs::preserve_kept`] precedes a size of 0.
     pub async fn resize(&self, draft: &Draft, size: u64) -> Result<()> {
         let record = draft.record().0;
-        if size == 0 && (draft.is_kept() || (record.is_scratch() && record.adopted)) {
+        let is_needed = draft.is_kept() || (record.is_scratch() && record.adopted);
+        if size == 0 && is_needed && draft.passthrough().is_none() {
             return self.empty(draft).await;
         }
         let change = self.begin_change(draft).await?;
@@ -216,7 +217,7 @@ impl Vfs {
     }
 
     /// Copies the content if the cache has it as it is.
-    async fn take_back(&self, draft: &Draft) -> Result<()> {
+    pub(super) async fn take_back(&self, draft: &Draft) -> Result<()> {
         let _alone = draft.turn.lock().await;
         let (_rest, content) = draft.rest().await;
         if draft.record().0.adopted {
@@ -227,14 +228,19 @@ impl Vfs {
 
     /// Lets programs write to a copy, so that the content `from` stays as it is. To be called while nobody writes to it.
     pub(super) async fn continue_in_copy(&self, draft: &Draft, from: Arc<File>) -> Result<()> {
+        draft.continue_with(&from, self.copy_of(draft, &from).await?);
+        Ok(())
+    }
+
+    /// Copies a content of a draft to a new file.
+    pub(super) async fn copy_of(&self, draft: &Draft, from: &Arc<File>) -> Result<File> {
         let content = self.writer()?.create_draft(draft.record().0.mount).await?;
         let to = share(&content)?;
         self.with_room(&to, draft.attr().size, || {
             copy_file(from.clone(), to.clone())
         })
         .await?;
-        draft.continue_with(&from, content);
-        Ok(())
+        Ok(content)
     }
 }
 

@@ -100,9 +100,6 @@ impl Vfs {
         if !draft.is_changed() || (is_same && (was_durable || !is_durable)) {
             return true;
         }
-        let Ok(worker) = self.writer() else {
-            return false;
-        };
         let is_durable = is_durable || was_durable;
         let since_ns = kept.as_ref().map_or_else(now_ns, |kept| kept.since_ns);
         let keep = Keep {
@@ -112,13 +109,8 @@ impl Vfs {
             is_modified: unmodified.is_none(),
             is_snapshot: false,
         };
-        match worker.keep_draft(content.clone(), keep).await {
-            Ok(true) => {}
-            Ok(false) => return false,
-            Err(error) => {
-                tracing::warn!(%error, "the cache cannot keep what was written: the under store has to take it at once");
-                return false;
-            }
+        if !self.try_keep(&content, keep).await {
+            return false;
         }
         {
             let mut state = draft.state.lock();
@@ -136,6 +128,15 @@ impl Vfs {
             self.forget_content(old.content).await;
         }
         true
+    }
+
+    /// Returns whether the cache keeps the content.
+    pub(super) async fn try_keep(&self, content: &Arc<File>, keep: Keep) -> bool {
+        let kept = async { self.writer()?.keep_draft(content.clone(), keep).await };
+        kept.await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "the cache cannot keep what was written: the under store has to take it at once");
+            false
+        })
     }
 
     /// The cache need not keep a file any more that the under store has.

@@ -8,9 +8,12 @@ mod content;
 mod keep;
 mod links;
 mod names;
+mod passthrough;
 mod scratch;
 mod store;
 mod streaming;
+
+pub use passthrough::Passthrough;
 
 use crate::{
     data::{Buffer, Data},
@@ -67,6 +70,9 @@ struct State {
     /// The content of an upload whose answer is not known.
     unanswered: Option<Arc<File>>,
     streaming: Streaming,
+    /// The kernel writes to the content, so it is neither replaced nor given to the cache.
+    passthrough: Option<Passthrough>,
+    has_had_passthrough: bool,
 }
 
 impl State {
@@ -135,6 +141,8 @@ impl Draft {
                 unanswered: None,
                 // What a predecessor has announced may have changed.
                 streaming: Streaming::Off,
+                passthrough: None,
+                has_had_passthrough: false,
             }),
         }
     }
@@ -199,10 +207,11 @@ impl Draft {
     }
 
     /// Makes further changes go to a copy, and returns the content. This precedes [`Vfs::hand_over`], because the cache may
-    /// take a file although its answer never arrives. `None`: the content is not stored yet, or was frozen before.
+    /// take a file although its answer never arrives. `None`: the content is not stored yet, was frozen before, or is in passthrough.
     pub fn freeze(&self) -> Option<Arc<File>> {
         let mut state = self.state.lock();
-        if state.record.adopted || state.changes != state.stored_changes {
+        let is_stored = state.changes == state.stored_changes && state.passthrough.is_none();
+        if state.record.adopted || !is_stored {
             return None;
         }
         state.record.adopted = true;
@@ -223,8 +232,12 @@ impl Draft {
     /// The attributes, with the present size and time.
     pub fn attr(&self) -> Attr {
         let state = self.state.lock();
-        let metadata = state.content.metadata();
-        let attr = state.record.attr;
+        let metadata = state.content.metadata().ok();
+        let mut attr = state.record.attr;
+        let unnoticed = metadata.as_ref().filter(|_| state.passthrough.is_some());
+        if let Some(time_ns) = unnoticed.and_then(passthrough::written_ns) {
+            (attr.mtime_ns, attr.ctime_ns) = (time_ns, time_ns);
+        }
         let size = metadata.map_or(attr.size, |file| file.len());
         let links = state.record.place.as_ref().map_or(0, |_| attr.links);
         Attr {
@@ -232,6 +245,11 @@ impl Draft {
             links,
             ..attr
         }
+    }
+
+    /// The permission bits, without a call to the disk.
+    pub fn mode(&self) -> u16 {
+        self.state.lock().record.attr.mode
     }
 
     /// The extended attributes.

@@ -4,8 +4,12 @@
 use super::{Draft, failed};
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Error, Result, Upload};
-use forebay_types::{Code, FileRef, Fingerprint, Ino};
-use std::{fs::File, os::unix::fs::MetadataExt as _, sync::Arc};
+use forebay_types::{Code, FileRef, Fingerprint, Ino, PAGE_SIZE};
+use std::{
+    fs::File,
+    os::unix::fs::{FileExt as _, MetadataExt as _},
+    sync::Arc,
+};
 
 impl Vfs {
     /// Publishes content that has the first `changes`, and returns its inode. After a conflict, `record` has another name.
@@ -18,8 +22,9 @@ impl Vfs {
         changes: u64,
     ) -> Result<Ino> {
         {
-            let own = &mut draft.state.lock().record;
-            (own.adopted, own.maybe_stored) = (true, true);
+            let mut state = draft.state.lock();
+            let is_snapshot = !Arc::ptr_eq(&state.content, &written);
+            (state.record.adopted, state.record.maybe_stored) = (!is_snapshot, true);
         }
         let earlier = if record.maybe_stored {
             self.published_before(record, &written).await?
@@ -60,7 +65,7 @@ impl Vfs {
     async fn published_before(
         &self,
         record: &DraftRecord,
-        written: &File,
+        written: &Arc<File>,
     ) -> Result<Option<Fingerprint>> {
         let Some((dir, name)) = &record.place else {
             return Ok(None);
@@ -80,7 +85,11 @@ impl Vfs {
             let opened = worker.open(&found).await?;
             worker.release(opened.lease);
             let theirs = opened.file.metadata();
-            if !theirs.is_ok_and(|theirs| (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()))
+            let is_same =
+                theirs.is_ok_and(|theirs| (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()));
+            // Of a file in passthrough, another snapshot was published.
+            if !(is_same
+                || (opened.whole && has_same_bytes(opened.file, written.clone(), ours.len()).await))
             {
                 return Ok(None);
             }
@@ -102,4 +111,18 @@ impl Vfs {
             .map_err(stopped)?
             .map_err(|error| failed("sync", &error))
     }
+}
+
+/// Whether the first `size` bytes of two files can be read, and are equal.
+async fn has_same_bytes(one: Arc<File>, other: Arc<File>, size: u64) -> bool {
+    let compare = move || {
+        (0..size).step_by(PAGE_SIZE as usize).all(|offset| {
+            let [one, other] = [&one, &other].map(|file| {
+                let mut page = vec![0; PAGE_SIZE.min(size - offset) as usize];
+                file.read_exact_at(&mut page, offset).ok().map(|()| page)
+            });
+            one.is_some() && one == other
+        })
+    };
+    tokio::task::spawn_blocking(compare).await.unwrap_or(false)
 }

@@ -1,6 +1,6 @@
 //! Uploads drafts, publishes them, and passes their content to the cache.
 
-use super::{Draft, State, Streaming, attributes::changed_between, now_ns};
+use super::{Draft, Kept, State, Streaming, attributes::changed_between, now_ns};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
@@ -62,8 +62,14 @@ impl Vfs {
                 return Ok(());
             }
             let State {
-                content, changes, ..
+                mut content,
+                changes,
+                passthrough,
+                ..
             } = draft.state.lock().clone();
+            if passthrough.is_some() && draft.is_changed() {
+                content = vfs.snapshot(&draft, &draft.keeping.lock().await).await?;
+            }
             vfs.store_now(&draft, content, changes).await
         });
         let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
@@ -71,25 +77,31 @@ impl Vfs {
     }
 
     /// Stores the content that the cache keeps of an open file. Writers wait for a local copy, not for the under store.
-    pub async fn store_kept(&self, draft: &Draft) -> Result<()> {
+    /// `record` is awaited between the two, to tell a successor of the copy.
+    pub async fn store_kept(&self, draft: &Draft, record: impl Future<Output = ()>) -> Result<()> {
         let _alone = draft.turn.lock().await;
         let kept = {
             let (_rest, content) = draft.rest().await;
-            let _keeping = draft.keeping.lock().await;
+            let keeping = draft.keeping.lock().await;
             if !Arc::ptr_eq(&content, &draft.content()) {
                 // It was truncated meanwhile, and programs may be writing. The caller tries again.
                 return Ok(());
             }
-            if draft
-                .kept()
-                .is_some_and(|(kept, _)| Arc::ptr_eq(&kept, &content))
-            {
+            let mut snapshot = None;
+            if draft.is_safe() && draft.passthrough().is_some() {
+                snapshot = Some(self.snapshot(draft, &keeping).await?);
+            } else if draft.is_safe() {
                 self.continue_in_copy(draft, content).await?;
             }
             let mut state = draft.state.lock();
             state.record.maybe_stored = true;
-            state.kept.clone()
+            let kept = state.kept.clone();
+            kept.map(|kept| Kept {
+                content: snapshot.unwrap_or(kept.content),
+                ..kept
+            })
         };
+        record.await;
         if let Some(kept) = kept.filter(|kept| kept.changes > draft.state.lock().stored_changes) {
             self.store_now(draft, kept.content, kept.changes).await?;
         }

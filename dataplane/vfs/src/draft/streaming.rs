@@ -48,6 +48,14 @@ impl Streaming {
         }
     }
 
+    /// Records that writes will go unseen from now on.
+    pub(super) fn stop(&mut self) {
+        *self = match self {
+            Streaming::On { announced: 0, .. } | Streaming::Off => Streaming::Off,
+            _ => Streaming::Broken,
+        };
+    }
+
     /// The next bytes to announce: whole steps that the writer has left behind.
     pub(super) fn announce(&mut self) -> Option<Range<u64>> {
         let Streaming::On { written, announced } = self else {
@@ -86,6 +94,10 @@ mod tests {
         overwritten.wrote(2 * STEP - 1..9 * STEP);
         truncated.discarded(2 * STEP - 1);
         assert_eq!([overwritten, truncated], [Streaming::Broken; 2]);
+        let [mut unseen, mut fresh] = [stream, Streaming::NEW];
+        unseen.stop();
+        fresh.stop();
+        assert_eq!([unseen, fresh], [Streaming::Broken, Streaming::Off]);
         assert!(stream.finish() && !stream.finish() && !truncated.finish());
     }
 }

@@ -1,7 +1,8 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
 mod crash_matrix;
-mod program;
+mod in_place;
+pub(crate) mod program;
 mod provisioned;
 mod replacement;
 mod scratch;

@@ -28,13 +28,13 @@ for line in sys.stdin:
         print(errno.errorcode[error.errno], flush=True)
 ";
 
-pub(super) struct Program {
+pub(crate) struct Program {
     child: Child,
     output: Receiver<String>,
 }
 
 impl Program {
-    pub(super) fn start(at: &Path) -> Program {
+    pub(crate) fn start(at: &Path) -> Program {
         let (sender, output) = mpsc::channel();
         let mut python = Command::new("python3");
         python.args(["-c", SCRIPT]).arg(at);
@@ -50,36 +50,36 @@ impl Program {
         program
     }
 
-    pub(super) fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
 
     /// Runs a line, which must succeed.
-    pub(super) fn run(&mut self, line: &str) {
+    pub(crate) fn run(&mut self, line: &str) {
         self.send(line);
         assert_eq!(self.answer().as_deref(), Some("ok"), "{line} failed");
     }
 
     /// Returns when the program has started a line.
-    pub(super) fn send(&mut self, line: &str) {
+    pub(crate) fn send(&mut self, line: &str) {
         writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
         assert_eq!(self.answer().as_deref(), Some("started"), "{line}");
     }
 
     /// Waits for the result of a line: `ok` or the name of an errno. `None`: the program has ended.
-    pub(super) fn answer(&self) -> Option<String> {
+    pub(crate) fn answer(&self) -> Option<String> {
         let answer = self.output.recv_timeout(TIMEOUT);
         assert_ne!(answer, Err(RecvTimeoutError::Timeout), "the program hangs");
         answer.ok()
     }
 
     /// The result of a line, if it has arrived.
-    pub(super) fn try_answer(&self) -> Option<String> {
+    pub(crate) fn try_answer(&self) -> Option<String> {
         self.output.try_recv().ok()
     }
 
     /// Kills the program, and waits until the kernel has closed its files.
-    pub(super) fn end(mut self) {
+    pub(crate) fn end(mut self) {
         let _ = self.child.kill();
         wait_for_end(self.pid(), TIMEOUT).unwrap();
         self.child.wait().unwrap();

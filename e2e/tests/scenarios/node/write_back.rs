@@ -18,7 +18,7 @@ use walkdir::WalkDir;
 pub(super) const RECOVERY: Duration = Duration::from_mins(1);
 
 /// A node with a volume, in a cluster of two workers.
-fn start() -> (Node, PathBuf) {
+pub(super) fn start() -> (Node, PathBuf) {
     let node = Node::in_cluster(1, 2);
     let at = writable_volume(&node, "back");
     node.await_workers();
@@ -69,7 +69,7 @@ impl Node {
     }
 
     /// Kills all processes of the node. The new FUSE host stands for that of another node.
-    fn lose(&mut self) {
+    pub(super) fn lose(&mut self) {
         self.signal_worker(0, Signal::KILL);
         self.process.kill();
         self.keeper.kill();
@@ -77,14 +77,14 @@ impl Node {
         self.process = start_host(self.world.dir.path());
     }
 
-    fn cache(&self, worker: usize, directory: &str) -> PathBuf {
+    pub(super) fn cache(&self, worker: usize, directory: &str) -> PathBuf {
         self.world
             .dir
             .path()
             .join(format!("pg/worker-{worker}/cache/{directory}"))
     }
 
-    fn refuse_uploads(&self, prefix: &str) -> FaultHandle {
+    pub(super) fn refuse_uploads(&self, prefix: &str) -> FaultHandle {
         self.world.server.inject(
             Fault::new(Effect::AccessDenied)
                 .on(Op::Put)
@@ -97,7 +97,7 @@ impl Node {
         Some(found.content.bytes(0..found.meta.size).unwrap())
     }
 
-    fn await_object(&self, name: &str, content: &[u8]) {
+    pub(super) fn await_object(&self, name: &str, content: &[u8]) {
         eventually(&format!("{name} is stored"), RECOVERY, || {
             self.object(name).as_deref() == Some(content)
         });
@@ -107,7 +107,7 @@ impl Node {
         (0..2).all(|n| names(&self.cache(n, "pending")).is_empty())
     }
 
-    fn await_clean(&self) {
+    pub(super) fn await_clean(&self) {
         eventually("no worker has dirty files", RECOVERY, || self.is_clean());
     }
 

@@ -79,6 +79,15 @@ impl<B: Backing> Fs<B> {
         Err(Failure::of(Code::QuotaExceeded, text))
     }
 
+    /// Whether a quota applies to a file.
+    pub(super) async fn has_quota(&self, draft: &Draft) -> bool {
+        // The first charge asks the masters.
+        self.charge(draft, 0).await.is_err()
+            || draft
+                .key()
+                .is_some_and(|(mount, key)| self.ledgers.of(mount).space(&key).is_some())
+    }
+
     /// The quota that `df` shows for an inode.
     pub(crate) async fn space(&self, ino: Ino) -> Option<Space> {
         if !self.writable {
