@@ -83,9 +83,9 @@ pub(super) fn write_large(path: &Path, bytes: u64) -> anyhow::Result<f64> {
     Ok((bytes >> 20) as f64 / begun.elapsed().as_secs_f64())
 }
 
-/// Writes per second of 4 KiB at random offsets of `path`.
-pub(super) fn random_writes(path: &Path, time: Duration) -> anyhow::Result<f64> {
-    let file = OpenOptions::new().write(true).open(path)?;
+/// Writes per second of 4 KiB at random offsets of `path`. `reads`: it is opened for reading, too.
+pub(super) fn random_writes(path: &Path, reads: bool, time: Duration) -> anyhow::Result<f64> {
+    let file = OpenOptions::new().read(reads).write(true).open(path)?;
     let blocks = file.metadata()?.len() / BLOCK as u64;
     let mut random = SmallRng::seed_from_u64(blocks);
     let begun = Instant::now();

@@ -54,12 +54,10 @@ fn on_disk(
         0.8,
     )
     .peers("Curvine 385 MB/s");
-    let mut random = Row::ratio(
-        &format!("{id}-random"),
-        &format!("{mode}: 4 KiB random writes into it"),
-        Unit::PerS,
-        0.8,
-    );
+    let mut random = [("random", "O_WRONLY"), ("random-rdwr", "O_RDWR")].map(|(name, flag)| {
+        let what = format!("{mode}: 4 KiB random writes into it, {flag}, without open and close");
+        Row::ratio(&format!("{id}-{name}"), &what, Unit::PerS, 0.8)
+    });
     let mut small = [1, 4].map(|writers| {
         let (name, peers) = match writers {
             1 => (format!("{id}-small"), "Curvine 620/s"),
@@ -91,20 +89,23 @@ fn on_disk(
     }
     for round in 1..=scale.rounds {
         say(&format!("{mode}, round {round} of {}", scale.rounds));
-        let mut figures = [[0.0; 2]; 2];
+        let mut figures = [[0.0; 3]; 2];
         for (side, figures) in sides.into_iter().zip(&mut figures) {
             let file = side.join("large");
             figures[0] = op::write_large(&file, scale.large)?;
-            figures[1] = op::random_writes(&file, scale.random)?;
+            // First, because it could join the passthrough of the other if the kernel reported that close late.
+            figures[2] = op::random_writes(&file, true, scale.random)?;
+            figures[1] = op::random_writes(&file, false, scale.random)?;
             fs::remove_file(&file)?;
         }
         let [native, ours] = figures;
         large.round(native[0], ours[0]);
-        random.round(native[1], ours[1]);
+        random[0].round(native[1], ours[1]);
+        random[1].round(native[2], ours[2]);
     }
     stage.finish()?;
     let small = small.into_iter().map(|(_, row)| row);
-    Ok([large, random].into_iter().chain(small).collect())
+    Ok([large].into_iter().chain(random).chain(small).collect())
 }
 
 fn through(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
