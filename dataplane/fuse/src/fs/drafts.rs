@@ -409,15 +409,17 @@ impl Drafts {
         true
     }
 
-    /// A pending file was stored. Returns `false` if it has changed since or may be mapped, and stays pending.
-    pub(super) fn end_pending(&self, ino: Ino) -> bool {
+    /// A pending file was stored, or `is_rescued`. Returns `false` if it has changed since or may be mapped, and stays pending.
+    pub(super) fn end_pending(&self, ino: Ino, is_rescued: bool) -> bool {
         let mut table = self.0.lock();
         let Some(entry) = table.files.get_mut(&ino).filter(|entry| entry.pending) else {
             return true;
         };
         let draft = entry.content.get();
         if draft.is_some_and(|draft| {
-            draft.is_kept() || draft.is_mappable() || (draft.is_changed() && draft.is_closed())
+            draft.is_kept()
+                || draft.is_mappable()
+                || (draft.is_changed() && draft.is_closed() && !is_rescued)
         }) {
             return false;
         }

@@ -290,7 +290,9 @@ impl<B: Backing> Fs<B> {
             // It was pending only for a mapping, and `close` has reported the failure.
             let is_refused =
                 draft.has_had_passthrough() && draft.passthrough().is_none() && !draft.is_kept();
-            if is_refused && self.vfs.give_up(&draft, &error).await {
+            if is_refused && self.vfs.rescue(&draft, &error).await {
+                // It keeps its name for a program that has opened it meanwhile.
+                self.drafts.end_pending(ino, true);
                 return Ok(());
             }
             let is_settled = (draft.is_uploaded() || error.code == Code::NotFound)
@@ -312,7 +314,7 @@ impl<B: Backing> Fs<B> {
         let now = Instant::now();
         let mut queue = self.pending.queue.lock();
         let Err(failure) = stored else {
-            if self.drafts.end_pending(ino) {
+            if self.drafts.end_pending(ino, false) {
                 queue.files.remove(&number);
                 self.metrics.pending.set(queue.files.len() as i64);
             } else {
