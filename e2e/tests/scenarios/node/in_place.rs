@@ -53,9 +53,9 @@ fn changes_are_seen_and_stored_like_any_others() {
         store.assert_has("file", content("abc"));
         program.run("assert new.read(1) == b'c' and os.stat('file').st_mtime == 7");
         // The reader keeps it in passthrough.
-        program.run("fd = os.open('file', os.O_WRONLY); os.pwrite(fd, b'd', 3); os.close(fd)");
+        program.run("fd = os.open('file', os.O_WRONLY); os.pwrite(fd, b'd', 3); os.utime(fd, (8, 8)); os.close(fd)");
         store.assert_has("file", content("abcd"));
-        program.run("new.close(); os.utime('file', (8, 8))");
+        program.run("new.close()");
         await_closed(&store.world.at("file"));
         program.run("os.close(os.open('file', os.O_WRONLY)); assert os.stat('file').st_mtime == 8");
         await_closed(&store.world.at("file"));
