@@ -1,4 +1,4 @@
-//! What POSIX says of attributes and special files, in mounts that can be written.
+//! What POSIX says of attributes, special files and synchronous writes, in mounts that can be written.
 
 use crate::{
     node::program::Program,
@@ -346,6 +346,28 @@ fn unprivileged_changes_clear_the_set_id_bits() {
                     "assert os.stat(name).st_mode & 0o7777 == {mode}, name"
                 ));
             }
+        }
+    }
+}
+
+#[test]
+fn a_synchronous_write_survives_a_kill() {
+    let writes = [
+        "os.write(os.open('0', os.O_CREAT | os.O_WRONLY | os.O_SYNC), b'x')",
+        "os.write(os.open('1', os.O_CREAT | os.O_RDWR | os.O_DSYNC), b'x')",
+        "os.pwritev(os.open('2', os.O_CREAT | os.O_WRONLY), [b'x'], 0, os.RWF_DSYNC)",
+    ];
+    for store in Store::with_scratch() {
+        let mut local = store.mount();
+        let mut program = Program::start(&store.world.mount_point());
+        for write in writes {
+            program.run(write);
+        }
+        local.process.kill();
+        drop(local);
+        let _local = store.mount();
+        for name in ["0", "1", "2"] {
+            store.assert_has(name, "x");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Programs write to mounts with `write=through` and `write=back`, while the under store is compared every 100 ms.
 
-use crate::{node::program::Program, store::Store, world::eventually};
+use crate::{store::Store, world::eventually};
 use forebay_testkit::s3::{Effect, Fault, Op};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, RenameFlags, StatxFlags, renameat_with, statx};
@@ -597,26 +597,4 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     assert!(local.stop().unwrap().success());
     assert_eq!(kept(), ["closed", "open"]);
     denied.lift();
-}
-
-#[test]
-fn a_synchronous_write_survives_a_kill() {
-    let writes = [
-        "os.write(os.open('0', os.O_CREAT | os.O_WRONLY | os.O_SYNC), b'x')",
-        "os.write(os.open('1', os.O_CREAT | os.O_RDWR | os.O_DSYNC), b'x')",
-        "os.pwritev(os.open('2', os.O_CREAT | os.O_WRONLY), [b'x'], 0, os.RWF_DSYNC)",
-    ];
-    for store in Store::with_scratch() {
-        let mut local = store.mount();
-        let mut program = Program::start(&store.world.mount_point());
-        for write in writes {
-            program.run(write);
-        }
-        local.process.kill();
-        drop(local);
-        let _local = store.mount();
-        for name in ["0", "1", "2"] {
-            store.assert_has(name, "x");
-        }
-    }
 }

@@ -1,8 +1,7 @@
 //! Lets the kernel write large files by itself that programs change in place (decision 29).
 //!
-//! The kernel demands that all opens of an inode agree. So passthrough begins with an open that is the only one, every later
-//! open joins it, and it ends with the last close. If one of them could map the file, that may be later: the file is then
-//! pending until the mappings have ended, too.
+//! The kernel requires the same mode for all opens of an inode. So only the first open can start passthrough, later opens
+//! join it, and the last close ends it. If the file may be mapped, it stays pending until all mappings are gone.
 
 use super::Fs;
 use crate::inodes::Backing;
@@ -78,8 +77,7 @@ impl<B: Backing> Fs<B> {
         passthrough.backing.downcast_ref().cloned()
     }
 
-    /// Ends the passthrough of a file unless it is mapped, or programs have other opens than those that they are `closing`.
-    /// Returns whether it has.
+    /// Ends passthrough if the file is not mapped and the caller is `closing` all remaining opens. Returns whether it ended.
     pub(super) async fn end_passthrough(&self, ino: Ino, closing: u64) -> bool {
         let Some(draft) = self.drafts.get(ino) else {
             return false;

@@ -17,7 +17,7 @@ impl Vfs {
             attr.atime_ns = set.atime_ns.unwrap_or(attr.atime_ns);
             Ok(Op::SetAttr { ino: attr.ino, set })
         };
-        // Otherwise the time of an earlier write would replace the one that is set now.
+        // Otherwise an earlier write would overwrite the new mtime.
         draft.notice_writes();
         self.change_record(draft, change).await
     }

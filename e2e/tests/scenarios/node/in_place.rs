@@ -171,7 +171,7 @@ fn an_open_does_not_wait_for_an_upload() {
     assert!(held.wait_for_hits(1, PATIENCE));
     program.send("os.close(os.open('file', os.O_WRONLY))");
     eventually("the file is opened", Duration::from_secs(5), || {
-        program.try_answer().is_some()
+        program.try_answer().is_some_and(|answer| answer == "ok")
     });
 }
 
