@@ -5,10 +5,14 @@
 //! freeze the process. So disk calls run inline on all runtime threads but one, and only while the
 //! disk responds quickly; all others go to the pool for blocking calls. The threads outside of the
 //! runtime are those that read the requests of the kernel: one of the two may run a disk call.
+//!
+//! A call that finds no seat waits for one. On two busy cores that is common, and to hand such calls
+//! to the pool took a tenth of the time for loading small files.
 
 use std::{
     future::pending,
     panic::resume_unwind,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -17,15 +21,17 @@ use std::{
 };
 use tokio::{
     runtime::{EnterGuard, Handle, RuntimeFlavor},
-    task::{JoinHandle, yield_now},
+    sync::Notify,
+    task::JoinHandle,
+    time::timeout,
 };
 
-/// A call that takes longer than this marks the disk as slow …
+/// An inline call that takes longer than this marks the disk as slow …
 const SLOW: Duration = Duration::from_millis(50);
-/// … and for this long, no call runs inline.
-const PENALTY: Duration = Duration::from_secs(5);
-/// Attempts to run a call inline, with other tasks in between: the call in its way takes microseconds.
-const ATTEMPTS: u32 = 4;
+/// … and no call runs inline for this many times as long, …
+const PENALTY: u32 = 4;
+/// … but not longer than this.
+const MAX_PENALTY: Duration = Duration::from_secs(5);
 
 /// Runs disk calls. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -39,6 +45,11 @@ struct InlineCalls {
     epoch: Instant,
     /// Inline calls that may still start on threads of the runtime, and on others.
     seats: [AtomicUsize; 2],
+    /// Whether the runtime has any. A call that waits continues there.
+    can_wait: bool,
+    seat_freed: Notify,
+    /// Inline calls that have ended.
+    ended: AtomicU64,
     /// Milliseconds after `epoch` until which the disk counts as slow.
     slow_until: AtomicU64,
 }
@@ -52,6 +63,9 @@ impl Disk {
         let inline = InlineCalls {
             epoch: Instant::now(),
             seats: seats.map(AtomicUsize::new),
+            can_wait: seats[0] > 0,
+            seat_freed: Notify::new(),
+            ended: AtomicU64::new(0),
             slow_until: AtomicU64::new(0),
         };
         Disk {
@@ -62,16 +76,11 @@ impl Disk {
 
     /// Runs `call` inline if that is safe.
     pub async fn run<T: Send + 'static>(&self, call: impl FnOnce() -> T + Send + 'static) -> T {
-        for attempt in 0..ATTEMPTS {
-            if attempt > 0 {
-                yield_now().await;
-            }
-            if let Some(_seat) = self.seat() {
-                return self.inline.time(call);
-            }
+        if let Some(_seat) = self.seat().await {
+            return self.inline.time(call);
         }
-        let inline = self.inline.clone();
-        self.blocking(move || inline.time(call)).await
+        // Not timed: many threads on few cores make each other slow, and would never let the disk count as quick again.
+        self.blocking(call).await
     }
 
     /// Runs `call`, which may take long, on the pool for blocking calls.
@@ -101,17 +110,27 @@ impl Disk {
         self.handle.enter()
     }
 
-    fn seat(&self) -> Option<Seat<'_>> {
+    /// `None`: the call has to go to the pool.
+    async fn seat(&self) -> Option<Seat<'_>> {
         let inline = &*self.inline;
         if inline.now() < inline.slow_until.load(Ordering::Relaxed) {
             return None;
         }
-        let take = |seats: usize| seats.checked_sub(1);
-        let seats = &inline.seats[usize::from(tokio::task::try_id().is_none())];
-        seats
-            .fetch_update(Ordering::AcqRel, Ordering::Relaxed, take)
-            .ok()?;
-        Some(Seat(seats))
+        let seat = inline.try_seat();
+        if seat.is_some() || !inline.can_wait {
+            return seat;
+        }
+        let ended = inline.ended.load(Ordering::Relaxed);
+        let waiting = {
+            let _runtime = self.enter();
+            // Boxed, because it would enlarge the future of every call.
+            Box::pin(timeout(SLOW, inline.next_seat()))
+        };
+        let seat = waiting.await.ok().or_else(|| inline.try_seat());
+        if seat.is_none() && inline.ended.load(Ordering::Relaxed) == ended {
+            inline.mark_slow(SLOW);
+        }
+        seat
     }
 }
 
@@ -120,37 +139,91 @@ impl InlineCalls {
         self.epoch.elapsed().as_millis() as u64
     }
 
+    fn try_seat(&self) -> Option<Seat<'_>> {
+        let take = |seats: usize| seats.checked_sub(1);
+        let seats = &self.seats[usize::from(tokio::task::try_id().is_none())];
+        seats
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, take)
+            .ok()?;
+        let freed = &self.seat_freed;
+        Some(Seat { seats, freed })
+    }
+
+    /// Not a semaphore, which would keep a seat for a caller that is not being polled.
+    async fn next_seat(&self) -> Seat<'_> {
+        loop {
+            let mut freed = pin!(self.seat_freed.notified());
+            freed.as_mut().enable();
+            if let Some(seat) = self.try_seat() {
+                return seat;
+            }
+            freed.await;
+        }
+    }
+
     fn time<T>(&self, call: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let value = call();
-        if begun.elapsed() > SLOW {
-            let until = self.now() + PENALTY.as_millis() as u64;
-            self.slow_until.fetch_max(until, Ordering::Relaxed);
+        let took = begun.elapsed();
+        self.ended.fetch_add(1, Ordering::Relaxed);
+        if took > SLOW {
+            self.mark_slow(took);
         }
         value
     }
+
+    fn mark_slow(&self, took: Duration) {
+        let penalty = (took * PENALTY).min(MAX_PENALTY);
+        let until = self.now() + penalty.as_millis() as u64;
+        self.slow_until.fetch_max(until, Ordering::Relaxed);
+    }
 }
 
-struct Seat<'a>(&'a AtomicUsize);
+struct Seat<'a> {
+    seats: &'a AtomicUsize,
+    freed: &'a Notify,
+}
 
 impl Drop for Seat<'_> {
     fn drop(&mut self) {
-        self.0.fetch_add(1, Ordering::AcqRel);
+        self.seats.fetch_add(1, Ordering::AcqRel);
+        self.freed.notify_one();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt as _;
     use std::{sync::mpsc, thread};
+    use tokio::runtime::{Builder, Runtime};
+
+    fn two_threads() -> (Runtime, Disk) {
+        let mut builder = Builder::new_multi_thread();
+        let runtime = builder.worker_threads(2).enable_time().build().unwrap();
+        let disk = Disk::new(runtime.handle().clone());
+        (runtime, disk)
+    }
+
+    #[test]
+    fn a_call_waits_for_a_seat_but_not_for_a_stalled_one() {
+        let (runtime, disk) = two_threads();
+        let here = thread::current().id();
+        let call = || Box::pin(disk.run(|| thread::current().id()));
+        let seat = disk.inline.try_seat().unwrap();
+        let mut waiting = call();
+        let early = (0..10).find_map(|_| (&mut waiting).now_or_never());
+        drop(seat);
+        let there = early.unwrap_or_else(|| runtime.block_on(waiting));
+        // A busy machine may have paused this test.
+        assert!(there == here || disk.inline.epoch.elapsed() >= SLOW);
+        let _stalled = disk.inline.try_seat().unwrap();
+        assert_ne!(runtime.block_on(call()), here);
+    }
 
     #[test]
     fn stalled_calls_never_hold_all_threads_of_the_runtime() {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(2)
-            .build()
-            .unwrap();
-        let disk = Disk::new(runtime.handle().clone());
+        let (runtime, disk) = two_threads();
         let mut stalled = Vec::new();
         for _ in 0..8 {
             let (free, wait) = mpsc::channel::<()>();
@@ -165,11 +238,7 @@ mod tests {
 
     #[test]
     fn a_thread_outside_of_the_runtime_does_not_wait_for_those_within() {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(2)
-            .build()
-            .unwrap();
-        let disk = Disk::new(runtime.handle().clone());
+        let (runtime, disk) = two_threads();
         let (free, wait) = mpsc::channel::<()>();
         let (begin, begun) = mpsc::channel();
         let within = disk.clone();
@@ -186,11 +255,7 @@ mod tests {
 
     #[test]
     fn a_slow_call_sends_the_next_ones_elsewhere() {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(2)
-            .build()
-            .unwrap();
-        let disk = Disk::new(runtime.handle().clone());
+        let (runtime, disk) = two_threads();
         runtime.block_on(async {
             let here = thread::current().id();
             assert_eq!(disk.run(move || thread::current().id()).await, here);
