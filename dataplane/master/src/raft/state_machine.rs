@@ -2,8 +2,8 @@
 
 use super::{tables::Tables, watch::Hub};
 use forebay_consensus::{ApplyError, Fatal, StateMachine};
-use forebay_meta::{Entry, Invalidated, Meta, Outcome, Proposal};
-use forebay_types::error::chain;
+use forebay_meta::{Command, Entry, Invalidated, Meta, Outcome, Proposal};
+use forebay_types::{Op, SessionId, error::chain};
 use parking_lot::{Mutex, RwLock};
 use std::{path::Path, sync::Arc};
 
@@ -62,13 +62,14 @@ impl StateMachine for Machine {
         let outcomes = self.meta().apply(&entries).map_err(|error| {
             if is_full(&error) {
                 // Entries may have been applied before the disk was full, and were not published.
-                self.hub.publish(&EVERYTHING, 0);
+                self.hub.publish(&EVERYTHING, 0, None);
             }
             failed(first, error)
         })?;
-        for (index, outcomes) in (first..).zip(&outcomes) {
-            for outcome in outcomes {
-                self.hub.publish(&outcome.invalidated, index);
+        for (entry, outcomes) in entries.iter().zip(&outcomes) {
+            for (proposal, Outcome { invalidated, .. }) in entry.proposals.iter().zip(outcomes) {
+                self.hub
+                    .publish(invalidated, entry.index, known_to(proposal, invalidated));
             }
         }
         Ok(outcomes)
@@ -104,9 +105,24 @@ impl StateMachine for Machine {
         let meta = installed.map_err(|e| Fatal::caused("cannot install a snapshot", e))?;
         *self.flushed.lock() = meta.applied();
         *self.meta.write() = meta;
-        self.hub.publish(&EVERYTHING, 0);
+        self.hub.publish(&EVERYTHING, 0, None);
         Ok(())
     }
+}
+
+/// The session that has published a file, if that has changed nothing but its name and directory. A client invalidates
+/// those by itself.
+fn known_to(proposal: &Proposal, invalidated: &Invalidated) -> Option<SessionId> {
+    let Command::Op(Op::Publish { parent, name, .. }) = &proposal.command else {
+        return None;
+    };
+    let is_known = !invalidated.all
+        && invalidated.inodes.iter().all(|ino| ino == parent)
+        && invalidated
+            .entries
+            .iter()
+            .all(|(dir, entry)| (dir, entry) == (parent, name));
+    Some(proposal.request.filter(|_| is_known)?.session)
 }
 
 fn is_full(error: &forebay_meta::Error) -> bool {

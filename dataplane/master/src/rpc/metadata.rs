@@ -26,7 +26,7 @@ use forebay_proto::{
     v1::{self, metadata_server::Metadata},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, Ino, MountId, Name};
+use forebay_types::{Code, FileRef, Ino, MountId, Name, SessionId};
 use futures::{StreamExt, future, stream};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -152,13 +152,14 @@ impl Metadata for MetadataService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         self.metrics.call("Watch");
         let node = node_of(&request);
+        let session = SessionId(request.get_ref().session);
         let leadership = self.leadership.clone();
         let term = leadership.confirmed_term().await?;
         if let Some(node) = self.authorizer.restrict(node.as_deref()) {
             node.admit_opening().await?;
         }
         let (authorizer, mut filter) = (self.authorizer.clone(), WatchFilter::default());
-        let changes = self.hub.subscribe(term.shutdown.clone());
+        let changes = self.hub.subscribe(session, term.shutdown.clone());
         let changes = changes.map(move |mut message| {
             if let Some(node) = authorizer.restrict(node.as_deref()) {
                 filter.apply(&node, &mut message);

@@ -320,7 +320,7 @@ impl Namespace {
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
         let none = || Error::new(Code::Unsupported, "operations need a session");
         let session = self.session.as_ref().ok_or_else(none)?;
-        let changes = MetadataChange::by(&op);
+        let (changes, is_publish) = (MetadataChange::by(&op), matches!(op, Op::Publish { .. }));
         let cache = &self.view.cache;
         let (mark, asked) = (cache.mark(), Instant::now());
         let applied = session.apply_with_directory(op).await;
@@ -338,6 +338,10 @@ impl Namespace {
         } else {
             // Also after an error, because it may have taken effect.
             cache.invalidate(&changes);
+        }
+        if is_publish {
+            // The master delays its report of a new file to the session that has published it.
+            self.view.pass_on(changes);
         }
         Ok(applied?.attr.map(Attr::from))
     }

@@ -97,6 +97,11 @@ impl View {
             index => index,
         };
         self.cache.invalidate_up_to(&changes, index);
+        self.pass_on(changes);
+    }
+
+    /// Tells the receivers of invalidations about changes that the cache has applied.
+    pub(super) fn pass_on(&self, changes: Vec<MetadataChange>) {
         for change in changes {
             self.invalidate(match change {
                 MetadataChange::Entry(parent, name) => Invalidation::Entry(parent, name),
