@@ -114,8 +114,12 @@ impl Store {
 
 fn add(tier: &Tier, content: &File, path: &Path, is_durable: bool) -> io::Result<()> {
     let dir = tier.dir.join(SCRATCH);
-    make_dir(&dir, false)?;
-    match give_name(content, CWD, path) {
+    let mut linked = give_name(content, CWD, path);
+    if linked == Err(Errno::NOENT) {
+        make_dir(&dir, false)?;
+        linked = give_name(content, CWD, path);
+    }
+    match linked {
         Err(Errno::NOENT) => {
             let new = File::options()
                 .write(true)

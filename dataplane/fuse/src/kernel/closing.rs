@@ -6,22 +6,44 @@
 use forebay_types::Ino;
 use rustix::fs::{Dir, Mode, OFlags, open, readlinkat_raw};
 use std::{
+    cell::Cell,
     fs::{self, File},
     io::Read as _,
     iter,
     path::Path,
+    time::{Duration, Instant},
 };
 
 /// Access mode in the flags of a descriptor; 0: only reading.
 const ACCESS: u32 = 3;
 
+/// Too short for the number of a process to be used again.
+const REMEMBERED: Duration = Duration::from_millis(100);
+
+thread_local! {
+    /// The process that was found last, and when. It is probably that of the next request, too.
+    static LAST: Cell<Option<(u32, Instant)>> = const { Cell::new(None) };
+}
+
 /// The process of a thread; 0 if it cannot be seen.
 pub(super) fn process_of(thread: u32) -> u32 {
+    if let Some((process, found)) = LAST.get()
+        && found.elapsed() < REMEMBERED
+        && has_thread(process, thread)
+    {
+        return process;
+    }
     let status = read_start(format!("/proc/{thread}/status"));
     let process = status
         .and_then(|status| field(&status, "Tgid:", 10))
         .unwrap_or(0);
+    LAST.set((process != 0).then(|| (process as u32, Instant::now())));
     process as u32
+}
+
+fn has_thread(process: u32, thread: u32) -> bool {
+    // The main thread has the number of its process.
+    thread == process || Path::new(&format!("/proc/{process}/task/{thread}")).exists()
 }
 
 /// Whether a file stays open for writing that `thread` has closed. `opener`: the process that opened it. Another one has
@@ -30,8 +52,7 @@ pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino, serial: Ino) -> boo
     if opener == 0 {
         return false;
     }
-    // The main thread has the number of its process.
-    if thread == opener || Path::new(&format!("/proc/{opener}/task/{thread}")).exists() {
+    if has_thread(opener, thread) {
         return writes(opener, ino, serial);
     }
     process_of(thread) != 0
@@ -100,6 +121,15 @@ pub(super) fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
 mod tests {
     use super::*;
     use std::{fs::File, os::unix::fs::MetadataExt};
+
+    #[test]
+    fn each_thread_has_its_own_process() {
+        let (own, parent) = (std::process::id(), std::os::unix::process::parent_id());
+        let link = fs::read_link("/proc/thread-self").unwrap();
+        let thread = link.file_name().unwrap().to_str().unwrap().parse().unwrap();
+        let found = [thread, thread, own, parent, thread, u32::MAX, 0].map(process_of);
+        assert_eq!(found, [own, own, own, parent, own, 0, 0]);
+    }
 
     #[test]
     fn a_file_stays_open_until_its_opener_has_closed_all_descriptors_to_write() {
