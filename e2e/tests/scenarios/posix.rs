@@ -50,6 +50,29 @@ fn ino(path: &Path) -> u64 {
 }
 
 #[test]
+fn attributes_set_between_two_writers_stay_while_a_reader_has_the_file_open() {
+    for store in Store::all() {
+        let _local = store.mount();
+        let log = store.world.at("log");
+        let mut writer = File::create(&log).unwrap();
+        let reader = File::open(&log).unwrap();
+        writer.write_all(b"1").unwrap();
+        set(&log, "user.old", "1");
+        drop(writer);
+        await_closed(&log);
+        fs::set_permissions(&log, fs::Permissions::from_mode(0o600)).unwrap();
+        set(&log, "user.new", "2");
+        removexattr(&log, "user.old").unwrap();
+        append(&log, "2");
+        drop(reader);
+        store.assert_has("log", "12");
+        await_closed(&log);
+        assert_eq!(fs::metadata(&log).unwrap().mode() & 0o777, 0o600);
+        assert_eq!(xattrs(&log), ["user.new=2"]);
+    }
+}
+
+#[test]
 fn numbers_and_extended_attributes_stay_with_a_file() {
     for store in Store::all() {
         store.put("dir/found", b"1");

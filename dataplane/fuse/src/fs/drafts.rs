@@ -460,6 +460,13 @@ impl Drafts {
         Some((*ino, entry.content.clone()))
     }
 
+    /// The open drafts of what the masters know as `file`.
+    pub(super) fn of_file(&self, file: Ino) -> Vec<(Ino, Arc<Draft>)> {
+        let table = self.0.lock();
+        let drafts = table.open().filter(|(_, draft)| draft.ino() == file);
+        drafts.map(|(ino, draft)| (*ino, draft.clone())).collect()
+    }
+
     /// The number of the file with a name, and what is written there.
     pub(super) fn at(&self, dir: Ino, name: &Name) -> Option<(Ino, Arc<Draft>)> {
         let table = self.0.lock();

@@ -444,8 +444,23 @@ impl<B: Backing> Fs<B> {
         }
         let set = Op::SetAttr { ino: file, set };
         let none = || Failure::of(Code::Internal, "no attributes were returned");
-        let attr = self.namespace().apply(set).await?.ok_or_else(none)?;
+        let attr = self.change_attributes(file, set).await?.ok_or_else(none)?;
         Ok(Attr { ino, ..attr })
+    }
+
+    /// Has the masters change attributes of `file`. Readers may still have a draft of it open, which its name no longer leads
+    /// to. The next writer continues with that.
+    pub(super) async fn change_attributes(
+        &self,
+        file: Ino,
+        op: Op,
+    ) -> forebay_client::Result<Option<Attr>> {
+        let attr = self.namespace().apply(op.clone()).await?;
+        for (ino, draft) in self.drafts.of_file(file) {
+            draft.follow_attributes(&op);
+            self.record(ino).await;
+        }
+        Ok(attr)
     }
 
     /// The masters' number of what the kernel knows as `ino`.

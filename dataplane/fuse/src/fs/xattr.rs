@@ -68,7 +68,7 @@ impl<B: Backing> Fs<B> {
             changed
         } else {
             let ino = self.cluster_ino(ino).await?;
-            let set = self.namespace().apply(Op::SetXattr { ino, change });
+            let set = self.change_attributes(ino, Op::SetXattr { ino, change });
             set.await.map(drop)
         };
         match changed {

@@ -3,18 +3,44 @@
 use super::{Draft, State, now_ns};
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Error, Result};
-use forebay_types::{Ino, Op, SetAttr, XattrChange};
+use forebay_types::{Attr, Ino, Op, SetAttr, XattrChange};
 use futures::future::OptionFuture;
+
+fn apply(attr: &mut Attr, set: SetAttr) {
+    attr.mode = set.mode.unwrap_or(attr.mode);
+    attr.uid = set.uid.unwrap_or(attr.uid);
+    attr.gid = set.gid.unwrap_or(attr.gid);
+    attr.mtime_ns = set.mtime_ns.unwrap_or(attr.mtime_ns);
+    attr.atime_ns = set.atime_ns.unwrap_or(attr.atime_ns);
+}
+
+impl Draft {
+    /// Takes over a change of attributes that the masters have made, so that the next content does not undo it.
+    pub fn follow_attributes(&self, op: &Op) {
+        self.notice_writes();
+        let record = &mut self.state.lock().record;
+        match op {
+            Op::SetAttr { set, .. } => apply(&mut record.attr, *set),
+            Op::SetXattr { change, .. } => {
+                let change = XattrChange {
+                    must_exist: None,
+                    ..change.clone()
+                };
+                // It can fail only if another node has changed them, too.
+                let _ = record.xattrs.change(&change);
+                record.attr.has_xattrs = !record.xattrs.is_empty();
+            }
+            _ => return,
+        }
+        record.attr.ctime_ns = now_ns();
+    }
+}
 
 impl Vfs {
     /// Changes the attributes of a file that is written.
     pub async fn set_attr(&self, draft: &Draft, set: SetAttr) -> Result<()> {
         let change = |DraftRecord { attr, .. }: &mut DraftRecord| {
-            attr.mode = set.mode.unwrap_or(attr.mode);
-            attr.uid = set.uid.unwrap_or(attr.uid);
-            attr.gid = set.gid.unwrap_or(attr.gid);
-            attr.mtime_ns = set.mtime_ns.unwrap_or(attr.mtime_ns);
-            attr.atime_ns = set.atime_ns.unwrap_or(attr.atime_ns);
+            apply(attr, set);
             Ok(Op::SetAttr { ino: attr.ino, set })
         };
         // Otherwise an earlier write would overwrite the new mtime.

@@ -66,6 +66,24 @@ fn another_node_reads_a_file_from_its_holder_also_across_a_restart() {
 }
 
 #[test]
+fn an_exclusive_create_excludes_other_nodes_once_the_file_is_closed() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    let (mut first, mut second) = (Program::start(&here), Program::start(&there));
+    second.run("assert not os.path.exists('closed')");
+    first.run("open('closed', 'x').close()");
+    second.send("open('closed', 'x')");
+    assert_eq!(second.answer().as_deref(), Some("EEXIST"));
+
+    first.run("file = open('open', 'xb', 0)");
+    second.run("file = open('open', 'xb', 0)");
+    first.run("file.close()");
+    second.send("file.close()");
+    assert_eq!(second.answer().as_deref(), Some("ESTALE"));
+}
+
+#[test]
 fn two_nodes_that_write_one_file_lose_neither_version() {
     let node = Node::in_cluster(1, 2);
     let [here, there] = volumes(&node);
