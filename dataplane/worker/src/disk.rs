@@ -7,7 +7,8 @@
 //! runtime are those that read the requests of the kernel: one of the two may run a disk call.
 //!
 //! A call that finds no seat waits for one. On two busy cores that is common, and to hand such calls
-//! to the pool took a tenth of the time for loading small files.
+//! to the pool took a tenth of the time for loading small files. Only large writes do not wait,
+//! because they would leave a core idle.
 
 use std::{
     future::pending,
@@ -32,6 +33,8 @@ const SLOW: Duration = Duration::from_millis(50);
 const PENALTY: u32 = 4;
 /// … but not longer than this.
 const MAX_PENALTY: Duration = Duration::from_secs(5);
+/// A write of this many bytes takes longer than waking another thread.
+const LARGE_WRITE: usize = 64 << 10;
 
 /// Runs disk calls. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -76,7 +79,16 @@ impl Disk {
 
     /// Runs `call` inline if that is safe.
     pub async fn run<T: Send + 'static>(&self, call: impl FnOnce() -> T + Send + 'static) -> T {
-        if let Some(_seat) = self.seat().await {
+        self.write(0, call).await
+    }
+
+    /// The same for a call that writes `bytes`.
+    pub async fn write<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        call: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if let Some(_seat) = self.seat(bytes < LARGE_WRITE).await {
             return self.inline.time(call);
         }
         // Not timed: many threads on few cores make each other slow, and would never let the disk count as quick again.
@@ -111,13 +123,13 @@ impl Disk {
     }
 
     /// `None`: the call has to go to the pool.
-    async fn seat(&self) -> Option<Seat<'_>> {
+    async fn seat(&self, may_wait: bool) -> Option<Seat<'_>> {
         let inline = &*self.inline;
         if inline.now() < inline.slow_until.load(Ordering::Relaxed) {
             return None;
         }
         let seat = inline.try_seat();
-        if seat.is_some() || !inline.can_wait {
+        if seat.is_some() || !may_wait || !inline.can_wait {
             return seat;
         }
         let ended = inline.ended.load(Ordering::Relaxed);
@@ -219,6 +231,15 @@ mod tests {
         assert!(there == here || disk.inline.epoch.elapsed() >= SLOW);
         let _stalled = disk.inline.try_seat().unwrap();
         assert_ne!(runtime.block_on(call()), here);
+    }
+
+    #[test]
+    fn a_large_write_does_not_wait_for_a_seat() {
+        let (runtime, disk) = two_threads();
+        let _taken = disk.inline.try_seat().unwrap();
+        let there = runtime.block_on(disk.write(LARGE_WRITE, || thread::current().id()));
+        assert_ne!(there, thread::current().id());
+        assert_eq!(disk.inline.slow_until.load(Ordering::Relaxed), 0);
     }
 
     #[test]

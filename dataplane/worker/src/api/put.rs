@@ -26,7 +26,10 @@ pub(super) async fn put(engine: &Engine, mut pieces: Streaming<PutRequest>) -> R
     let content = Arc::new(engine.create_draft(to.mount).await?);
     loop {
         let mut draft = content.clone();
-        let written = engine.disk.run(move || draft.write_all(&piece.data)).await;
+        let written = engine
+            .disk
+            .write(piece.data.len(), move || draft.write_all(&piece.data))
+            .await;
         written.map_err(|error| {
             Error::new(
                 Code::NoSpace,

@@ -353,7 +353,7 @@ impl Filler {
         piece: Bytes,
     ) -> std::result::Result<PageWriter, forebay_cache::Error> {
         self.disk
-            .run(move || writer.write(&piece).map(|()| writer))
+            .write(piece.len(), move || writer.write(&piece).map(|()| writer))
             .await
     }
 }

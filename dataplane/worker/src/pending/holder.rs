@@ -185,7 +185,7 @@ impl Engine {
                 Some(Part::Data(_)) if sum.size > room => return Err(refused("it is too large")),
                 Some(Part::Data(bytes)) => {
                     let content = content.clone();
-                    let written = self.disk.run(move || {
+                    let written = self.disk.write(bytes.len(), move || {
                         content.write_all_at(&bytes, sum.size)?;
                         Ok(digest::extend(sum, &bytes))
                     });
