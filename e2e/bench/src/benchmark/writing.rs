@@ -92,6 +92,11 @@ fn on_disk(
         let mut figures = [[0.0; 3]; 2];
         for (side, figures) in sides.into_iter().zip(&mut figures) {
             let file = side.join("large");
+            // A virtual machine gives free memory back to its host within seconds, and writes to such memory four times as
+            // slowly. So each side gets what was just freed.
+            let ballast = native.join("ballast");
+            op::write_large(&ballast, scale.large)?;
+            fs::remove_file(&ballast)?;
             figures[0] = op::write_large(&file, scale.large)?;
             // First, because it could join the passthrough of the other if the kernel reported that close late.
             figures[2] = op::random_writes(&file, true, scale.random)?;
