@@ -43,6 +43,7 @@ pub struct Upload {
 
 /// A request to keep a file until its under store has it.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags of a message")]
 pub struct Keep {
     pub record: DraftRecord,
     /// It must survive a power cut.
@@ -51,6 +52,11 @@ pub struct Keep {
     pub is_modified: bool,
     /// It takes the place of the kept content that it was copied from. That can be kept again while its owner has it open.
     pub is_snapshot: bool,
+    /// A program may map the content and sync it unnoticed, which only mounts with one copy allow. A snapshot does not take
+    /// the place of such a content, but only announces an upload.
+    pub is_guard: bool,
+    /// The under store has everything that was noticed of a guarded content, so it does not count as dirty.
+    pub is_clean: bool,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
     pub since_ns: i64,
 }

@@ -418,11 +418,17 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        let call = Call::Keep(LocalKeep {
+        let call = if keep.is_guard {
+            Call::Guard
+        } else {
+            Call::Keep
+        };
+        let call = call(LocalKeep {
             file: Some(keep.record.into()),
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
             is_snapshot: keep.is_snapshot,
+            is_clean: keep.is_clean,
             since_ns: keep.since_ns,
         });
         Ok(self.call_again(call, Some(&content)).await?.0.is_kept)

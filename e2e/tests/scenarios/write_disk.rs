@@ -2,6 +2,10 @@
 
 use crate::{
     editing::refusal,
+    node::{
+        guard::mapping,
+        in_place::{content, run_without},
+    },
     store::Store,
     world::assert_same,
     writing::{BACK, THROUGH, noise},
@@ -175,6 +179,30 @@ fn what_was_synced_survives_a_power_cut() {
         store.keys(),
         ["_SUCCESS", "closed", "model", "open", "replaced"]
     );
+}
+
+#[test]
+fn what_a_mapping_has_synced_survives_a_power_cut() {
+    let [store, _] = Store::both(BACK);
+    let (world, dir) = (&store.world, store.world.dir.path());
+    let [image, after] = ["image", "after"].map(|name| dir.join(name));
+    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("cache")) else {
+        return;
+    };
+    store.put("file", &content(""));
+    let mut local = world.local("256MiB", &BACK);
+    let mut program = mapping(&world.mount_point());
+    // Only one page: the rest of the file must be on the disk already.
+    let sync = "m[:2] = b'ab'; m.flush(0, 4096)";
+    std::mem::forget(run_without(&local.process, &mut program, sync));
+    run(Command::new("cp").args([&image, &after])).unwrap();
+    local.process.kill();
+    program.end();
+    drop((local, disk));
+
+    let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
+    let _local = world.local("256MiB", &BACK);
+    store.assert_has("file", content("ab"));
 }
 
 #[test]

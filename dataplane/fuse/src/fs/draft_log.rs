@@ -164,7 +164,7 @@ impl DraftLog {
                 .map(|fd| fd.map(File::from))
         };
         let content = open(Role::Current)?.ok_or(io::ErrorKind::NotFound)?;
-        let (kept_ns, is_durable) = (row.kept_ns, row.durable);
+        let (kept_ns, is_durable, is_guarded) = (row.kept_ns, row.durable, row.guarded);
         let passthrough = row
             .backing
             .map(|number| with_backing(adopt(number), row.mappable));
@@ -185,7 +185,7 @@ impl DraftLog {
             Draft::resume(record, content, changes)
         };
         if let Some(passthrough) = passthrough {
-            draft.resume_passthrough(passthrough);
+            draft.resume_passthrough(passthrough, is_guarded);
         }
         draft.set_closed(counts.pending && counts.writers <= 1);
         let mut rows = self.rows.lock();
@@ -295,8 +295,9 @@ impl DraftLog {
         let (mut counts, kept) = (drafts.counts(ino), draft.as_ref()?.kept());
         counts.writers = counts.writers.saturating_sub(closes.into());
         let row = DraftRow {
-            kept_ns: draft?.kept_ns(),
-            durable: kept.is_some_and(|(_, is_durable)| is_durable),
+            kept_ns: kept.as_ref().map(|(.., since_ns)| *since_ns),
+            durable: kept.is_some_and(|(_, is_durable, _)| is_durable),
+            guarded: draft?.is_guarded(),
             ..encode(ino, counts, record?, passthrough.as_ref())
         };
         rows.put(ino, row.encode_length_delimited_to_vec());

@@ -26,9 +26,9 @@ pub(crate) fn needs_host(flags: OFlags) -> bool {
     flags.intersects(OFlags::SYNC | OFlags::DIRECT)
 }
 
-/// Whether an open changes a file in place, and cannot map it: the kernel would not report `msync`.
+/// Whether an open changes a file in place.
 fn may_begin(flags: OFlags) -> bool {
-    flags & OFlags::ACCMODE == OFlags::WRONLY
+    flags.intersects(OFlags::ACCMODE)
         && !flags.intersects(OFlags::APPEND | OFlags::TRUNC)
         && !needs_host(flags)
 }
@@ -45,36 +45,70 @@ impl<B: Backing> Fs<B> {
     /// The backing file of an open that is counted already, if it is in passthrough.
     pub(super) async fn backing_of(
         &self,
-        (ino, draft): (Ino, &Draft),
+        (ino, draft): (Ino, &Arc<Draft>),
         flags: OFlags,
         register: impl FnOnce(&File) -> io::Result<B>,
     ) -> Option<B> {
+        let can_map = flags & OFlags::ACCMODE == OFlags::RDWR;
         if may_begin(flags)
             && self.passthrough.load(Ordering::Relaxed)
             && self.drafts.if_opened(ino, 1, || ()).is_some()
             && draft.attr().size >= MIN_SIZE
             && !self.has_quota(draft).await
-            && self.vfs.prepare_passthrough(draft).await.is_ok()
         {
-            let register = |content: &File| {
-                // Its end must be detectable.
-                is_open_elsewhere(content)?;
-                Ok(with_backing(register(content)?, false))
-            };
-            if let Some(Err(error)) = self
-                .drafts
-                .if_opened(ino, 1, || draft.begin_passthrough(register))
+            let was_kept = draft.is_kept();
+            if let Err(error) = self
+                .begin_passthrough((ino, draft), can_map, register)
+                .await
             {
                 tracing::info!(%error, "a file is written without passthrough, which needs CAP_SYS_ADMIN, CAP_FOWNER and CAP_LEASE");
             }
+            if !was_kept
+                && draft.is_kept()
+                && draft.passthrough().is_none()
+                // Continues in a copy, because a content that the worker has dropped cannot be kept again.
+                && let Err(error) = self.vfs.store_kept(draft, self.record(ino)).await
+            {
+                tracing::debug!(%error, "a file keeps a guard that it does not need");
+            }
             self.vfs.stream(draft).await;
         }
-        let passthrough = draft.join_passthrough(flags & OFlags::ACCMODE == OFlags::RDWR)?;
+        if can_map && draft.passthrough().is_some() && !draft.is_guarded() {
+            // It has to join even without one.
+            self.guard(ino, draft).await;
+        }
+        let passthrough = draft.join_passthrough(can_map)?;
         if passthrough.is_mappable {
             self.set_pending(ino);
         }
         self.metrics.opens_passthrough.inc();
         passthrough.backing.downcast_ref().cloned()
+    }
+
+    /// Begins passthrough for the only open of a file, unless something is in the way. Fails if the kernel refuses.
+    async fn begin_passthrough(
+        &self,
+        (ino, draft): (Ino, &Arc<Draft>),
+        can_map: bool,
+        register: impl FnOnce(&File) -> io::Result<B>,
+    ) -> io::Result<()> {
+        // Its end must be detectable.
+        is_open_elsewhere(&draft.record().1)?;
+        if (can_map && !self.guard(ino, draft).await)
+            || self.vfs.prepare_passthrough(draft).await.is_err()
+        {
+            return Ok(());
+        }
+        let register = |content: &File| Ok(with_backing(register(content)?, false));
+        let begin = || draft.begin_passthrough(can_map, register);
+        self.drafts.if_opened(ino, 1, begin).unwrap_or(Ok(()))
+    }
+
+    /// Makes `msync` safe, which the kernel does not report in passthrough. Returns whether that is possible.
+    async fn guard(&self, ino: Ino, draft: &Arc<Draft>) -> bool {
+        // First, or the worker would take the file for an orphan if this process is killed.
+        self.record(ino).await;
+        self.vfs.guard(draft).await
     }
 
     /// Ends passthrough if the file is not mapped and the caller is `closing` all remaining opens. Returns whether it ended.
@@ -92,6 +126,14 @@ impl<B: Backing> Fs<B> {
         // Before the backing file is closed: a successor must not name that.
         self.record(ino).await;
         true
+    }
+
+    /// The same for a file whose descriptors were closed earlier. Keeps what a mapping has written since.
+    pub(super) async fn end_mapped(&self, ino: Ino, draft: &Draft, closing: u64) {
+        if self.end_passthrough(ino, closing).await {
+            // A conflict was logged before.
+            let _ = self.vfs.keep_changes(draft, false).await;
+        }
     }
 }
 

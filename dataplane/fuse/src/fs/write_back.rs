@@ -267,13 +267,14 @@ impl<B: Backing> Fs<B> {
         let Some(draft) = self.drafts.get(ino) else {
             return Ok(());
         };
-        if self.end_passthrough(ino, 0).await {
-            // What a mapping has written last. A conflict was logged before.
-            let _ = self.vfs.keep_changes(&draft, false).await;
-        }
+        self.end_mapped(ino, &draft, 0).await;
         let now = SystemTime::now();
         let is_recent = |since| (time_ns(now - OPEN_REST)..=time_ns(now)).contains(&since);
         let is_closed = draft.is_closed();
+        // A closed file is stored at once, although a mapping may go on writing.
+        if !is_closed || draft.kept().is_some_and(|(.., since)| !is_recent(since)) {
+            self.vfs.follow_guarded(&draft).await?;
+        }
         if !is_closed && draft.kept_ns().is_none_or(is_recent) {
             return Ok(());
         }

@@ -202,6 +202,8 @@ impl<B: Backing> Fs<B> {
         };
         let draft = content.get_or_try_init(edit).await?;
         if truncates && !is_first {
+            // If possible, so that it begins anew in another content.
+            self.end_mapped(ino, draft, 1).await;
             self.resize_draft(ino, draft, 0).await?;
         }
         Ok((opening, draft.clone(), is_first))
@@ -340,7 +342,9 @@ impl<B: Backing> Fs<B> {
         if self.drafts.done(request).is_some() {
             return;
         }
-        let ends_passthrough = self.end_passthrough(ino, 1).await;
+        // A guarded file is pending, so its passthrough ends within a second. A program that opens it again before finds it ready.
+        let is_guarded = self.drafts.get(ino).is_some_and(|draft| draft.is_guarded());
+        let ends_passthrough = !is_guarded && self.end_passthrough(ino, 1).await;
         let Counts {
             writers, pending, ..
         } = self.drafts.counts(ino);

@@ -90,7 +90,8 @@ impl Vfs {
         if let Some(op) = op {
             self.namespace().apply(op).await?;
             change_now(&mut draft.state.lock())?;
-        } else if draft.is_at_rest() {
+        }
+        if draft.is_at_rest() {
             self.keep_draft(draft, false).await;
         }
         Ok(())

@@ -1,11 +1,12 @@
 //! Keeps drafts on this node while the under store does not have them.
 
-use super::{Draft, Kept, Place, State, now_ns};
+use super::{Draft, Kept, Place, State, now_ns, sync};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Keep, KeptDraft, Result};
 use forebay_types::{Code, Ino, Name};
 use std::{fmt, fs::File, sync::Arc};
+use tokio::sync::MutexGuard;
 
 impl Vfs {
     /// The files that the cache has kept since an earlier process ended. Each has to be stored.
@@ -68,6 +69,10 @@ impl Vfs {
     /// Has the cache keep what was written, if the mount has `write=back`. With `is_durable`, it survives a power cut.
     /// `false`: [`Vfs::write_through`] has to follow.
     pub async fn keep_changes(&self, draft: &Draft, is_durable: bool) -> Result<bool> {
+        if is_durable && draft.is_guarded() {
+            // Also what a mapping has written and nobody has noticed yet.
+            sync(draft.content()).await?;
+        }
         if draft.is_changed() && !draft.is_scratch() && self.keep_draft(draft, is_durable).await {
             return draft.check().map(|()| true);
         }
@@ -83,31 +88,51 @@ impl Vfs {
 
     /// Has the cache keep the file as it is now. Returns `false` if the under store has to have it instead.
     pub(super) async fn keep_draft(&self, draft: &Draft, is_durable: bool) -> bool {
-        let _alone = draft.keeping.lock().await;
+        let keeping = draft.keeping.lock().await;
+        self.keep_as(draft, is_durable, draft.is_guarded(), &keeping)
+            .await
+    }
+
+    /// The same. With `is_guard`, it is kept even if the under store has it.
+    pub(super) async fn keep_as(
+        &self,
+        draft: &Draft,
+        is_durable: bool,
+        is_guard: bool,
+        _keeping: &MutexGuard<'_, ()>,
+    ) -> bool {
+        let dirty_ns = draft.kept_ns();
         let State {
             content,
             record,
             kept,
             changes,
+            stored_changes,
             ..
         } = draft.state.lock().clone();
+        let is_clean = changes == stored_changes;
         // What replaces a record that survives a power cut has to survive it, too.
         let was_durable = kept.as_ref().is_some_and(|kept| kept.is_durable);
         let unmodified = kept
             .as_ref()
             .filter(|kept| kept.changes == changes && Arc::ptr_eq(&kept.content, &content));
-        let is_same = unmodified.is_some_and(|kept| kept.record == record);
-        if !draft.is_changed() || (is_same && (was_durable || !is_durable)) {
+        let is_same = unmodified.is_some_and(|kept| {
+            (&kept.record, kept.is_guard, kept.is_clean) == (&record, is_guard, is_clean)
+        });
+        let is_needed = record.place.is_some() && (is_guard || !is_clean);
+        if !is_needed || (is_same && (was_durable || !is_durable)) {
             return true;
         }
         let is_durable = is_durable || was_durable;
-        let since_ns = kept.as_ref().map_or_else(now_ns, |kept| kept.since_ns);
+        let since_ns = dirty_ns.unwrap_or_else(now_ns);
         let keep = Keep {
             since_ns,
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
             is_snapshot: false,
+            is_guard,
+            is_clean,
         };
         if !self.try_keep(&content, keep).await {
             return false;
@@ -115,13 +140,18 @@ impl Vfs {
         {
             let mut state = draft.state.lock();
             // An upload may have ended meanwhile.
-            let since_ns = state.kept.as_ref().map_or(since_ns, |kept| kept.since_ns);
+            let since_ns = state
+                .kept
+                .as_ref()
+                .map_or(since_ns, |kept| kept.since_ns.max(since_ns));
             state.kept = Some(Kept {
                 content: content.clone(),
                 record,
                 is_durable,
                 changes,
                 since_ns,
+                is_guard,
+                is_clean,
             });
         }
         if let Some(old) = kept.filter(|old| !Arc::ptr_eq(&old.content, &content)) {
@@ -148,9 +178,14 @@ impl Vfs {
         }
     }
 
-    /// Ends what [`Vfs::keep_changes`] has begun if the under store has what the cache keeps, or nobody wants it.
+    /// Ends what [`Vfs::keep_changes`] has begun if the under store has what the cache keeps, or nobody wants it. A
+    /// guard stays, and learns what the under store has.
     pub(super) async fn forget_kept(&self, draft: &Draft) {
-        let _alone = draft.keeping.lock().await;
+        let keeping = draft.keeping.lock().await;
+        if draft.is_guarded() && draft.place().is_some() {
+            self.keep_as(draft, true, true, &keeping).await;
+            return;
+        }
         let kept = {
             let mut state = draft.state.lock();
             let (stored, is_removed) = (state.stored_changes, state.record.place.is_none());

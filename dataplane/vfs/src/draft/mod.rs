@@ -5,6 +5,7 @@
 
 mod attributes;
 mod content;
+mod guard;
 mod keep;
 mod links;
 mod names;
@@ -33,6 +34,9 @@ use std::{
 };
 use streaming::Streaming;
 use tokio::sync::{Mutex, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+
+/// The magic number of the file system.
+const EXT4: FsWord = 0xef53;
 
 /// A name in a directory.
 pub type Place = (Ino, Name);
@@ -94,6 +98,10 @@ struct Kept {
     changes: u64,
     /// When the under store started to lack something that was acknowledged.
     since_ns: i64,
+    /// Programs may map it; see [`guard`].
+    is_guard: bool,
+    /// The worker knows that the under store has it.
+    is_clean: bool,
 }
 
 impl Draft {
@@ -166,22 +174,25 @@ impl Draft {
             is_durable,
             changes: 1,
             since_ns,
+            is_guard: false,
+            is_clean: false,
         });
         draft
     }
 
-    /// The content that the cache keeps, and whether it survives a power cut.
-    pub fn kept(&self) -> Option<(Arc<File>, bool)> {
+    /// The content that the cache keeps, whether it survives a power cut, and since when.
+    pub fn kept(&self) -> Option<(Arc<File>, bool, i64)> {
         let state = self.state.lock();
         state
             .kept
             .as_ref()
-            .map(|kept| (kept.content.clone(), kept.is_durable))
+            .map(|kept| (kept.content.clone(), kept.is_durable, kept.since_ns))
     }
 
     /// Since when the under store has lacked something that the cache keeps, nanoseconds since the Unix epoch.
     pub fn kept_ns(&self) -> Option<i64> {
-        Some(self.state.lock().kept.as_ref()?.since_ns)
+        let state = self.state.lock();
+        Some(state.kept.as_ref()?.since_ns).filter(|_| !state.is_only_guarded())
     }
 
     /// Whether the cache keeps the file, and no program is in the middle of changing it.
@@ -464,12 +475,11 @@ impl Vfs {
     }
 }
 
-/// Writes in pieces of 64 KiB. The page cache makes each write one folio, and ext4 of Linux 6.16 and later visits all its
-/// blocks for every later write into it: 18 µs instead of 4 for a folio of 1 MiB.
+/// Writes in pieces of 256 KiB. The page cache makes each write one folio, and ext4 of Linux 6.16 and later visits all its
+/// blocks for every later write into it: 18 µs instead of 4 for a folio of 1 MiB. Pieces of 64 KiB take a fifth longer.
 fn write_at(content: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
-    const PIECE: usize = 64 << 10;
-    const EXT4: FsWord = 0xef53;
-    if bytes.len() >= 4 * PIECE && fstatfs(content).is_ok_and(|disk| disk.f_type == EXT4) {
+    const PIECE: usize = 256 << 10;
+    if bytes.len() >= PIECE && fstatfs(content).is_ok_and(|disk| disk.f_type == EXT4) {
         // Otherwise ext4 reserves each block by itself, which takes a fifth of the time. The write reports any error.
         let _ = fallocate(
             content,
@@ -482,6 +492,15 @@ fn write_at(content: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
     pieces.try_for_each(|(number, piece)| {
         content.write_all_at(piece, offset.saturating_add((number * PIECE) as u64))
     })
+}
+
+/// Waits until the disk has a content.
+async fn sync(content: Arc<File>) -> Result<()> {
+    let synced = tokio::task::spawn_blocking(move || content.sync_all()).await;
+    let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
+    synced
+        .map_err(stopped)?
+        .map_err(|error| failed("sync", &error))
 }
 
 fn invalid(error: NameError) -> Error {

@@ -3,7 +3,7 @@
 //! Such a draft keeps its content for as long as the kernel has it, so what is stored meanwhile is a snapshot. Writes are
 //! noticed afterwards: this process sets the time of the content to [`NOTICED`], and any write changes that.
 
-use super::{Draft, State, now_ns};
+use super::{Draft, State, now_ns, sync};
 use crate::vfs::Vfs;
 use forebay_client::{Error, Keep, Result};
 use forebay_types::Code;
@@ -27,7 +27,8 @@ pub struct Passthrough {
     pub number: u32,
     /// … which is valid as long as this lives.
     pub backing: Arc<dyn Any + Send + Sync>,
-    /// A program may have mapped it for writing. Such writes do not always change the time, so it always counts as changed.
+    /// A program may have mapped it for writing. Such writes do not always change the time, so it always counts as changed,
+    /// unless it has a [guard](super::guard).
     pub is_mappable: bool,
 }
 
@@ -49,7 +50,8 @@ impl State {
             let _ = self.content.set_modified(NOTICED);
             (self.record.attr.mtime_ns, self.record.attr.ctime_ns) = (time_ns, time_ns);
         }
-        self.changes += u64::from(written.is_some() || passthrough.is_mappable);
+        let may_be_unseen = passthrough.is_mappable && !self.is_guarded();
+        self.changes += u64::from(written.is_some() || may_be_unseen);
     }
 }
 
@@ -65,16 +67,18 @@ impl Draft {
     }
 
     /// Gives the content to the kernel with `register`, unless the cache has it or it is being stored. Nothing else may have
-    /// the draft open.
+    /// the draft open. `can_map`: it is opened for reading and writing, which needs a guard.
     pub fn begin_passthrough(
         &self,
+        can_map: bool,
         register: impl FnOnce(&File) -> io::Result<Passthrough>,
     ) -> io::Result<()> {
-        let Ok(_alone) = self.turn.try_lock() else {
+        let (Ok(_alone), keeping) = (self.turn.try_lock(), self.keeping.try_lock()) else {
             return Ok(());
         };
         let mut state = self.state.lock();
-        if state.record.adopted || state.passthrough.is_some() {
+        let lacks_guard = can_map && !(keeping.is_ok() && state.has_guard());
+        if state.record.adopted || state.passthrough.is_some() || lacks_guard {
             return Ok(());
         }
         state.content.set_modified(NOTICED)?;
@@ -85,8 +89,11 @@ impl Draft {
     }
 
     /// Continues with the passthrough of a predecessor.
-    pub fn resume_passthrough(&self, passthrough: Passthrough) {
+    pub fn resume_passthrough(&self, passthrough: Passthrough, is_guarded: bool) {
         let mut state = self.state.lock();
+        if let Some(kept) = &mut state.kept {
+            kept.is_guard = is_guarded;
+        }
         (state.passthrough, state.has_had_passthrough) = (Some(passthrough), true);
     }
 
@@ -111,6 +118,8 @@ impl Draft {
             return None;
         }
         state.notice_writes();
+        // A page fault may have changed the time just before a write was noticed, and made its own write much later.
+        state.changes += u64::from(state.is_guarded() && state.changes > 0);
         state.passthrough.take()
     }
 
@@ -139,7 +148,9 @@ impl Vfs {
         let preserved = tokio::spawn(async move {
             {
                 let keeping = draft.keeping.lock().await;
-                if draft.is_safe() {
+                if draft.is_guarded() {
+                    draft.notice_writes();
+                } else if draft.is_safe() {
                     vfs.snapshot(&draft, &keeping).await?;
                 }
             }
@@ -152,7 +163,8 @@ impl Vfs {
         preserved.await.map_err(stopped)?
     }
 
-    /// Copies the content. If the cache keeps that, it keeps the copy from now on, provided that it has room.
+    /// Copies the content. If the cache keeps that, it keeps the copy from now on, provided that it has room and the
+    /// content has no guard.
     ///
     /// Programs may write meanwhile, but an `fsync` waits. So the copy is a state that a disk could have after a crash.
     pub(super) async fn snapshot(
@@ -160,7 +172,11 @@ impl Vfs {
         draft: &Draft,
         _keeping: &MutexGuard<'_, ()>,
     ) -> Result<Arc<File>> {
-        let content = draft.content();
+        let (content, is_guard) = (draft.content(), draft.is_guarded());
+        if is_guard {
+            // From now on, each write of a mapping is noticed.
+            sync(content.clone()).await?;
+        }
         let snapshot = Arc::new(self.copy_of(draft, &content).await?);
         let kept = draft.state.lock().kept.clone();
         if let Some(kept) = kept.filter(|kept| Arc::ptr_eq(&kept.content, &content)) {
@@ -169,9 +185,12 @@ impl Vfs {
                 is_durable: kept.is_durable,
                 is_modified: true,
                 is_snapshot: true,
+                is_guard,
+                is_clean: false,
                 since_ns: kept.since_ns,
             };
             if self.try_keep(&snapshot, keep).await
+                && !is_guard
                 && let Some(kept) = &mut draft.state.lock().kept
             {
                 kept.content = snapshot.clone();

@@ -1,9 +1,9 @@
 //! Publishes and syncs files of scratch mounts. The worker of this node keeps the very file that was written, and the
 //! masters detect conflicts.
 
-use super::{Draft, failed};
+use super::{Draft, failed, sync};
 use crate::vfs::Vfs;
-use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_client::{DraftRecord, Result, Upload};
 use forebay_types::{Code, FileRef, Fingerprint, Ino, PAGE_SIZE};
 use std::{
     fs::File,
@@ -105,11 +105,7 @@ impl Vfs {
         let worker = self.writer()?;
         let opened = worker.open(file).await?;
         worker.release(opened.lease);
-        let synced = tokio::task::spawn_blocking(move || opened.file.sync_all()).await;
-        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
-        synced
-            .map_err(stopped)?
-            .map_err(|error| failed("sync", &error))
+        sync(opened.file).await
     }
 }
 

@@ -145,7 +145,8 @@ impl Connection {
             Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
             Some(Call::Retract(from)) => self.retract(from, passed).await,
-            Some(Call::Keep(keep)) => self.keep(keep, passed).await,
+            Some(Call::Keep(keep)) => self.keep(keep, false, passed).await,
+            Some(Call::Guard(keep)) => self.keep(keep, true, passed).await,
             Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::MakeRoom(bytes)) => self.make_room(bytes, passed).await,
             Some(Call::Adopt(file)) => self.adopt(file, passed).await,
@@ -221,12 +222,18 @@ impl Connection {
         Ok((LocalResponse::default(), None))
     }
 
-    async fn keep(&self, keep: LocalKeep, passed: Option<OwnedFd>) -> Result<Answer> {
+    async fn keep(
+        &self,
+        keep: LocalKeep,
+        is_guard: bool,
+        passed: Option<OwnedFd>,
+    ) -> Result<Answer> {
         let LocalKeep {
             file,
             is_durable,
             is_modified,
             is_snapshot,
+            is_clean,
             since_ns,
         } = keep;
         let record = file
@@ -241,6 +248,8 @@ impl Connection {
                     is_durable,
                     is_modified,
                     is_snapshot,
+                    is_guard,
+                    is_clean,
                     since_ns,
                 },
             )

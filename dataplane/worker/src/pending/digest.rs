@@ -90,6 +90,24 @@ impl Engine {
         Ok([earlier, attempted])
     }
 
+    /// Adds a snapshot that is about to be uploaded to the record of the guarded content that it was copied from.
+    pub(super) async fn note_attempt(
+        &self,
+        snapshot: &Arc<File>,
+        record: &DraftRecord,
+    ) -> Result<bool> {
+        let digest = self.digest(snapshot).await?;
+        let versions = self.versions(super::id_of(snapshot)?, record.mount, &record.key);
+        let Some(mut guarded) = versions.into_iter().max_by_key(|entry| entry.row.number) else {
+            return Ok(false);
+        };
+        let Some(content) = self.open_pending(&guarded).await? else {
+            return Ok(false);
+        };
+        remember(&mut guarded.row.attempted, [digest]);
+        self.put_pending(&content, &guarded.row, false).await
+    }
+
     /// The version of an object, if that has an earlier content of this file.
     pub(crate) async fn find_earlier(
         &self,

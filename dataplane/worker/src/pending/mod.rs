@@ -81,6 +81,9 @@ impl Engine {
 
     /// Keeps a file until [`Engine::forget_draft`]. `false`: its under store has to have it now.
     pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
+        if keep.is_guard && keep.is_snapshot {
+            return self.note_attempt(&content, &keep.record).await;
+        }
         let snapshot = keep.is_snapshot.then(|| id_of(&content)).transpose()?;
         let is_kept = self.keep_replicated(content, keep).await?;
         if is_kept && let Some(snapshot) = snapshot {
@@ -93,7 +96,21 @@ impl Engine {
         let (mount, id) = (keep.record.mount, id_of(&content)?);
         let mounted = self.written(mount).await?;
         let spec = mounted.spec();
-        if !spec.writes_back() || spec.is_isolated() || self.pending.lock().is_draining {
+        let before = self
+            .pending
+            .lock()
+            .entries
+            .get(&id)
+            .map(|entry| entry.row.clone());
+        let is_replicated =
+            spec.copies() > 1 || before.as_ref().is_some_and(|row| !row.holders.is_empty());
+        let is_refused = !spec.writes_back()
+            || spec.is_isolated()
+            || (keep.is_guard && is_replicated)
+            || self.pending.lock().is_draining;
+        // A guard has to learn what the under store has, whatever has changed since it began.
+        let is_cleaned = keep.is_clean && before.as_ref().is_some_and(|row| row.holders.is_empty());
+        if is_refused && !is_cleaned {
             return Ok(false);
         }
         // Gets its credentials while the masters are reachable.
@@ -102,12 +119,6 @@ impl Engine {
         content
             .try_lock_shared()
             .map_err(|error| unreadable(&error.into()))?;
-        let before = self
-            .pending
-            .lock()
-            .entries
-            .get(&id)
-            .map(|entry| entry.row.clone());
         let Some(mut row) = before
             .clone()
             .or_else(|| self.new_row(mount, spec.copies()))
@@ -115,7 +126,7 @@ impl Engine {
             return Ok(false);
         };
         [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
-        row.since_ns = keep.since_ns;
+        (row.since_ns, row.is_clean) = (keep.since_ns, keep.is_clean);
         row.mount_path.clone_from(&spec.path);
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
@@ -125,7 +136,8 @@ impl Engine {
             table.next += 1;
         }
         self.note_extent(&content, &mut row).await?;
-        let is_modified = keep.is_modified || before.is_none();
+        // A guarded content may change at any time.
+        let is_modified = keep.is_modified || keep.is_guard || before.is_none();
         if is_modified && !row.holders.is_empty() {
             digest::remember(&mut row.earlier, row.digest.take());
         }

@@ -139,14 +139,20 @@ impl Table {
         self.recovered.truncate(MAX_RECOVERED);
     }
 
+    /// The entries that the under stores lack, as far as anybody knows.
+    fn unstored(&self) -> impl Iterator<Item = &Entry> {
+        let all = self.entries.values();
+        all.filter(|entry| !entry.row.is_clean || entry.is_orphan)
+    }
+
     pub(crate) fn total(&self) -> Option<DirtyFiles> {
-        DirtyFiles::total(self.entries.values().map(Entry::dirty))
+        DirtyFiles::total(self.unstored().map(Entry::dirty))
     }
 
     /// The dirty files of each mount, by directories that are as deep as their number allows.
     pub(crate) fn report(&self) -> BTreeMap<MountId, Vec<DirtyFiles>> {
         let mut mounts = BTreeMap::<_, Vec<_>>::new();
-        for entry in self.entries.values() {
+        for entry in self.unstored() {
             mounts.entry(entry.mount()).or_default().push(entry);
         }
         mounts

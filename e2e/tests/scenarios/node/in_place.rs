@@ -7,10 +7,10 @@ use crate::{
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 
-const SIZE: usize = 16 << 20;
+pub(super) const SIZE: usize = 16 << 20;
 
 /// The file with `start` at its beginning.
-fn content(start: &str) -> Vec<u8> {
+pub(crate) fn content(start: &str) -> Vec<u8> {
     let mut bytes = vec![b'.'; SIZE];
     bytes[..start.len()].copy_from_slice(start.as_bytes());
     bytes
@@ -23,18 +23,23 @@ fn editing(at: &Path, host: &Running) -> Program {
     await_closed(&at.join("file"));
     program.run("old = open('file', 'rb', 0); before = os.stat('file').st_mtime_ns");
     program.run("fd = os.open('file', os.O_WRONLY); os.write(fd, b'a')");
-    host.signal(Signal::STOP);
-    program.send("os.write(fd, b'b')");
-    let resume = Resume(host);
-    eventually("the write needs no FUSE host", PATIENCE, || {
-        program.try_answer().is_some_and(|answer| answer == "ok")
-    });
-    drop(resume);
+    run_without(host, &mut program, "os.write(fd, b'b')");
     program
 }
 
+/// Runs a line while the `host` is stopped. It stays so until the result is dropped.
+pub(crate) fn run_without<'a>(host: &'a Running, program: &mut Program, line: &str) -> Resume<'a> {
+    host.signal(Signal::STOP);
+    let resume = Resume(host);
+    program.send(line);
+    eventually(&format!("{line} needs no FUSE host"), PATIENCE, || {
+        program.try_answer().is_some_and(|answer| answer == "ok")
+    });
+    resume
+}
+
 /// Continues a stopped process, also after a failure.
-struct Resume<'a>(&'a Running);
+pub(crate) struct Resume<'a>(&'a Running);
 
 impl Drop for Resume<'_> {
     fn drop(&mut self) {

@@ -1,7 +1,8 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
 mod crash_matrix;
-mod in_place;
+pub(crate) mod guard;
+pub(crate) mod in_place;
 pub(crate) mod program;
 mod provisioned;
 mod replacement;
@@ -144,6 +145,18 @@ impl Node {
         secret: &str,
         write: &str,
     ) -> Result<(), forebay_client::Error> {
+        self.mount_with(path, prefix, secret, write, &[])
+    }
+
+    /// With further options.
+    fn mount_with(
+        &self,
+        path: &str,
+        prefix: &str,
+        secret: &str,
+        write: &str,
+        more: &[(&str, &str)],
+    ) -> Result<(), forebay_client::Error> {
         let named = [
             (
                 "AWS_ACCESS_KEY_ID",
@@ -161,8 +174,10 @@ impl Node {
             path: path.to_owned(),
             uri: format!("s3://{BUCKET}/{prefix}"),
             options: options
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                .into(),
+                .iter()
+                .chain(more)
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect(),
             sync: SyncPolicy::Never,
             credentials: None,
         };

@@ -111,7 +111,7 @@ impl Node {
         eventually("no worker has dirty files", RECOVERY, || self.is_clean());
     }
 
-    fn dirty(&self, path: &'static str) -> Option<DirtyFiles> {
+    pub(super) fn dirty(&self, path: &'static str) -> Option<DirtyFiles> {
         let request = DirtyRequest {
             path: path.into(),
             fresh: true,
