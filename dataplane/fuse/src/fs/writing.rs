@@ -202,7 +202,7 @@ impl<B: Backing> Fs<B> {
         };
         let draft = content.get_or_try_init(edit).await?;
         if truncates && !is_first {
-            // If possible, so that it begins anew in another content.
+            // Outside of passthrough, a truncation switches to a new file and needs no snapshot.
             self.end_mapped(ino, draft, 1).await;
             self.resize_draft(ino, draft, 0).await?;
         }
