@@ -2,7 +2,7 @@
 
 use crate::{
     fs::{Fs, MountRoot},
-    keeper::KeeperClient,
+    keeper::{KeeperClient, memory_file},
     kernel::{
         adapter::Adapter,
         backing::{BackingFile, Device},
@@ -75,7 +75,7 @@ impl FuseHost {
             let metrics = Metrics::register(registry);
             let mut fs = Fs::new(vfs, MountRoot::default(), config.passthrough, metrics);
             if config.writable {
-                fs = fs.writable();
+                fs = fs.writable(memory_file(None, "queue", "").await?)?;
             }
             fs.resume_write_back().await.context(
                 "cannot resume the files that the under store does not have; they stay in the cache, so start again",

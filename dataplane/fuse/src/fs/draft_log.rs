@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     inodes::Backing,
-    keeper::{CONTENT_PREFIX, KeeperClient},
+    keeper::{CONTENT_PREFIX, KeeperClient, memory_file},
     slot_file::SlotFile,
 };
 use forebay_client::DraftRecord;
@@ -16,7 +16,6 @@ use forebay_types::{Ino, Name};
 use forebay_vfs::{Draft, Passthrough, Place};
 use parking_lot::Mutex;
 use prost::Message;
-use rustix::fs::{MemfdFlags, memfd_create};
 use std::{collections::HashMap, fs::File, io, os::unix::fs::MetadataExt as _, sync::Arc};
 
 /// Bytes of a row: keys have up to 4 KiB.
@@ -93,15 +92,8 @@ impl DraftLog {
         volume: &str,
         adopt: impl Fn(u32) -> B,
     ) -> io::Result<(DraftLog, Drafts)> {
-        let name = format!("drafts/{volume}");
-        let file = if let Some(left) = keeper.get(&name)? {
-            left
-        } else {
-            let new = memfd_create("forebay-drafts", MemfdFlags::CLOEXEC)?;
-            keeper.put(&name, new.try_clone()?).await;
-            new
-        };
-        let (slots, rows) = SlotFile::open(File::from(file), 0, ROW)?;
+        let file = memory_file(Some(keeper), "drafts", volume).await?;
+        let (slots, rows) = SlotFile::open(file, 0, ROW)?;
         let log = DraftLog {
             keeper: keeper.clone(),
             volume: volume.to_owned(),

@@ -40,7 +40,7 @@ use drafts::{Drafts, is_draft};
 use flocks::Flocks;
 use forebay_client::{LocalFile, LocalWorker};
 use forebay_types::{Attr, Code, Ino, Name};
-use forebay_vfs::{Data, Leased, Listing, Located, Namespace, Source, Usage, Vfs};
+use forebay_vfs::{Data, Leased, Listing, Located, Namespace, Source, Usage, Vfs, WriteBehind};
 use ownership::Ownership;
 use parking_lot::RwLock;
 use quota::Ledgers;
@@ -69,6 +69,9 @@ pub struct Fs<B> {
     root: MountRoot,
     inodes: Inodes<B>,
     directories: Directories,
+    /// `None` in a read-only mount. Declared before the drafts, so that it is dropped first and their queued writes are
+    /// left to a successor.
+    write_behind: Option<WriteBehind>,
     drafts: Arc<Drafts>,
     /// What a successor of this process must know of them.
     draft_log: Option<DraftLog>,
@@ -77,8 +80,6 @@ pub struct Fs<B> {
     flocks: Flocks,
     serials: Serials,
     touched: Touched,
-    /// Whether programs can write.
-    writable: bool,
     ownership: RwLock<Ownership>,
     passthrough: AtomicBool,
     ledgers: Ledgers,
@@ -110,13 +111,13 @@ impl<B: Backing> Fs<B> {
             vfs,
             root,
             directories: Directories::default(),
+            write_behind: None,
             drafts: Arc::default(),
             draft_log: None,
             pending: Pending::default(),
             flocks: Flocks::default(),
             serials: Serials::default(),
             touched: Touched::default(),
-            writable: false,
             ownership: RwLock::default(),
             passthrough: AtomicBool::new(passthrough),
             ledgers: Ledgers::default(),
@@ -125,16 +126,18 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// The same, but programs can write.
-    #[must_use]
-    pub fn writable(self) -> Fs<B> {
-        Fs {
-            writable: true,
+    /// The same, but programs can write. Large writes wait in the memory file `queue`, which may hold those of a predecessor.
+    pub(crate) fn writable(self, queue: File) -> io::Result<Fs<B>> {
+        let drafts = self.drafts.all().into_iter();
+        let drafts: Vec<_> = drafts.map(|(_, draft)| draft).collect();
+        Ok(Fs {
+            write_behind: Some(WriteBehind::start(queue, &drafts)?),
             ..self
-        }
+        })
     }
 
-    /// The same, continuing with the `drafts` of a predecessor, for a successor that finds them in `log`.
+    /// The same, continuing with the `drafts` of a predecessor, for a successor that finds them in `log`. Precedes
+    /// [`Fs::writable`].
     #[must_use]
     pub(crate) fn with_drafts(self, (log, drafts): (DraftLog, Drafts)) -> Fs<B> {
         let fs = Fs {
@@ -149,7 +152,7 @@ impl<B: Backing> Fs<B> {
 
     /// Whether programs can write.
     pub fn is_writable(&self) -> bool {
-        self.writable
+        self.write_behind.is_some()
     }
 
     pub(crate) fn ownership(&self) -> Ownership {
@@ -211,7 +214,7 @@ impl<B: Backing> Fs<B> {
         if let Some(attr) = self.written(parent.value, &name, found.value, asked) {
             return Ok(now(attr));
         }
-        if self.writable && found.value.is_none() {
+        if self.is_writable() && found.value.is_none() {
             let link = self.link(parent.value, &name).await?;
             return Ok(Leased {
                 valid: link.valid.min(found.valid).min(parent.valid),
@@ -223,7 +226,7 @@ impl<B: Backing> Fs<B> {
             ..self.touched.show(attr)
         };
         let value = found.value.map(numbered);
-        if let Some(file) = value.as_ref().filter(|_| self.writable) {
+        if let Some(file) = value.as_ref().filter(|_| self.is_writable()) {
             self.flocks.looked_up(file);
         }
         Ok(Leased {
@@ -241,7 +244,7 @@ impl<B: Backing> Fs<B> {
         found: Option<Attr>,
         asked: Instant,
     ) -> Option<Attr> {
-        if !self.writable {
+        if !self.is_writable() {
             return None;
         }
         let (ino, content) = self.drafts.lookup(dir, name, found, asked)?;
@@ -352,7 +355,8 @@ impl<B: Backing> Fs<B> {
     /// Reads from an open file; cut at the end of the file.
     pub async fn read(&self, ino: Ino, range: Range<u64>) -> Result<Data> {
         if is_draft(ino) {
-            return self.read_draft(ino, range);
+            // Boxed, because it would enlarge the future of every read.
+            return Box::pin(self.read_draft(ino, range)).await;
         }
         let inode = match self.inodes.get(ino) {
             Some(inode) => inode,
@@ -424,7 +428,7 @@ impl<B: Backing> Fs<B> {
     async fn listing(&self, ino: Ino) -> Result<Arc<Listing>> {
         let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
         let listing = self.vfs.read_dir(ino).await?.value;
-        if self.writable {
+        if self.is_writable() {
             return Ok(self.drafts.complete(links::show(listing)));
         }
         Ok(listing)

@@ -34,7 +34,7 @@ impl<B: Backing> Fs<B> {
         // The kernel finds the listener of a socket by that number, so it must not change with each answer.
         let is_socket = attr.special == Some(Special::Socket);
         // Records of earlier versions have no number for a new file.
-        self.writable
+        self.is_writable()
             && !is_socket
             && attr.ino != Ino::ROOT
             && ![attr.ino, Ino(0)].contains(&attr.serial)

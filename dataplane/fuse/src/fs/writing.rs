@@ -222,9 +222,9 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Reads what is written to a file.
-    pub(super) fn read_draft(&self, ino: Ino, range: Range<u64>) -> Result<Data> {
+    pub(super) async fn read_draft(&self, ino: Ino, range: Range<u64>) -> Result<Data> {
         let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;
-        Ok(draft.read(range)?)
+        Ok(self.vfs.read_draft(&draft, range).await?)
     }
 
     /// Writes to an open file if nothing has to be waited for. [`Fs::finish_write`] has to follow.
@@ -234,6 +234,9 @@ impl<B: Backing> Fs<B> {
             .drafts
             .get(ino)
             .filter(|draft| self.try_charge(draft, end))?;
+        if self.write_behind.as_ref()?.try_queue(&draft, offset, bytes) {
+            return Some(Ok(()));
+        }
         let written = draft.try_write(offset, bytes)?;
         Some(written.map_err(Failure::from))
     }
@@ -272,6 +275,13 @@ impl<B: Backing> Fs<B> {
         let draft = self.drafts.get(ino)?;
         draft.notice_writes();
         draft.is_changed().then(|| draft.attr().serial)
+    }
+
+    /// Applies the writes to a file that were answered early, for a `close` that does not save it.
+    pub async fn apply_queued(&self, ino: Ino) -> Result<()> {
+        let draft = self.drafts.get(ino).ok_or_else(|| unknown(ino))?;
+        let applied = self.vfs.apply_queued(&draft).await;
+        applied.map_err(|error| Failure::from(error).of_saving())
     }
 
     /// Saves a write with `O_SYNC`, `O_DSYNC` or their flags of `pwritev2`. The kernel syncs only what it has written

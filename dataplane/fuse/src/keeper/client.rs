@@ -4,8 +4,10 @@ use super::protocol::{DROP, END, HOLD, KEEP, NOTIFY, exchange, list, request};
 use backon::BackoffBuilder;
 use forebay_client::{call::backoff, seqpacket::Socket};
 use parking_lot::Mutex;
+use rustix::fs::{MemfdFlags, memfd_create};
 use std::{
     collections::BTreeMap,
+    fs::File,
     io,
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     path::{Path, PathBuf},
@@ -193,12 +195,31 @@ impl KeeperClient {
     }
 }
 
+/// The memory file of a volume for a `purpose`: that of a predecessor, or else a new one, which the keeper gets.
+pub(crate) async fn memory_file(
+    keeper: Option<&KeeperClient>,
+    purpose: &str,
+    volume: &str,
+) -> io::Result<File> {
+    let name = format!("{purpose}/{volume}");
+    if let Some(keeper) = keeper
+        && let Some(left) = keeper.get(&name)?
+    {
+        return Ok(left.into());
+    }
+    let new = memfd_create(format!("forebay-{purpose}"), MemfdFlags::CLOEXEC)?;
+    if let Some(keeper) = keeper {
+        keeper.put(&name, new.try_clone()?).await;
+    }
+    Ok(new.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::keeper::{KeeperConfig, start};
     use forebay_service::Shutdown;
-    use std::{fs::File, os::unix::fs::MetadataExt};
+    use std::os::unix::fs::MetadataExt;
 
     #[tokio::test]
     async fn many_written_files_leave_places_for_mounts_and_are_still_replaced() {

@@ -534,7 +534,10 @@ impl Filesystem for Adapter {
         if let Some(serial) = self.fs.changed_serial(ino)
             && self.mounter.stays_open(opener(fh), req.pid(), ino, serial)
         {
-            return reply.ok();
+            let fs = self.fs.clone();
+            return self.serve(Op::Flush, req, async move {
+                answer(&fs, Op::Flush, fs.apply_queued(ino).await, reply);
+            });
         }
         self.save(req, ino, false, reply);
     }

@@ -10,6 +10,7 @@ use crate::{
     fs::{Fs, MountRoot, draft_log::DraftLog},
     host::{FuseHost, Link},
     inodes::handover_table::{HandoverTable, Row},
+    keeper::memory_file,
     kernel::{
         backing::{BackingFile, Device},
         takeover,
@@ -185,12 +186,15 @@ async fn prepare(node: &NodeContext, volume: &Volume) -> Result<Prepared, Status
     let mut fs = Fs::new(vfs, root, node.passthrough, node.metrics.clone());
     let device = Device::default();
     if volume.writable {
-        fs = fs.writable();
+        let internal = |error: io::Error| Status::internal(error.to_string());
+        let queue = memory_file(node.keeper.as_deref(), "queue", &volume.id).await;
+        let queue = queue.map_err(internal)?;
         if let Some(keeper) = &node.keeper {
             let adopt = |number| BackingFile::adopt(&device, number);
             let drafts = DraftLog::open(keeper, &volume.id, adopt).await;
-            fs = fs.with_drafts(drafts.map_err(|error| Status::internal(error.to_string()))?);
+            fs = fs.with_drafts(drafts.map_err(internal)?);
         }
+        fs = fs.writable(queue).map_err(internal)?;
     }
     Ok(Prepared {
         fs,

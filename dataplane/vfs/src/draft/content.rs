@@ -1,7 +1,7 @@
 //! Opens drafts, and changes their content.
 
 use super::{Change, Draft, failed, now_ns, write_at};
-use crate::vfs::Vfs;
+use crate::{data::Data, vfs::Vfs};
 use forebay_client::{Error, Result};
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -96,6 +96,15 @@ impl Vfs {
         pieces.buffer_unordered(PIECES).try_collect().await
     }
 
+    /// Reads; cut at the end of the file.
+    pub async fn read_draft(&self, draft: &Draft, range: Range<u64>) -> Result<Data> {
+        let end = range.end.min(draft.attr().size);
+        // Programs do not expect `ENOSPC` from a read.
+        let applied = self.apply_queued(draft).await;
+        applied.map_err(|error| Error::new(Code::Internal, error.message))?;
+        draft.read(range.start..end)
+    }
+
     /// Writes at an offset.
     pub async fn write(&self, draft: &Draft, offset: u64, bytes: &[u8]) -> Result<()> {
         let change = self.begin_change(draft).await?;
@@ -105,7 +114,7 @@ impl Vfs {
     }
 
     /// Makes a change that needs up to `bytes` of the disk. If that is full, cached files have to give way.
-    async fn with_room<F: Future<Output = Result<()>>>(
+    pub(super) async fn with_room<F: Future<Output = Result<()>>>(
         &self,
         content: &Arc<File>,
         bytes: u64,
@@ -137,7 +146,16 @@ impl Vfs {
             return self.empty(draft).await;
         }
         let change = self.begin_change(draft).await?;
-        let resized = change.content.set_len(size);
+        let resize = || {
+            let resized = change.content.set_len(size);
+            resized.map_err(|error| failed("resize", &error))
+        };
+        let resized = if size == 0 {
+            draft.empty_with(resize)
+        } else {
+            self.apply_queued(draft).await?;
+            resize()
+        };
         {
             let mut state = draft.state.lock();
             state.streaming.discarded(size);
@@ -146,7 +164,7 @@ impl Vfs {
             }
         }
         draft.changed();
-        resized.map_err(|error| failed("resize", &error))
+        resized
     }
 
     /// Allocates or zeroes a range, as `fallocate(2)` does. `Unsupported`: the mode moves bytes, or allocates space
@@ -163,6 +181,7 @@ impl Vfs {
             return Err(Error::new(Code::Unsupported, text));
         }
         let change = self.begin_change(draft).await?;
+        self.apply_queued(draft).await?;
         let size = draft.attr().size;
         let length = range.end - range.start;
         let allocate = || {
@@ -188,7 +207,10 @@ impl Vfs {
     async fn empty(&self, draft: &Draft) -> Result<()> {
         let content = self.writer()?.create_draft(draft.record().0.mount).await?;
         // The content may have been copied for an upload meanwhile. The copy is replaced, too.
-        draft.state.lock().replace_content(content);
+        draft.empty_with(|| {
+            draft.state.lock().replace_content(content);
+            Ok(())
+        })?;
         draft.changed();
         Ok(())
     }
@@ -234,6 +256,7 @@ impl Vfs {
 
     /// Copies a content of a draft to a new file.
     pub(super) async fn copy_of(&self, draft: &Draft, from: &Arc<File>) -> Result<File> {
+        self.apply_queued(draft).await?;
         let content = self.writer()?.create_draft(draft.record().0.mount).await?;
         let to = share(&content)?;
         self.with_room(&to, draft.attr().size, || {

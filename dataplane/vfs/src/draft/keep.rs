@@ -69,6 +69,8 @@ impl Vfs {
     /// Has the cache keep what was written, if the mount has `write=back`. With `is_durable`, it survives a power cut.
     /// `false`: [`Vfs::write_through`] has to follow.
     pub async fn keep_changes(&self, draft: &Draft, is_durable: bool) -> Result<bool> {
+        // Even of a removed file, which is saved nowhere.
+        self.apply_queued(draft).await?;
         if is_durable && draft.is_guarded() {
             // Also what a mapping has written and nobody has noticed yet.
             sync(draft.content()).await?;
@@ -122,6 +124,9 @@ impl Vfs {
         let is_needed = record.place.is_some() && (is_guard || !is_clean);
         if !is_needed || (is_same && (was_durable || !is_durable)) {
             return true;
+        }
+        if self.apply_queued(draft).await.is_err() {
+            return false;
         }
         let is_durable = is_durable || was_durable;
         let since_ns = dirty_ns.unwrap_or_else(now_ns);
@@ -233,6 +238,8 @@ impl Vfs {
         if record.place.is_none() {
             return true;
         }
+        // Without the writes that fail, it is still worth keeping.
+        let _ = self.apply_queued(draft).await;
         let file = record.key.escape_ascii();
         let kept = async {
             self.writer()?

@@ -13,8 +13,10 @@ mod passthrough;
 mod scratch;
 mod store;
 mod streaming;
+mod write_behind;
 
 pub use passthrough::Passthrough;
+pub use write_behind::WriteBehind;
 
 use crate::{
     data::{Buffer, Data},
@@ -34,6 +36,7 @@ use std::{
 };
 use streaming::Streaming;
 use tokio::sync::{Mutex, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+use write_behind::Queue;
 
 /// The magic number of the file system.
 const EXT4: FsWord = 0xef53;
@@ -49,6 +52,7 @@ pub struct Draft {
     /// Held while the cache learns what it has to keep.
     keeping: Mutex<()>,
     state: parking_lot::Mutex<State>,
+    queue: Queue,
 }
 
 #[derive(Clone, Debug)]
@@ -135,6 +139,7 @@ impl Draft {
         Draft {
             turn: Mutex::default(),
             keeping: Mutex::default(),
+            queue: Queue::default(),
             state: parking_lot::Mutex::new(State {
                 content: Arc::new(content),
                 writers: Arc::default(),
@@ -250,6 +255,7 @@ impl Draft {
             (attr.mtime_ns, attr.ctime_ns) = (time_ns, time_ns);
         }
         let size = metadata.map_or(attr.size, |file| file.len());
+        let size = size.max(self.queue.end());
         let links = state.record.place.as_ref().map_or(0, |_| attr.links);
         Attr {
             size,
@@ -345,13 +351,11 @@ impl Draft {
         self.state.lock().closed = closed;
     }
 
-    /// Reads; cut at the end of the file.
-    pub fn read(&self, range: Range<u64>) -> Result<Data> {
-        let end = range.end.min(self.attr().size);
-        if range.start >= end {
+    fn read(&self, range: Range<u64>) -> Result<Data> {
+        if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
-        let length = (end - range.start) as usize;
+        let length = (range.end - range.start) as usize;
         let content = self.content();
         let read = match Buffer::read(&content, range.start, length) {
             // It was truncated meanwhile.
@@ -367,22 +371,25 @@ impl Draft {
 
     /// Writes at an offset if nothing has to be waited for.
     pub fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
-        let change = {
-            let state = self.state.lock();
-            let others = state.writers.clone().try_read_owned().ok()?;
-            let content = (!state.record.adopted).then(|| state.content.clone())?;
-            Change {
-                _others: others,
-                content,
-            }
-        };
-        match self.write(&change, offset, bytes) {
+        match self.write(&self.try_begin_change()?, offset, bytes) {
             Err(error) if error.code == Code::NoSpace => None,
             written => Some(written),
         }
     }
 
+    /// `None`: the content may not change now.
+    fn try_begin_change(&self) -> Option<Change> {
+        let state = self.state.lock();
+        let others = state.writers.clone().try_read_owned().ok()?;
+        let content = (!state.record.adopted).then(|| state.content.clone())?;
+        Some(Change {
+            _others: others,
+            content,
+        })
+    }
+
     fn write(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
+        self.apply_queued()?;
         let written = write_at(&change.content, offset, bytes);
         let end = offset.saturating_add(bytes.len() as u64);
         self.state.lock().streaming.wrote(offset..end);

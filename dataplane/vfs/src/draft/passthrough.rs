@@ -78,7 +78,8 @@ impl Draft {
         };
         let mut state = self.state.lock();
         let lacks_guard = can_map && !(keeping.is_ok() && state.has_guard());
-        if state.record.adopted || state.passthrough.is_some() || lacks_guard {
+        let is_behind = !self.queue.is_empty();
+        if state.record.adopted || state.passthrough.is_some() || lacks_guard || is_behind {
             return Ok(());
         }
         state.content.set_modified(NOTICED)?;

@@ -67,6 +67,7 @@ impl Vfs {
                 passthrough,
                 ..
             } = draft.state.lock().clone();
+            vfs.apply_queued(&draft).await?;
             if passthrough.is_some() && draft.is_changed() {
                 content = vfs.snapshot(&draft, &draft.keeping.lock().await).await?;
             }

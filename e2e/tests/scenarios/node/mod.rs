@@ -8,6 +8,7 @@ mod provisioned;
 mod replacement;
 mod scratch;
 mod write_back;
+pub(crate) mod write_behind;
 mod writing;
 
 use crate::world::{BUCKET, World, assert_same, eventually};

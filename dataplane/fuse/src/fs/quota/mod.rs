@@ -90,7 +90,7 @@ impl<B: Backing> Fs<B> {
 
     /// The quota that `df` shows for an inode.
     pub(crate) async fn space(&self, ino: Ino) -> Option<Space> {
-        if !self.writable {
+        if !self.is_writable() {
             return None;
         }
         let deadline = (Instant::now() + usage::WAIT).into();

@@ -1,0 +1,261 @@
+//! Answers large writes before the content has them, so that the next one arrives while this one is copied (decision 31).
+//!
+//! A write waits in a slot, in the queue of its draft. A thread applies it. Whatever needs the content first applies the
+//! queue itself. A write that fails stays in the queue, so each such call retries it and reports the error.
+
+mod slots;
+
+use super::{Draft, failed, write_at};
+use crate::vfs::Vfs;
+use forebay_client::{Error, Result};
+use forebay_types::Code;
+use parking_lot::Mutex;
+use rustix::fs::fstatfs;
+use slots::{Header, Slot, Slots, content_id};
+use std::{
+    collections::VecDeque,
+    fs::File,
+    future::ready,
+    io,
+    sync::{
+        Arc, Weak,
+        mpsc::{self, Receiver, SyncSender},
+    },
+    thread,
+    time::Duration,
+};
+
+/// Bytes of the smallest write for which the second copy and the other thread pay off.
+const MIN_LENGTH: u64 = 256 << 10;
+/// Large writes in a row that must go to one file before the next is queued. Several writers keep the cores busy anyway, and
+/// would wait for the one thread. For a small file, `close` would wait at once.
+const MIN_STREAK: u64 = 4;
+/// Bytes that the disk must have free. Below that, `write` itself finds out whether there is room.
+const MIN_FREE: u64 = 64 << 20;
+/// Wake-ups that can wait for the thread. There are more of them than slots if callers apply writes themselves.
+const BACKLOG: usize = 256;
+/// How long the slots keep their memory after the last write.
+const IDLE: Duration = Duration::from_secs(1);
+
+/// The acknowledged writes that the content of a draft still lacks.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// Held while a write is applied, and until its slot is free. Locked before the state of the draft.
+    applying: Mutex<()>,
+    /// Locked after the state of the draft.
+    writes: Mutex<Writes>,
+}
+
+#[derive(Debug, Default)]
+struct Writes {
+    /// Oldest first.
+    slots: VecDeque<Arc<Slot>>,
+    /// The number of the next one. It never starts again, because a slot leaves the queue before it is free.
+    next: u64,
+    /// The last attempt to apply the first one failed.
+    has_failed: bool,
+    /// How many were dropped because the file was emptied.
+    dropped: usize,
+}
+
+impl Writes {
+    fn push(&mut self, slot: Slot) {
+        self.next = slot.header.number + 1;
+        self.slots.push_back(Arc::new(slot));
+    }
+}
+
+impl Queue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.writes.lock().slots.is_empty()
+    }
+
+    /// The size that the content has at least once the writes are applied.
+    pub(super) fn end(&self) -> u64 {
+        let writes = self.writes.lock();
+        let ends = writes.slots.iter().map(|slot| slot.end());
+        ends.max().unwrap_or(0)
+    }
+
+    /// Whether the last write is large and ends at `offset`. The kernel splits a write of 1 MiB from an unaligned buffer, and
+    /// the small rest must not wait for the first part.
+    fn is_continued_at(&self, offset: u64) -> bool {
+        let writes = self.writes.lock();
+        let last = writes.slots.back();
+        last.is_some_and(|last| last.end() == offset && last.header.length >= MIN_LENGTH)
+    }
+}
+
+/// Queues the large writes of a mount.
+#[derive(Debug)]
+pub struct WriteBehind {
+    slots: Arc<Slots>,
+    /// The thread ends when this is dropped.
+    queued: SyncSender<Weak<Draft>>,
+    /// The draft of the last large write, and how many it has had in a row.
+    streak: Mutex<(Weak<Draft>, u64)>,
+}
+
+impl WriteBehind {
+    /// Keeps writes in `memory`, a memory file that grows to 4 MiB. Writes that a predecessor left there are applied to
+    /// `drafts`. Dropping the result before the drafts leaves those that cannot be applied to a successor.
+    pub fn start(memory: File, drafts: &[Arc<Draft>]) -> io::Result<WriteBehind> {
+        let ids = drafts
+            .iter()
+            .map(|draft| Ok(content_id(&draft.content().metadata()?)));
+        let ids: Vec<_> = ids.collect::<io::Result<_>>()?;
+        let (slots, left) = Slots::open(memory)?;
+        for slot in left {
+            if let Some(found) = ids.iter().position(|id| *id == slot.header.content) {
+                drafts[found].queue.writes.lock().push(slot);
+            }
+        }
+        for draft in drafts {
+            apply_or_log(draft);
+        }
+        let (queued, received) = mpsc::sync_channel(BACKLOG);
+        let shared = Arc::downgrade(&slots);
+        let thread = thread::Builder::new().name("write-behind".to_owned());
+        thread.spawn(move || apply_all(&received, &shared))?;
+        Ok(WriteBehind {
+            slots,
+            queued,
+            streak: Mutex::default(),
+        })
+    }
+
+    /// Queues a write if that is faster, and nothing has to be waited for. Returns whether it did.
+    pub fn try_queue(&self, draft: &Arc<Draft>, offset: u64, bytes: &[u8]) -> bool {
+        let is_faster = if bytes.len() as u64 >= MIN_LENGTH {
+            self.extend_streak(draft) > MIN_STREAK
+        } else {
+            draft.queue.is_continued_at(offset)
+        };
+        let is_queued = is_faster
+            && !draft.queue.writes.lock().has_failed
+            && self.push(draft, offset, bytes).is_some();
+        if is_queued {
+            // If the thread is that far behind, the next call that needs the content applies the write.
+            let _ = self.queued.try_send(Arc::downgrade(draft));
+        }
+        is_queued
+    }
+
+    /// Counts a large write, and returns how many in a row went to this draft.
+    fn extend_streak(&self, draft: &Arc<Draft>) -> u64 {
+        let mut streak = self.streak.lock();
+        if streak.0.as_ptr() != Arc::as_ptr(draft) {
+            *streak = (Arc::downgrade(draft), 0);
+        }
+        streak.1 += 1;
+        streak.1
+    }
+
+    fn push(&self, draft: &Draft, offset: u64, bytes: &[u8]) -> Option<()> {
+        let change = draft.try_begin_change()?;
+        let disk = fstatfs(&change.content).ok()?;
+        if disk.f_bavail.saturating_mul(disk.f_bsize as u64) < MIN_FREE
+            || draft.passthrough().is_some()
+        {
+            return None;
+        }
+        // The end of the queue first, because writes move from there to the content.
+        let (end, content) = (draft.queue.end(), change.content.metadata().ok()?);
+        // An offset beyond the end may be too large for the disk, and that write could never be applied.
+        if offset > end.max(content.len()) {
+            return None;
+        }
+        let range = offset..offset + bytes.len() as u64;
+        // Only writes that were applied are announced, and the upload must not wait for a further one.
+        if !draft.is_scratch() && draft.state.lock().streaming.may_complete_step(range) {
+            return None;
+        }
+        let mut slot = self.slots.fill(bytes)?;
+        let state = draft.state.lock();
+        if !Arc::ptr_eq(&state.content, &change.content) {
+            return None;
+        }
+        let mut writes = draft.queue.writes.lock();
+        let header = Header {
+            number: writes.next,
+            content: content_id(&content),
+            offset,
+            length: bytes.len() as u64,
+        };
+        self.slots.commit(&mut slot, header).ok()?;
+        writes.push(slot);
+        drop((writes, state));
+        draft.changed();
+        Some(())
+    }
+}
+
+fn apply_all(queued: &Receiver<Weak<Draft>>, slots: &Weak<Slots>) {
+    let next = || {
+        queued.recv_timeout(IDLE).ok().or_else(|| {
+            slots.upgrade()?.shrink();
+            queued.recv().ok()
+        })
+    };
+    while let Some(draft) = next() {
+        if let Some(draft) = draft.upgrade() {
+            apply_or_log(&draft);
+        }
+    }
+}
+
+fn apply_or_log(draft: &Draft) {
+    if let Err(error) = draft.apply_queued() {
+        let file = draft.record().0.key;
+        tracing::warn!(%error, file = %file.escape_ascii(), "a queued write failed: the next call on the file retries it");
+    }
+}
+
+impl Draft {
+    /// Calls `empty`, which removes all bytes of the draft. If that succeeds, writes that cannot be applied are dropped.
+    pub(super) fn empty_with(&self, empty: impl FnOnce() -> Result<()>) -> Result<()> {
+        // The cache may keep the old content.
+        let _ = self.apply_queued();
+        let _applying = self.queue.applying.lock();
+        empty()?;
+        let mut writes = self.queue.writes.lock();
+        writes.dropped += writes.slots.drain(..).count();
+        writes.has_failed = false;
+        Ok(())
+    }
+
+    /// Applies the writes that were queued before this call.
+    pub(super) fn apply_queued(&self) -> Result<()> {
+        let count = self.queue.writes.lock().slots.len();
+        // At least once: a successor would repeat a write whose slot is not free yet, and undo the caller's change.
+        for _ in 0..count.max(1) {
+            let _applying = self.queue.applying.lock();
+            let Some(slot) = self.queue.writes.lock().slots.front().cloned() else {
+                break;
+            };
+            let written = write_at(&self.content(), slot.header.offset, slot.bytes());
+            let mut state = self.state.lock();
+            let mut writes = self.queue.writes.lock();
+            writes.has_failed = written.is_err();
+            written.map_err(|error| failed("write", &error))?;
+            state.streaming.wrote(slot.header.offset..slot.end());
+            writes.slots.pop_front();
+        }
+        Ok(())
+    }
+}
+
+impl Vfs {
+    /// Applies the writes that were queued before this call. If the disk is full, cached files have to give way.
+    pub async fn apply_queued(&self, draft: &Draft) -> Result<()> {
+        let dropped = || draft.queue.writes.lock().dropped;
+        let (before, apply) = (dropped(), || ready(draft.apply_queued()));
+        self.with_room(&draft.content(), slots::CAPACITY, apply)
+            .await?;
+        if dropped() != before {
+            let text = "the file was emptied before earlier writes could be applied";
+            return Err(Error::new(Code::Internal, text));
+        }
+        Ok(())
+    }
+}
