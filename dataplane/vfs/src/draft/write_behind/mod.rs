@@ -98,7 +98,7 @@ pub struct WriteBehind {
 
 impl WriteBehind {
     /// Keeps writes in `memory`, a memory file that grows to 4 MiB. Writes that a predecessor left there are applied to
-    /// `drafts`. Dropping the result before the drafts leaves those that cannot be applied to a successor.
+    /// `drafts`. If the result is dropped before the drafts, failed writes stay in `memory` for a successor.
     pub fn start(memory: File, drafts: &[Arc<Draft>]) -> io::Result<WriteBehind> {
         let ids = drafts
             .iter()
