@@ -53,7 +53,7 @@ demo: deps
 test: deps links fmt lint deny build
 	$(MAKE) --jobs=2 --output-sync=line unit-tests integration-tests
 	@if command -v kubectl >/dev/null && [ -x $(CACHE)/tools/bin/helm ]; then $(MAKE) manifests; \
-	else echo "not tested: manifests and Helm chart (make manifests: needs kubectl and go)"; fi
+	else echo "not tested: manifests and Helm chart (make manifests: needs kubectl and micromamba)"; fi
 
 # Side by side, since many tests wait more than they compute.
 unit-tests:
@@ -67,7 +67,7 @@ manifests: deps
 	PATH="$(CACHE)/tools/bin:$$PATH" $(CARGO) test $(PROFILE) --workspace --test it manifests:: -- --ignored
 
 # The operator against a real API server without nodes, then all parts on a real Kubernetes cluster of this machine:
-# make e2e NODES=3. Needs root, Go and kubectl; the first time takes a quarter of an hour more, to build Kubernetes and MinIO. On the cluster of KUBECONFIG: make e2e E2E=--existing.
+# make e2e NODES=3. Needs root, Go, micromamba and kubectl. On the cluster of KUBECONFIG: make e2e E2E=--existing.
 NODES ?= 2
 E2E ?=
 e2e: build manifests
@@ -203,8 +203,9 @@ deny: $(CACHE)/tools/bin/cargo-deny
 advisories: $(CACHE)/tools/bin/cargo-deny
 	$< --all-features check --hide-inclusion-graph advisories
 
+# Not optimized: that would take longer than all of its runs.
 $(CACHE)/tools/bin/cargo-deny:
-	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --locked --root $(CACHE)/tools --version 0.20.2 cargo-deny
+	CARGO_TARGET_DIR=$(CACHE)/tools/target $(CARGO) install --debug --locked --root $(CACHE)/tools --version 0.20.2 cargo-deny
 
 fix: deps
 	$(CARGO) fmt --all
