@@ -72,11 +72,16 @@ pub(super) fn random_direct(path: &Path, jobs: u64, time: Duration) -> anyhow::R
 
 /// MiB/s of writing `bytes` to a new file, 1 MiB at a time, until `close` returns.
 pub(super) fn write_large(path: &Path, bytes: u64) -> anyhow::Result<f64> {
-    let mut buffer = vec![0; 1 << 20];
+    write_in_pieces(path, bytes, 1 << 20)
+}
+
+/// The same with writes of `piece` bytes.
+pub(super) fn write_in_pieces(path: &Path, bytes: u64, piece: u64) -> anyhow::Result<f64> {
+    let mut buffer = vec![0; piece as usize];
     SmallRng::seed_from_u64(bytes).fill(&mut buffer[..]);
     let begun = Instant::now();
     let mut file = File::create(path).with_context(|| format!("cannot make {}", path.display()))?;
-    for _ in 0..bytes >> 20 {
+    for _ in 0..bytes / piece {
         file.write_all(&buffer)?;
     }
     drop(file);

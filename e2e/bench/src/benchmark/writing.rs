@@ -98,6 +98,11 @@ fn on_disk(
             op::write_large(&ballast, scale.large)?;
             fs::remove_file(&ballast)?;
             figures[0] = op::write_large(&file, scale.large)?;
+            if *side == native {
+                // As Forebay writes its own. On ext4, larger pieces make each later write slower.
+                fs::remove_file(&file)?;
+                op::write_in_pieces(&file, scale.large, 256 << 10)?;
+            }
             // First, because it could join the passthrough of the other if the kernel reported that close late.
             figures[2] = op::random_writes(&file, true, scale.random)?;
             figures[1] = op::random_writes(&file, false, scale.random)?;
