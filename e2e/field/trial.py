@@ -87,12 +87,12 @@ class Bed:
         ur.urlopen(ur.Request(f"{self.url}/b/" + up.quote(key), data=body, method="PUT")).read()
 
     def mount(
-        self, uri="s3://b", *extra, opts=None, env=None, wait=30, must=True, m=None, tier=True
+        self, uri="s3://b", *extra, opts=None, env=None, wait=30, must=True, m=None, tier=True, program=(FB,)
     ):
         m = m or self.m
         d = self.t + "/d" + str(len(self.procs))
         o = {"endpoint": self.url, "path_style": "true"} if opts is None else opts
-        a = [FB, "local", m, *([uri] if isinstance(uri, str) else uri), "--data-dir", d]
+        a = [*program, "local", m, *([uri] if isinstance(uri, str) else uri), "--data-dir", d]
         if tier:
             a += ["--tier", f"SSD={d}/ssd:2GiB"]
         for k, v in o.items():
@@ -404,6 +404,33 @@ def container(b):
             break
         time.sleep(0.1)
     check("ready" in open(b.t + "/out").read(), "refused: " + b.said(200))
+
+
+@case
+def without_root(b):
+    """a user without privileges mounts, reads, writes and unmounts"""
+    b.put("old", b"stored")
+    user = "setpriv --reuid 65534 --regid 65534 --clear-groups"
+    open(b.t + "/forebay", "w").close()
+    os.mkdir(b.t + "/dev")
+    for path in (b.t, b.m):
+        os.chown(path, 65534, 65534)
+    # A mount namespace in which everybody may run the program and open the device, as on a desktop.
+    desktop = f"""set -e
+        mount --bind {FB} {b.t}/forebay
+        mount -t tmpfs dev {b.t}/dev
+        mknod -m 666 {b.t}/dev/fuse c 10 229
+        mount --bind {b.t}/dev/fuse /dev/fuse
+        exec {user} {b.t}/forebay "$@"
+    """
+    b.mount("s3://b", "--option", "write=through", program=["unshare", "--mount", "sh", "-c", desktop, "sh"])
+    with open(f"/proc/{b.p.pid}/mounts") as mounts:
+        r = sh(f"nsenter --mount --target {b.p.pid} {user} cp {b.m}/old {b.m}/new")
+        check(r.returncode == 0, r.stderr)
+        check(ur.urlopen(b.url + "/b/new").read() == b"stored", "the bucket has other bytes")
+        b.p.terminate()
+        check(b.p.wait(30) == 0, b.said())
+        check("fuse.forebay" not in mounts.read(), "it is still mounted")
 
 
 @case

@@ -4,12 +4,12 @@ use crate::{
     fs::{Fs, MountRoot},
     keeper::{KeeperClient, memory_file},
     kernel::{
-        adapter::Adapter,
+        adapter::{Adapter, wanted_capabilities},
         backing::{BackingFile, Device},
         cpu_latency::{self, CpuLatencyGuard},
         invalidate, mount,
-        notification::Epoch,
-        takeover,
+        protocol::{abi::capability, init::Offer},
+        session,
     },
     metrics::Metrics,
     mounter::{Mounted, Mounter},
@@ -19,19 +19,14 @@ use forebay_client::{LeaseEvent, LocalWorker, Master, ReadAhead, RemoteReader, S
 use forebay_config::FuseConfig;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
-use forebay_vfs::{Namespace, Vfs};
-use fuser::{Config, Session, SessionACL};
+use forebay_vfs::{Namespace, Vfs, WriteBuffer};
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus_client::registry::Registry;
 use std::{
     fs::File,
     io,
-    os::fd::AsFd,
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Arc,
     thread,
     time::Duration,
 };
@@ -84,9 +79,10 @@ impl FuseHost {
             if config.keep_cores_awake {
                 guard_cpu_latency(cpu_latency.clone(), Mounter::Own, shutdown);
             }
-            let link = Link::new(&mount_point, config.allow_other, config.writable)?;
-            let mounted =
-                matches!(link, Link::Fresh(_)).then(|| Mounted(&Mounter::Own, &mount_point));
+            let link = mount::mount_as_user(&mount_point, config.allow_other, config.writable)
+                .map(Link::Fresh)
+                .with_context(|| format!("cannot mount at {}", mount_point.display()))?;
+            let mounted = Mounted(&Mounter::Own, &mount_point);
             let device = Device::default();
             let serving = FuseHost::serve(
                 fs,
@@ -122,44 +118,37 @@ impl FuseHost {
     ) -> anyhow::Result<FuseHost> {
         let fs = Arc::new(fs);
         let waiting = TaskTracker::new();
-        let capabilities = Arc::new(AtomicU64::new(0));
+        let (inherited, is_writable) = (matches!(link, Link::Inherited(..)), fs.is_writable());
+        let (session, capabilities) =
+            tokio::task::spawn_blocking(move || link.connect(is_writable))
+                .await?
+                .with_context(|| format!("cannot serve the mount at {}", mount_point.display()))?;
+        if capabilities & capability::PASSTHROUGH == 0 && fs.disable_passthrough() {
+            tracing::info!(
+                "this kernel has no FUSE passthrough (Linux 6.9 has it); reads go through this process"
+            );
+        }
+        let own = session.try_clone()?;
+        device.get_or_init(|| own);
+        let (session, ended) = (Arc::new(session), CancellationToken::new());
+        let notifying = invalidate::start(&fs, session.clone(), keeper, inherited, ended.clone())?;
+        follow_leases(&fs, shutdown);
+        count_stale(&fs, shutdown);
         let adapter = Adapter {
             mounter: mounter.clone(),
             cpu_latency,
-            device: device.clone(),
-            capabilities: capabilities.clone(),
+            device,
+            capabilities,
             fs: fs.clone(),
             runtime: Handle::current(),
             waiting: waiting.clone(),
-            allow_id_mapping: link.allows_id_mapping(),
         };
-        let inherited = matches!(link, Link::Inherited(..));
-        let at = mount_point.clone();
-        let session = tokio::task::spawn_blocking(move || link.session(adapter, &at));
-        let session = session.await?.with_context(|| {
-            format!(
-                "cannot mount at {}: root or fusermount3 is needed",
-                mount_point.display()
-            )
-        })?;
-        let ended = CancellationToken::new();
-        let epoch = Epoch::new(session.as_fd().try_clone_to_owned()?);
-        let own = epoch.device()?;
-        device.get_or_init(|| own);
-        let notifying = invalidate::start(
-            &fs,
-            session.notifier(),
-            epoch,
-            keeper,
-            inherited,
-            ended.clone(),
-        )?;
-        follow_leases(&fs, shutdown);
-        count_stale(&fs, shutdown);
-        run(session, ended.clone())?;
+        session::start(&session, adapter, ended.clone())?;
         let write_back = {
             let fs = fs.clone();
-            AbortOnDropHandle::new(tokio::spawn(async move { fs.write_back().await }))
+            AbortOnDropHandle::new(tokio::spawn(async move {
+                tokio::join!(fs.write_back(), fs.shrink_queue());
+            }))
         };
         mounter.raise_read_ahead(&mount_point);
         Ok(FuseHost {
@@ -167,7 +156,7 @@ impl FuseHost {
             mount_point,
             fs,
             waiting,
-            capabilities: capabilities.load(Ordering::Relaxed),
+            capabilities,
             ended,
             notifying,
             write_back,
@@ -309,8 +298,6 @@ pub(crate) fn guard_cpu_latency(
 
 /// Where the session gets its device from.
 pub(crate) enum Link {
-    /// It mounts by itself.
-    Mount(Config),
     /// The device of a new mount, which no process has served.
     Fresh(File),
     /// The device of a mount that a predecessor served, and what the kernel supports, as it reported to the first one.
@@ -318,47 +305,15 @@ pub(crate) enum Link {
 }
 
 impl Link {
-    /// Root mounts without fuser, which would check the users of requests itself: the kernel does not tell
-    /// them if the mount can be mapped to other users.
-    fn new(mount_point: &Path, allow_other: bool, writable: bool) -> io::Result<Link> {
-        if rustix::process::geteuid().is_root() {
-            match mount::mount_at(mount_point, allow_other, writable, None) {
-                // Without the capability, fusermount3 may still be able to.
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-                device => return device.map(Link::Fresh),
-            }
-        }
-        Ok(Link::Mount(mount::options(allow_other, writable)))
-    }
-
-    /// Whether requests may come without a user.
-    fn allows_id_mapping(&self) -> bool {
-        !matches!(self, Link::Mount(_))
-    }
-
-    fn session(self, adapter: Adapter, at: &Path) -> io::Result<Session<Adapter>> {
-        let config = mount::options(true, false);
+    /// Makes the handshake of a new mount. Returns the device, and what the kernel supports.
+    fn connect(self, is_writable: bool) -> io::Result<(File, u64)> {
         match self {
-            Link::Mount(options) => Session::new(adapter, at, &options),
             Link::Fresh(device) => {
-                Session::from_fd(adapter, device.into(), SessionACL::All, config)
+                let offer = Offer::read(&device)?;
+                offer.accept(&device, wanted_capabilities(is_writable), WriteBuffer::SIZE)?;
+                Ok((device, offer.capabilities))
             }
-            Link::Inherited(device, capabilities) => {
-                takeover::session(adapter, &device, capabilities, SessionACL::All, config)
-            }
+            Link::Inherited(device, capabilities) => Ok((device, capabilities)),
         }
     }
-}
-
-/// Serves on threads of its own until the kernel ends the session.
-fn run(session: Session<Adapter>, ended: CancellationToken) -> anyhow::Result<()> {
-    thread::Builder::new()
-        .name("fuse-session".to_owned())
-        .spawn(move || {
-            let _ended = ended.drop_guard();
-            if let Err(error) = session.run() {
-                tracing::warn!(%error, "the FUSE session broke");
-            }
-        })?;
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! The FUSE host: the file system of a node. It speaks to the kernel; where names and bytes come from is decided in
 //! `forebay-vfs`.
 //!
-//! [`fs`] defines the meaning of every request, without a kernel and without fuser; [`inodes`] fixes the mode of
+//! [`fs`] defines the meaning of every request, without a kernel; [`inodes`] fixes the mode of
 //! every open inode (kernel passthrough, cached, streamed); `kernel` mounts, answers requests and sends notifications;
 //! [`node`] serves many volumes in one process, [`keeper`] keeps their mounts while it is replaced, and [`mounter`] has
 //! the privileges that it lacks. The promises to programs are in `SEMANTICS.md`.

@@ -21,7 +21,7 @@ mod single_flight;
 mod vfs;
 
 pub use data::Data;
-pub use draft::{Draft, Passthrough, Place, WriteBehind};
+pub use draft::{Draft, Passthrough, Place, WriteBehind, WriteBuffer};
 pub use handle::{ReadHandle, Source};
 pub use namespace::{Invalidation, Leased, Listing, Namespace, Resolved, Usage};
 pub use vfs::{Located, Vfs};

@@ -1,4 +1,4 @@
-//! The file system: the meaning of every request. Async, and free of fuser's types, so that it is tested
+//! The file system: the meaning of every request. Async, and free of the FUSE protocol, so that it is tested
 //! without a kernel. Futures are ready at the first poll whenever nothing has to be waited for.
 
 mod ahead;

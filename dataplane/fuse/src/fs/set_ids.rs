@@ -22,8 +22,7 @@ fn cleared(mode: u16) -> Option<u16> {
     (mode & bits != 0).then_some(mode & !bits)
 }
 
-/// Whether a change of attributes clears the bits. fuser hides the kernel's flag for it, so a privileged program counts as
-/// any other.
+/// Whether a change of attributes clears the bits. A privileged program counts as any other.
 pub(crate) fn clears_set_ids(set: SetAttr, resizes: bool) -> bool {
     // The kernel sends an empty change for `chown(-1, -1)`, and before a write or `fallocate` that has to clear them.
     let is_empty = set == SetAttr::default();

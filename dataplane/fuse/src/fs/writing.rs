@@ -8,7 +8,7 @@ use super::{
 };
 use crate::inodes::{Backing, master_ino};
 use forebay_types::{Access, Attr, Code, Ino, Name, NameError, Op, SetAttr, Special};
-use forebay_vfs::{Data, Draft, Leased, Place};
+use forebay_vfs::{Data, Draft, Leased, Place, WriteBuffer};
 use rustix::fs::{FallocateFlags, OFlags};
 use std::{
     fs::File,
@@ -31,6 +31,17 @@ pub enum OpenDraft<B> {
         /// What the kernel may have cached of the file is still right.
         keep_cache: bool,
     },
+}
+
+/// What became of a write that was not allowed to wait.
+#[derive(Debug)]
+pub enum Attempt {
+    /// It is in the queue of this draft. [`Draft::drain_queue`] has to follow the reply.
+    Queued(Arc<Draft>),
+    /// It was applied, or has failed.
+    Done(Result<()>),
+    /// It needs [`Fs::write`].
+    MustWait,
 }
 
 /// An open under way; undone when dropped.
@@ -227,18 +238,37 @@ impl<B: Backing> Fs<B> {
         Ok(self.vfs.read_draft(&draft, range).await?)
     }
 
-    /// Writes to an open file if nothing has to be waited for. [`Fs::finish_write`] has to follow.
-    pub fn try_write(&self, ino: Ino, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
-        let end = offset.saturating_add(bytes.len() as u64);
+    /// Writes the first `length` bytes of `buffer` to an open file if nothing has to be waited for. [`Fs::finish_write`] has
+    /// to follow.
+    pub fn try_write(
+        &self,
+        ino: Ino,
+        offset: u64,
+        buffer: &mut WriteBuffer,
+        length: usize,
+    ) -> Attempt {
+        let end = offset.saturating_add(length as u64);
         let draft = self
             .drafts
             .get(ino)
-            .filter(|draft| self.try_charge(draft, end))?;
-        if self.write_behind.as_ref()?.try_queue(&draft, offset, bytes) {
-            return Some(Ok(()));
+            .filter(|draft| self.try_charge(draft, end));
+        let Some((draft, write_behind)) = draft.zip(self.write_behind.as_ref()) else {
+            return Attempt::MustWait;
+        };
+        if write_behind.try_queue(&draft, offset, buffer, length) {
+            return Attempt::Queued(draft);
         }
-        let written = draft.try_write(offset, bytes)?;
-        Some(written.map_err(Failure::from))
+        match draft.try_write(offset, &buffer[..length]) {
+            Some(written) => Attempt::Done(written.map_err(Failure::from)),
+            None => Attempt::MustWait,
+        }
+    }
+
+    /// Returns the memory of queued writes whenever the mount is idle. Never ends in a mount that can be written.
+    pub(crate) async fn shrink_queue(&self) {
+        if let Some(write_behind) = &self.write_behind {
+            write_behind.shrink_when_idle().await;
+        }
     }
 
     /// Writes to an open file.

@@ -7,7 +7,7 @@ mod protocol;
 
 pub(crate) use client::{CONTENT_PREFIX, KeeperClient, memory_file};
 
-use crate::kernel::notification::send_all;
+use crate::kernel::protocol::notification::send_all;
 use forebay_client::seqpacket::{Listener, MAX_PACKET, Socket};
 use forebay_service::Shutdown;
 use protocol::{DONE, DROP, END, HOLD, KEEP, LIST, NOTIFY, TIMEOUT, list};

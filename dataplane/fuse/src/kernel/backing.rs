@@ -1,17 +1,18 @@
-//! Backing files, which the kernel knows by a number of the session. fuser can name a file that a predecessor
-//! registered only within a reply; this type can be made from its number.
+//! Backing files, which the kernel knows by a number of the session.
 
+use super::protocol::abi::{OpenOut, fopen};
 use crate::inodes::Backing;
-use fuser::{BackingId, FileHandle, FopenFlags, ReplyOpen};
 use rustix::ioctl::{Setter, ioctl, opcode};
 use std::{
     fs::File,
     io,
-    os::fd::AsFd,
+    os::fd::{AsFd, AsRawFd as _},
     sync::{Arc, OnceLock},
 };
 
-/// `FUSE_DEV_IOC_BACKING_CLOSE` of the kernel's `fuse.h`.
+/// `FUSE_DEV_IOC_BACKING_OPEN` of the kernel's `fuse.h`, for a `fuse_backing_map` that starts with a descriptor.
+const OPEN: rustix::ioctl::Opcode = opcode::write::<[i32; 4]>(229, 1);
+/// `FUSE_DEV_IOC_BACKING_CLOSE`.
 const CLOSE: rustix::ioctl::Opcode = opcode::write::<u32>(229, 2);
 
 /// The session's device, known as soon as the session is there.
@@ -31,7 +32,7 @@ impl BackingFile {
     /// Registers `file`.
     pub(crate) fn register(device: &Device, file: &File) -> io::Result<BackingFile> {
         let session = device.get().ok_or(io::ErrorKind::NotConnected)?;
-        let number = BackingId::create_raw(session, file)?;
+        let number = open(session, file)?;
         Ok(BackingFile::adopt(device, number))
     }
 
@@ -41,16 +42,12 @@ impl BackingFile {
         BackingFile(Arc::new(Registration { device, number }))
     }
 
-    /// Answers an open with it.
-    #[expect(
-        unsafe_code,
-        reason = "fuser has no other way to name a backing file by its number"
-    )]
-    pub(crate) fn answer(&self, reply: ReplyOpen, handle: FileHandle, flags: FopenFlags) {
-        // SAFETY: the number is of this session and open as long as `self` lives; `into_raw` keeps fuser from closing it.
-        let id = unsafe { reply.wrap_backing(self.0.number) };
-        reply.opened_passthrough(handle, flags, &id);
-        id.into_raw();
+    /// The answer to an open that uses it.
+    pub(crate) fn opened(&self, handle: u64, flags: u32) -> OpenOut {
+        OpenOut {
+            backing_id: self.0.number,
+            ..OpenOut::new(handle, flags | fopen::PASSTHROUGH)
+        }
     }
 }
 
@@ -71,8 +68,18 @@ impl Drop for Registration {
     }
 }
 
+/// Makes a file known to the kernel, and returns its number.
+#[expect(unsafe_code, reason = "an ioctl that rustix lacks")]
+#[allow(clippy::cast_lossless, reason = "with musl, the type is signed")]
+fn open(session: &File, file: &File) -> io::Result<u32> {
+    let map = [file.as_raw_fd(), 0, 0, 0];
+    // SAFETY: the kernel reads these 16 bytes and writes nothing.
+    let number = unsafe { libc::ioctl(session.as_raw_fd(), OPEN as libc::Ioctl, &raw const map) };
+    u32::try_from(number).map_err(|_| io::Error::last_os_error())
+}
+
 /// Makes the kernel close a backing file; an error if it has none of this number.
-#[expect(unsafe_code, reason = "an ioctl that neither fuser nor rustix has")]
+#[expect(unsafe_code, reason = "an ioctl that rustix lacks")]
 pub(crate) fn close(session: &File, number: u32) -> io::Result<()> {
     // SAFETY: the kernel reads one u32 and writes nothing.
     let closed = unsafe { ioctl(session.as_fd(), Setter::<CLOSE, u32>::new(number)) };

@@ -1,21 +1,14 @@
 //! The FUSE features of this node's kernel.
 
-use super::mount;
-use serde::{Deserialize, Serialize};
-use std::{
-    fs,
-    io::{self, Read},
-    path::Path,
+use super::{
+    mount,
+    protocol::{abi::capability, init::Offer},
 };
+use serde::{Deserialize, Serialize};
+use std::{fs, io, path::Path};
 
-/// Flags of the kernel's first message (`FUSE_PASSTHROUGH`, `FUSE_HAS_RESEND`).
-const PASSTHROUGH: u64 = 1 << 37;
-const HAS_RESEND: u64 = 1 << 39;
 /// Minor version of the protocol that brought `FUSE_NOTIFY_INC_EPOCH`.
 const EPOCH_SINCE: u32 = 44;
-
-/// The least that a kernel accepts for a read of its device.
-const MESSAGE: usize = 8192;
 
 /// FUSE features that a kernel may lack.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,39 +22,22 @@ pub(crate) struct KernelFeatures {
 }
 
 impl KernelFeatures {
-    /// By its protocol version and the flags that it offers.
-    fn new(minor: u32, flags: u64) -> KernelFeatures {
+    fn new(offer: Offer) -> KernelFeatures {
         KernelFeatures {
-            passthrough: flags & PASSTHROUGH != 0,
-            takeover: flags & HAS_RESEND != 0,
-            invalidation: minor >= EPOCH_SINCE,
+            passthrough: offer.capabilities & capability::PASSTHROUGH != 0,
+            takeover: offer.capabilities & capability::HAS_RESEND != 0,
+            invalidation: offer.minor >= EPOCH_SINCE,
         }
     }
 
     /// Detects them by the kernel's first message to a mount, which is made at the directory `at` and removed.
     pub(crate) fn detect(at: &Path) -> io::Result<KernelFeatures> {
         fs::create_dir_all(at)?;
-        let mut device = mount::mount_at(at, true, false, None)?;
-        let mut message = vec![0; MESSAGE];
-        let read = device.read(&mut message);
+        let device = mount::mount_at(at, true, false, None)?;
+        let offer = Offer::read(&device);
         mount::unmount(at)?;
         fs::remove_dir(at)?;
-        message.truncate(read?);
-        KernelFeatures::parse(&message).ok_or_else(|| io::ErrorKind::InvalidData.into())
-    }
-
-    /// A `fuse_in_header` and a `fuse_init_in`; before 5.17 without the last field.
-    fn parse(message: &[u8]) -> Option<KernelFeatures> {
-        let word = |at: usize| {
-            Some(u32::from_ne_bytes(
-                message.get(at..at + 4)?.try_into().ok()?,
-            ))
-        };
-        let more = word(56).unwrap_or_default();
-        Some(KernelFeatures::new(
-            word(44)?,
-            u64::from(word(52)?) | u64::from(more) << 32,
-        ))
+        offer.map(KernelFeatures::new)
     }
 }
 
@@ -73,12 +49,13 @@ mod tests {
     fn the_first_message_names_the_features() {
         let message = |length: usize, minor: u32, flags: u64| {
             let mut message = vec![0; length];
+            message[4..8].copy_from_slice(&26_u32.to_ne_bytes());
             message[44..48].copy_from_slice(&minor.to_ne_bytes());
             message[52..56].copy_from_slice(&(flags as u32).to_ne_bytes());
             if length > 56 {
                 message[56..60].copy_from_slice(&((flags >> 32) as u32).to_ne_bytes());
             }
-            KernelFeatures::parse(&message)
+            Offer::parse(&message).map(KernelFeatures::new)
         };
         let can = |passthrough, takeover, invalidation| {
             Some(KernelFeatures {
@@ -92,6 +69,6 @@ mod tests {
         assert_eq!(message(104, 39, 0x1f_7fff_fffb), can(false, false, false));
         assert_eq!(message(104, 41, 0x1ff_7fff_fffb), can(true, true, false));
         assert_eq!(message(104, 45, 0x5ff_7fff_fffb), can(true, true, true));
-        assert_eq!(KernelFeatures::parse(&[0; 40]), None);
+        assert!(Offer::parse(&[0; 40]).is_none());
     }
 }

@@ -9,13 +9,20 @@
 
 use super::{
     backing::BackingFile,
-    notification::{Epoch, forget_name, send_all},
+    protocol::notification::{
+        forget_attributes, forget_content, forget_name, raise_epoch, send_all,
+    },
 };
 use crate::{fs::Fs, keeper::KeeperClient};
 use forebay_types::Ino;
 use forebay_vfs::Invalidation;
-use fuser::{INodeNo, Notifier};
-use std::{collections::BTreeSet, fs::File, io, sync::Arc, thread};
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io,
+    sync::{Arc, Once},
+    thread,
+};
 use tokio::{
     runtime::Handle,
     sync::broadcast::{
@@ -34,8 +41,7 @@ const NAMES: usize = 200;
 /// if the kernel may have answers of a predecessor.
 pub(crate) fn start(
     fs: &Arc<Fs<BackingFile>>,
-    notifier: Notifier,
-    epoch: Epoch,
+    device: Arc<File>,
     keeper: Option<Arc<KeeperClient>>,
     inherited: bool,
     ended: CancellationToken,
@@ -44,10 +50,8 @@ pub(crate) fn start(
     let runtime = Handle::current();
     let invalidator = Invalidator {
         fs: fs.clone(),
-        notifier,
-        device: epoch.device()?,
+        device,
         keeper,
-        epoch,
         runtime: runtime.clone(),
     };
     thread::Builder::new()
@@ -79,9 +83,7 @@ async fn next(
 
 struct Invalidator {
     fs: Arc<Fs<BackingFile>>,
-    notifier: Notifier,
-    epoch: Epoch,
-    device: File,
+    device: Arc<File>,
     keeper: Option<Arc<KeeperClient>>,
     runtime: Handle,
 }
@@ -109,7 +111,7 @@ impl Invalidator {
                 }
                 Invalidation::Entry(parent, name) => {
                     let parent = self.fs.root().kernel_ino(parent);
-                    if !self.fs.is_writable() && self.epoch.forget_attributes(parent) {
+                    if !self.fs.is_writable() && forget_attributes(&self.device, parent) {
                         names.push(forget_name(parent, name.as_bytes()));
                     }
                     parents.insert(parent);
@@ -128,7 +130,7 @@ impl Invalidator {
             self.inode(*ino);
         }
         for ino in inodes.difference(&parents) {
-            if self.epoch.forget_attributes(*ino) {
+            if forget_attributes(&self.device, *ino) {
                 self.ask_attributes(*ino);
             }
         }
@@ -138,7 +140,7 @@ impl Invalidator {
         if let Some(keeper) = &self.keeper {
             match self
                 .runtime
-                .block_on(keeper.notify(&self.device, notifications))
+                .block_on(keeper.notify(&*self.device, notifications))
             {
                 Ok(()) => return,
                 Err(error) => tracing::debug!(%error, "the keeper cannot invalidate names"),
@@ -158,24 +160,28 @@ impl Invalidator {
     }
 
     fn inode(&self, ino: Ino) {
-        // From the start to the end: attributes, and what is cached of a directory's names. The content of an open file
-        // has not changed, and its pages are left alone: the kernel would wait for reads that this process has yet to
-        // answer, and a process killed meanwhile could not end.
-        let from = if self.fs.inodes().is_open(ino) { -1 } else { 0 };
-        log(self.notifier.inval_inode(INodeNo(ino.0), from, 0));
+        // The content of an open file has not changed, and its pages are left alone: the kernel would wait for reads that
+        // this process has yet to answer, and a process killed meanwhile could not end.
+        if self.fs.inodes().is_open(ino) {
+            forget_attributes(&self.device, ino);
+        } else {
+            forget_content(&self.device, ino);
+        }
     }
 
     /// Makes the kernel look up every name again. Where it cannot do that, names and attributes expire with their
     /// leases.
     fn all(&self) {
-        self.epoch.raise();
+        static LOGGED: Once = Once::new();
+        match raise_epoch(&self.device) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => LOGGED.call_once(|| {
+                tracing::info!(
+                    "this kernel cannot forget all names at once (Linux 6.16 can); they expire with their leases"
+                );
+            }),
+            Err(error) => tracing::debug!(%error, "the kernel refuses a new epoch"),
+            Ok(()) => {}
+        }
         self.inode(Ino::ROOT);
-    }
-}
-
-fn log(sent: io::Result<()>) {
-    if let Err(error) = sent {
-        // The mount is ending, or the kernel has dropped the entry by itself.
-        tracing::debug!(%error, "the kernel refuses an invalidation");
     }
 }

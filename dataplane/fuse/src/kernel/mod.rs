@@ -1,18 +1,16 @@
-//! What speaks to the kernel: mounting, requests and replies, backing files, and notifications.
+//! What speaks to the kernel: a [`session`] reads requests in the [`protocol`], and the [`adapter`] has the file system answer
+//! them. Beside that: mounting, backing files, and invalidation.
 
 pub(crate) mod adapter;
 mod ahead;
-mod attributes;
 pub(crate) mod backing;
 pub(crate) mod closing;
 pub(crate) mod cpu_latency;
 pub(crate) mod features;
-mod handle;
 pub(crate) mod invalidate;
-mod killed;
 pub mod mount;
-pub(crate) mod notification;
-mod reply;
+pub(crate) mod protocol;
+pub(crate) mod session;
 pub(crate) mod takeover;
 
 pub use ahead::read_ahead;

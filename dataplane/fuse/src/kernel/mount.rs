@@ -1,23 +1,25 @@
 //! Mounting: what must hold before, the options, and what is set afterwards.
 
 use forebay_service::mount_table::{Device, MountTable};
-use fuser::{Config, MountOption, SessionACL};
 use rustix::{
     fs::{Mode, OFlags},
     io::Errno,
     mount::{MountFlags, UnmountFlags},
+    net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg},
 };
 use std::{
     ffi::CString,
     fs::{self, File},
-    io,
-    os::fd::AsRawFd,
+    io::{self, IoSliceMut},
+    mem::MaybeUninit,
+    os::{
+        fd::{AsRawFd, OwnedFd},
+        unix::net::UnixStream,
+    },
     path::{Path, PathBuf},
+    process::Command,
 };
 
-/// Threads that read requests. They share one descriptor: requests read through a cloned one would
-/// be lost with the process.
-const THREADS: usize = 2;
 /// Read-ahead of the mount; INIT can only lower the kernel's 128 KiB.
 const READ_AHEAD_KIB: u32 = 4096;
 /// Dead mounts that may lie on top of each other.
@@ -97,30 +99,46 @@ fn is(error: &io::Error, errno: Errno) -> bool {
     error.raw_os_error() == Some(errno.raw_os_error())
 }
 
-/// The options of the mount.
-pub fn options(allow_other: bool, writable: bool) -> Config {
-    let mut config = Config::default();
-    config.mount_options = vec![
-        MountOption::FSName("forebay".to_owned()),
-        MountOption::Subtype("forebay".to_owned()),
-        if writable {
-            MountOption::RW
-        } else {
-            MountOption::RO
-        },
-        MountOption::NoSuid,
-        MountOption::NoDev,
-        MountOption::NoAtime,
-        MountOption::DefaultPermissions,
-    ];
-    config.acl = if allow_other {
-        SessionACL::All
-    } else {
-        SessionACL::Owner
-    };
-    config.n_threads = Some(THREADS);
-    config.clone_fd = false;
-    config
+/// Mounts at `at`, with `fusermount3` if this process lacks the privilege. The returned device has to be served.
+pub(crate) fn mount_as_user(at: &Path, allow_other: bool, writable: bool) -> io::Result<File> {
+    if rustix::process::geteuid().is_root() {
+        match mount_at(at, allow_other, writable, None) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            mounted => return mounted,
+        }
+    }
+    let options = format!(
+        "fsname=forebay,subtype=forebay,nosuid,nodev,noatime,default_permissions,{}{}",
+        if writable { "rw" } else { "ro" },
+        if allow_other { ",allow_other" } else { "" }
+    );
+    // It sends the device through the socket that this variable names.
+    let (ours, theirs) = UnixStream::pair()?;
+    let output = Command::new("fusermount3")
+        .args(["-o", &options, "--"])
+        .arg(at)
+        .env("_FUSE_COMMFD", "0")
+        .stdin(OwnedFd::from(theirs))
+        .output()
+        .map_err(|error| {
+            io::Error::other(format!(
+                "cannot run fusermount3: {error}; install fuse3, or run as root"
+            ))
+        })?;
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        return Err(io::Error::other(said.trim().replace('\n', "; ")));
+    }
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    let flags = RecvFlags::CMSG_CLOEXEC | RecvFlags::DONTWAIT;
+    recvmsg(&ours, &mut [IoSliceMut::new(&mut [0])], &mut control, flags)?;
+    let device = control.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut devices) => devices.next(),
+        _ => None,
+    });
+    let missing = || io::Error::other("fusermount3 has sent no device");
+    device.map(File::from).ok_or_else(missing)
 }
 
 /// Mounts at `at`. Needs root. The returned device has to be served.
@@ -174,7 +192,7 @@ pub fn unmount(mount_point: &Path) -> io::Result<bool> {
 
 /// Without privilege, the setuid helper that mounted also unmounts.
 fn helper(mount_point: &Path) -> io::Result<bool> {
-    let status = std::process::Command::new("fusermount3")
+    let status = Command::new("fusermount3")
         .arg("-u")
         .arg("-z")
         .arg(mount_point)

@@ -13,6 +13,7 @@ use crate::{
     keeper::memory_file,
     kernel::{
         backing::{BackingFile, Device},
+        protocol::notification::resend,
         takeover,
     },
     mounter::Mounted,
@@ -137,7 +138,7 @@ pub(super) async fn take_over(
 ) -> Result<Served, TakeoverError> {
     let failed = |error: io::Error| TakeoverError::NotYet(error.to_string());
     // First: the answer shows whether the mount still exists.
-    match takeover::resend(&handover.device) {
+    match resend(&handover.device) {
         Ok(()) => {}
         Err(error) if takeover::is_gone(&error) => return Err(TakeoverError::Gone),
         Err(error) => return Err(failed(error)),

@@ -16,7 +16,7 @@ mod streaming;
 mod write_behind;
 
 pub use passthrough::Passthrough;
-pub use write_behind::WriteBehind;
+pub use write_behind::{WriteBehind, WriteBuffer};
 
 use crate::{
     data::{Buffer, Data},

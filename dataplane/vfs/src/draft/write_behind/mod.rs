@@ -1,14 +1,18 @@
 //! Answers large writes before the content has them, so that the next one arrives while this one is copied (decision 31).
 //!
-//! A write waits in a slot, in the queue of its draft. A thread applies it. Whatever needs the content first applies the
-//! queue itself. A write that fails stays in the queue, so each such call retries it and reports the error.
+//! A write waits in a slot, in the queue of its draft. The thread that has answered it applies it. Whatever needs the content first
+//! applies the queue itself. A write that fails stays in the queue, so each such call retries it and reports the error.
 
+mod buffer;
 mod slots;
+
+pub use buffer::WriteBuffer;
 
 use super::{Draft, failed, write_at};
 use crate::vfs::Vfs;
 use forebay_client::{Error, Result};
 use forebay_types::Code;
+use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rustix::fs::fstatfs;
 use slots::{Header, Slot, Slots, content_id};
@@ -17,23 +21,20 @@ use std::{
     fs::File,
     future::ready,
     io,
-    sync::{
-        Arc, Weak,
-        mpsc::{self, Receiver, SyncSender},
-    },
-    thread,
+    sync::{Arc, Weak},
     time::Duration,
 };
+use tokio::time::sleep;
 
-/// Bytes of the smallest write for which the second copy and the other thread pay off.
+/// Bytes of the smallest write for which the second thread pays off.
 const MIN_LENGTH: u64 = 256 << 10;
-/// Large writes in a row that must go to one file before the next is queued. Several writers keep the cores busy anyway, and
-/// would wait for the one thread. For a small file, `close` would wait at once.
+/// Large writes in a row that must go to one file before the next is queued. Several writers keep the cores busy anyway.
+/// For a small file, `close` would wait at once.
 const MIN_STREAK: u64 = 4;
 /// Bytes that the disk must have free. Below that, `write` itself finds out whether there is room.
 const MIN_FREE: u64 = 64 << 20;
-/// Wake-ups that can wait for the thread. There are more of them than slots if callers apply writes themselves.
-const BACKLOG: usize = 256;
+/// How long a write waits for a slot while others are applied. After that, it applies the queue and itself.
+const PATIENCE: Duration = Duration::from_millis(10);
 /// How long the slots keep their memory after the last write.
 const IDLE: Duration = Duration::from_secs(1);
 
@@ -54,6 +55,8 @@ struct Writes {
     next: u64,
     /// The last attempt to apply the first one failed.
     has_failed: bool,
+    /// A thread is in [`Draft::drain_queue`].
+    is_draining: bool,
     /// How many were dropped because the file was emptied.
     dropped: usize,
 }
@@ -90,14 +93,12 @@ impl Queue {
 #[derive(Debug)]
 pub struct WriteBehind {
     slots: Arc<Slots>,
-    /// The thread ends when this is dropped.
-    queued: SyncSender<Weak<Draft>>,
     /// The draft of the last large write, and how many it has had in a row.
     streak: Mutex<(Weak<Draft>, u64)>,
 }
 
 impl WriteBehind {
-    /// Keeps writes in `memory`, a memory file that grows to 4 MiB. Writes that a predecessor left there are applied to
+    /// Keeps writes in `memory`, a memory file that grows to 8 MiB. Writes that a predecessor left there are applied to
     /// `drafts`. If the result is dropped before the drafts, failed writes stay in `memory` for a successor.
     pub fn start(memory: File, drafts: &[Arc<Draft>]) -> io::Result<WriteBehind> {
         let ids = drafts
@@ -111,34 +112,43 @@ impl WriteBehind {
             }
         }
         for draft in drafts {
-            apply_or_log(draft);
+            draft.drain_queue();
         }
-        let (queued, received) = mpsc::sync_channel(BACKLOG);
-        let shared = Arc::downgrade(&slots);
-        let thread = thread::Builder::new().name("write-behind".to_owned());
-        thread.spawn(move || apply_all(&received, &shared))?;
         Ok(WriteBehind {
             slots,
-            queued,
             streak: Mutex::default(),
         })
     }
 
-    /// Queues a write if that is faster, and nothing has to be waited for. Returns whether it did.
-    pub fn try_queue(&self, draft: &Arc<Draft>, offset: u64, bytes: &[u8]) -> bool {
-        let is_faster = if bytes.len() as u64 >= MIN_LENGTH {
+    /// Queues a write of the first `length` bytes of `buffer` if that is faster. Returns whether it did. In that case, `buffer`
+    /// has lost the bytes, and [`Draft::drain_queue`] has to follow.
+    pub fn try_queue(
+        &self,
+        draft: &Arc<Draft>,
+        offset: u64,
+        buffer: &mut WriteBuffer,
+        length: usize,
+    ) -> bool {
+        let is_faster = if length as u64 >= MIN_LENGTH {
             self.extend_streak(draft) > MIN_STREAK
         } else {
             draft.queue.is_continued_at(offset)
         };
-        let is_queued = is_faster
+        is_faster
             && !draft.queue.writes.lock().has_failed
-            && self.push(draft, offset, bytes).is_some();
-        if is_queued {
-            // If the thread is that far behind, the next call that needs the content applies the write.
-            let _ = self.queued.try_send(Arc::downgrade(draft));
+            && self.push(draft, offset, buffer, length).is_some()
+    }
+
+    /// Returns the memory of free slots to the kernel whenever none has been used for a second; never ends.
+    pub async fn shrink_when_idle(&self) {
+        loop {
+            self.slots.freed.notified().await;
+            sleep(IDLE).await;
+            while self.slots.freed.notified().now_or_never().is_some() {
+                sleep(IDLE).await;
+            }
+            self.slots.shrink();
         }
-        is_queued
     }
 
     /// Counts a large write, and returns how many in a row went to this draft.
@@ -151,7 +161,13 @@ impl WriteBehind {
         streak.1
     }
 
-    fn push(&self, draft: &Draft, offset: u64, bytes: &[u8]) -> Option<()> {
+    fn push(
+        &self,
+        draft: &Draft,
+        offset: u64,
+        buffer: &mut WriteBuffer,
+        length: usize,
+    ) -> Option<()> {
         let change = draft.try_begin_change()?;
         let disk = fstatfs(&change.content).ok()?;
         if disk.f_bavail.saturating_mul(disk.f_bsize as u64) < MIN_FREE
@@ -165,12 +181,20 @@ impl WriteBehind {
         if offset > end.max(content.len()) {
             return None;
         }
-        let range = offset..offset + bytes.len() as u64;
+        let range = offset..offset + length as u64;
         // Only writes that were applied are announced, and the upload must not wait for a further one.
         if !draft.is_scratch() && draft.state.lock().streaming.may_complete_step(range) {
             return None;
         }
-        let mut slot = self.slots.fill(bytes)?;
+        let is_draining = draft.queue.writes.lock().is_draining;
+        let take = || {
+            self.slots.take(if is_draining {
+                PATIENCE
+            } else {
+                Duration::ZERO
+            })
+        };
+        let (slot, next) = (buffer.slot(length, take)?, take()?);
         let state = draft.state.lock();
         if !Arc::ptr_eq(&state.content, &change.content) {
             return None;
@@ -180,38 +204,36 @@ impl WriteBehind {
             number: writes.next,
             content: content_id(&content),
             offset,
-            length: bytes.len() as u64,
+            length: length as u64,
         };
-        self.slots.commit(&mut slot, header).ok()?;
-        writes.push(slot);
+        self.slots.commit(slot, header).ok()?;
+        writes.push(std::mem::replace(slot, next));
         drop((writes, state));
         draft.changed();
         Some(())
     }
 }
 
-fn apply_all(queued: &Receiver<Weak<Draft>>, slots: &Weak<Slots>) {
-    let next = || {
-        queued.recv_timeout(IDLE).ok().or_else(|| {
-            slots.upgrade()?.shrink();
-            queued.recv().ok()
-        })
-    };
-    while let Some(draft) = next() {
-        if let Some(draft) = draft.upgrade() {
-            apply_or_log(&draft);
+impl Draft {
+    /// Applies queued writes until there are none or one fails, unless another thread is doing that.
+    pub fn drain_queue(&self) {
+        if std::mem::replace(&mut self.queue.writes.lock().is_draining, true) {
+            return;
+        }
+        let applied = loop {
+            let applied = self.apply_queued();
+            let mut writes = self.queue.writes.lock();
+            if applied.is_err() || writes.slots.is_empty() {
+                writes.is_draining = false;
+                break applied;
+            }
+        };
+        if let Err(error) = applied {
+            let file = self.record().0.key;
+            tracing::warn!(%error, file = %file.escape_ascii(), "a queued write failed: the next call on the file retries it");
         }
     }
-}
 
-fn apply_or_log(draft: &Draft) {
-    if let Err(error) = draft.apply_queued() {
-        let file = draft.record().0.key;
-        tracing::warn!(%error, file = %file.escape_ascii(), "a queued write failed: the next call on the file retries it");
-    }
-}
-
-impl Draft {
     /// Calls `empty`, which removes all bytes of the draft. If that succeeds, writes that cannot be applied are dropped.
     pub(super) fn empty_with(&self, empty: impl FnOnce() -> Result<()>) -> Result<()> {
         // The cache may keep the old content.

@@ -1,10 +1,10 @@
 //! Whether the program that waits for an answer was killed, or has got another signal.
 //!
-//! The kernel keeps a killed thread until its request is answered. It sends an interrupt, which fuser does
-//! not pass on, so threads whose requests take long are checked in `/proc`. That works for threads that this
+//! The kernel keeps a killed thread until its request is answered. Its interrupts do not tell which signal has come, so
+//! they are declined, and threads whose requests take long are checked in `/proc`. That works for threads that this
 //! process can see: in its own PID namespace and those within (on Kubernetes the FUSE host has the node's).
 
-use super::closing::field;
+use crate::kernel::closing::field;
 use std::{fs, future::pending, time::Duration};
 use tokio::time::sleep;
 

@@ -1,0 +1,232 @@
+//! Attributes and extended attributes, of files and of the file system.
+
+use super::{
+    Adapter,
+    answer::{answer, attr_lease, fail},
+};
+use crate::{
+    fs::{
+        Failure, Fs, ownership::Ownership, set_ids::clears_set_ids, usage::waiting,
+        writing::time_ns,
+    },
+    inodes::is_link,
+    kernel::{
+        backing::BackingFile,
+        protocol::{
+            abi::{AttrOut, SetAttrIn, Stat, StatfsOut, fattr},
+            reply::Reply,
+            request::Request,
+        },
+    },
+    metrics::Op,
+};
+use forebay_types::{Access, Attr, FileKind, Name, SetAttr, Special, XattrChange};
+use forebay_vfs::Leased;
+use rustix::fs::XattrFlags;
+use std::time::{Duration, SystemTime};
+
+/// Block size of `statfs`.
+const BLOCK: u32 = 4096;
+/// Free blocks (1 PiB) and inodes of mounts that can be written.
+const FREE: (u64, u64) = (1 << 38, 1 << 32);
+/// In nanoseconds.
+const SECOND: i64 = 1_000_000_000;
+
+/// What the creator of a file or directory gives it.
+pub(super) fn access(by: Request, mode: u32) -> Access {
+    Access {
+        mode: (mode & 0o7777) as u16,
+        uid: by.uid,
+        gid: by.gid,
+    }
+}
+
+/// What `stat` shows of an inode, with its node id as the number.
+pub(super) fn stat(attr: &Attr, owner: Ownership) -> Stat {
+    let Access { mode, uid, gid } = owner.show(attr);
+    let mode = if is_link(attr.ino) { 0o777 } else { mode };
+    let split = |ns: i64| (ns.div_euclid(SECOND), ns.rem_euclid(SECOND) as u32);
+    let [(atime, atimensec), (mtime, mtimensec), (ctime, ctimensec)] =
+        [attr.atime_ns, attr.mtime_ns, attr.ctime_ns].map(split);
+    Stat {
+        ino: attr.ino.0,
+        size: attr.size,
+        blocks: attr.size.div_ceil(512),
+        atime,
+        mtime,
+        ctime,
+        atimensec,
+        mtimensec,
+        ctimensec,
+        mode: file_type(attr) | u32::from(mode),
+        nlink: attr.links.into(),
+        uid,
+        gid,
+        rdev: match attr.special {
+            Some(Special::CharacterDevice(device) | Special::BlockDevice(device)) => device,
+            _ => 0,
+        },
+        blksize: BLOCK,
+        flags: 0,
+    }
+}
+
+/// The same with the number that programs see.
+fn numbered_stat(fs: &Fs<BackingFile>, attr: &Attr) -> Stat {
+    Stat {
+        ino: fs.st_ino(attr).0,
+        ..stat(attr, fs.ownership())
+    }
+}
+
+/// The bits of `st_mode` under `S_IFMT`.
+pub(super) fn file_type(attr: &Attr) -> u32 {
+    match (attr.kind, attr.special) {
+        (FileKind::Directory, _) => libc::S_IFDIR,
+        _ if is_link(attr.ino) => libc::S_IFLNK,
+        (_, Some(Special::Fifo)) => libc::S_IFIFO,
+        (_, Some(Special::Socket)) => libc::S_IFSOCK,
+        (_, Some(Special::CharacterDevice(_))) => libc::S_IFCHR,
+        (_, Some(Special::BlockDevice(_))) => libc::S_IFBLK,
+        (_, None) => libc::S_IFREG,
+    }
+}
+
+/// The attributes that a request sets. Times are limited to the years 1678 to 2262.
+fn to_set(set: &SetAttrIn) -> SetAttr {
+    let has = |field| set.valid & field != 0;
+    let time = |now, seconds: i64, nanos: u32| {
+        if has(now) {
+            return time_ns(SystemTime::now());
+        }
+        seconds.saturating_mul(SECOND).saturating_add(nanos.into())
+    };
+    SetAttr {
+        mode: has(fattr::MODE).then_some((set.mode & 0o7777) as u16),
+        uid: has(fattr::UID).then_some(set.uid),
+        gid: has(fattr::GID).then_some(set.gid),
+        mtime_ns: has(fattr::MTIME).then(|| time(fattr::MTIME_NOW, set.mtime, set.mtimensec)),
+        atime_ns: has(fattr::ATIME).then(|| time(fattr::ATIME_NOW, set.atime, set.atimensec)),
+    }
+}
+
+/// `size`: of the program's buffer; 0 asks for the size of the answer.
+fn answer_xattr(fs: &Fs<BackingFile>, bytes: Result<Vec<u8>, Failure>, size: u32, reply: Reply) {
+    match bytes {
+        Ok(bytes) if size == 0 => reply.size(bytes.len() as u32),
+        Ok(bytes) if bytes.len() > size as usize => reply.error(libc::ERANGE),
+        Ok(bytes) => reply.value(&bytes[..]),
+        Err(failure) if failure.errno == Failure::NO_DATA => reply.error(failure.errno),
+        Err(failure) => fail(fs, Op::GetXattr, &failure, reply),
+    }
+}
+
+impl Adapter {
+    pub(super) fn getattr(&self, request: Request, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::GetAttr, request, async move {
+            match fs.getattr(request.ino).await {
+                Ok(Leased { value, valid }) => {
+                    let valid = attr_lease(&fs, &value, valid);
+                    reply.value(&AttrOut::new(numbered_stat(&fs, &value), valid));
+                }
+                Err(failure) => fail(&fs, Op::GetAttr, &failure, reply),
+            }
+        });
+    }
+
+    pub(super) fn setattr(&self, request: Request, set: &SetAttrIn, reply: Reply) {
+        let size = (set.valid & fattr::SIZE != 0).then_some(set.size);
+        let (fs, by_path, set) = (self.fs.clone(), set.valid & fattr::FH == 0, to_set(set));
+        let clears = clears_set_ids(set, size.is_some());
+        self.serve(Op::Other, request, async move {
+            let changed = async {
+                let mut set = fs.ownership().change(set);
+                if clears {
+                    set.mode = fs.mode_without_set_ids(request.ino).await?;
+                }
+                fs.setattr(request.ino, size, set, by_path, request.id)
+                    .await
+            };
+            match changed.await {
+                Ok(attr) => reply.value(&AttrOut::new(numbered_stat(&fs, &attr), Duration::ZERO)),
+                Err(failure) => fail(&fs, Op::Other, &failure, reply),
+            }
+        });
+    }
+
+    pub(super) fn getxattr(&self, request: Request, name: Vec<u8>, size: u32, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::GetXattr, request, async move {
+            answer_xattr(&fs, fs.getxattr(request.ino, &name).await, size, reply);
+        });
+    }
+
+    pub(super) fn listxattr(&self, request: Request, size: u32, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::GetXattr, request, async move {
+            answer_xattr(&fs, fs.listxattr(request.ino).await, size, reply);
+        });
+    }
+
+    pub(super) fn setxattr(
+        &self,
+        request: Request,
+        name: Vec<u8>,
+        value: Vec<u8>,
+        flags: XattrFlags,
+        reply: Reply,
+    ) {
+        let change = XattrChange {
+            name,
+            value: Some(value),
+            must_exist: (!flags.is_empty()).then_some(flags.contains(XattrFlags::REPLACE)),
+        };
+        self.change_xattr(request, change, reply);
+    }
+
+    pub(super) fn removexattr(&self, request: Request, name: Vec<u8>, reply: Reply) {
+        let change = XattrChange {
+            name,
+            value: None,
+            must_exist: Some(true),
+        };
+        self.change_xattr(request, change, reply);
+    }
+
+    fn change_xattr(&self, request: Request, change: XattrChange, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            let changed = fs.setxattr(request.ino, change, request.id).await;
+            answer(&fs, Op::Other, changed, reply);
+        });
+    }
+
+    /// Read-only mounts report no free space, writable ones their quota or 1 PiB.
+    pub(super) fn statfs(&self, request: Request, reply: Reply) {
+        let fs = self.fs.clone();
+        let waiting = waiting();
+        self.serve(Op::Other, request, async move {
+            let (usage, quota) = tokio::join!(fs.usage(), fs.space(request.ino));
+            let (free, inodes) = if fs.is_writable() { FREE } else { (0, 0) };
+            let block = u64::from(BLOCK);
+            let (blocks, free) = match quota {
+                Some(quota) => (quota.limit.div_ceil(block), quota.free() / block),
+                None => (usage.bytes.div_ceil(block) + free, free),
+            };
+            reply.value(&StatfsOut {
+                // `df` leaves out file systems without a block.
+                blocks: blocks.max(1),
+                bfree: free,
+                bavail: free,
+                files: usage.files + inodes,
+                ffree: inodes,
+                bsize: BLOCK,
+                namelen: Name::MAX as u32,
+                frsize: BLOCK,
+                ..StatfsOut::default()
+            });
+            drop(waiting);
+        });
+    }
+}

@@ -1,0 +1,128 @@
+//! Requests for open directories.
+
+use super::{
+    Adapter,
+    answer::{answer, fail},
+    attributes::file_type,
+    names::entry,
+};
+use crate::{
+    fs::directory::rows,
+    kernel::{
+        ahead::AHEAD,
+        protocol::{
+            abi::{IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
+            reply::{Dirents, Reply},
+            request::Request,
+        },
+    },
+    metrics::Op,
+};
+use forebay_types::{Attr, Name};
+use std::time::Instant;
+
+impl Adapter {
+    pub(super) fn opendir(&self, request: Request, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::OpenDir, request, async move {
+            match fs.opendir(request.ino).await {
+                Ok(dir) => {
+                    let keep = if dir.keep_cache { fopen::KEEP_CACHE } else { 0 };
+                    reply.value(&OpenOut::new(dir.handle, fopen::CACHE_DIR | keep));
+                }
+                Err(failure) => fail(&fs, Op::OpenDir, &failure, reply),
+            }
+        });
+    }
+
+    pub(super) fn readdir(&self, request: Request, read: IoIn, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::ReadDir, request, async move {
+            let listing = match fs.snapshot(request.ino, read.fh).await {
+                Ok((listing, _)) => listing,
+                Err(failure) => return fail(&fs, Op::ReadDir, &failure, reply),
+            };
+            let mut dirents = Dirents::new(read.size);
+            for row in rows(&listing, fs.root().ino(), read.offset) {
+                let kind = row.attr.map_or(libc::S_IFDIR, file_type);
+                let ino = fs.inodes().number(row.ino);
+                let ino = row
+                    .attr
+                    .map_or(ino, |attr| fs.st_ino(&Attr { ino, ..*attr }));
+                if !dirents.add(None, ino.0, row.next, kind, row.name) {
+                    break;
+                }
+            }
+            reply.value(dirents.bytes());
+        });
+    }
+
+    pub(super) fn readdirplus(&self, request: Request, read: IoIn, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::ReadDir, request, async move {
+            let (listing, valid) = match fs.snapshot(request.ino, read.fh).await {
+                Ok(snapshot) => snapshot,
+                Err(failure) => return fail(&fs, Op::ReadDir, &failure, reply),
+            };
+            let mut dirents = Dirents::new(read.size);
+            for row in rows(&listing, fs.root().ino(), read.offset) {
+                // The kernel takes only the number and the kind of `.` and `..`.
+                let mut attr = Attr {
+                    ino: fs.inodes().number(row.ino),
+                    ..*row.attr.unwrap_or(&listing.directory)
+                };
+                if fs.is_writable()
+                    && let Ok(name) = Name::new(row.name.to_vec())
+                    && let Some(written) = fs.written(
+                        listing.directory.ino,
+                        &name,
+                        row.attr.copied(),
+                        Instant::now(),
+                    )
+                {
+                    attr = written;
+                }
+                let entry = entry(&fs, &attr, valid);
+                if !dirents.add(
+                    Some(&entry),
+                    entry.attr.ino,
+                    row.next,
+                    entry.attr.mode,
+                    row.name,
+                ) {
+                    break;
+                }
+            }
+            reply.value(dirents.bytes());
+        });
+    }
+
+    pub(super) fn fsyncdir(&self, request: Request, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Flush, request, async move {
+            answer(&fs, Op::Flush, fs.sync_directory(request.ino).await, reply);
+        });
+    }
+
+    pub(super) fn releasedir(&self, request: Request, handle: u64, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::ReleaseDir, request, async move {
+            fs.releasedir(handle);
+            reply.ok();
+        });
+    }
+
+    pub(super) fn ioctl(&self, request: Request, ioctl: IoctlIn, paths: Vec<u8>, reply: Reply) {
+        if ioctl.cmd != AHEAD || ioctl.flags & IOCTL_DIR == 0 {
+            return reply.error(libc::ENOTTY);
+        }
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            match fs.ahead(request.ino, &paths).await {
+                // A `fuse_ioctl_out` with the result 0.
+                Ok(()) => reply.value(&[0_u32; 4]),
+                Err(failure) => fail(&fs, Op::Other, &failure, reply),
+            }
+        });
+    }
+}

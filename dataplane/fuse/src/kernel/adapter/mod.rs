@@ -1,0 +1,168 @@
+//! From requests of the kernel to [`Fs`], and from its results to replies.
+//!
+//! A request's future is polled once on the thread that read the request. What is cached is answered
+//! there and then, without another thread; what has to wait goes to the runtime and is answered later.
+
+mod answer;
+mod attributes;
+mod directories;
+mod files;
+mod handle;
+mod killed;
+mod names;
+
+use super::{
+    backing::{BackingFile, Device},
+    cpu_latency::CpuLatencyGuard,
+    protocol::{
+        abi::capability,
+        reply::Reply,
+        request::{Operation, Request},
+    },
+};
+use crate::{fs::Fs, metrics::Op, mounter::Mounter};
+use forebay_vfs::WriteBuffer;
+use killed::killed;
+use std::{
+    future::Future,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+    time::Instant,
+};
+use tokio::runtime::Handle;
+use tokio_util::task::TaskTracker;
+
+/// Answers the requests of a mount.
+pub(crate) struct Adapter {
+    pub(crate) fs: Arc<Fs<BackingFile>>,
+    pub(crate) device: Device,
+    pub(crate) mounter: Mounter,
+    /// What the kernel supports, by its first message.
+    pub(crate) capabilities: u64,
+    pub(crate) runtime: Handle,
+    /// Requests that wait for something.
+    pub(crate) waiting: TaskTracker,
+    /// Counts the requests.
+    pub(crate) cpu_latency: Arc<CpuLatencyGuard>,
+}
+
+/// The capabilities that a mount uses if the kernel has them.
+pub(crate) fn wanted_capabilities(is_writable: bool) -> u64 {
+    // `ALLOW_IDMAP` is for pods with their own user namespace.
+    let always = capability::ASYNC_READ
+        | capability::ASYNC_DIO
+        | capability::PARALLEL_DIROPS
+        | capability::HAS_IOCTL_DIR
+        | capability::PASSTHROUGH
+        | capability::ALLOW_IDMAP;
+    if !is_writable {
+        // In a writable mount, the kernel could not keep these attributes.
+        return always | capability::DO_READDIRPLUS | capability::READDIRPLUS_AUTO;
+    }
+    always
+        // An open that empties the file says so, and its content is not needed.
+        | capability::ATOMIC_O_TRUNC
+        | capability::DIRECT_IO_ALLOW_MMAP
+        // Saves a request before each write.
+        | capability::HANDLE_KILLPRIV_V2
+        // The locks of `fcntl` stay in the kernel.
+        | capability::FLOCK_LOCKS
+}
+
+impl Adapter {
+    /// Starts to answer a request. `data` starts with the bytes of a write. If the mount is read-only, the kernel itself
+    /// refuses all changes.
+    pub(crate) fn dispatch(
+        &self,
+        request: Request,
+        operation: Operation,
+        data: &mut WriteBuffer,
+        reply: Reply,
+    ) {
+        match operation {
+            Operation::Lookup(name) => self.lookup(request, name, reply),
+            // Inode numbers are the cluster's: there is no table to take anything out of.
+            Operation::Forget => reply.omit(),
+            Operation::GetAttr => self.getattr(request, reply),
+            Operation::SetAttr(set) => self.setattr(request, &set, reply),
+            Operation::ReadLink => self.readlink(request, reply),
+            Operation::Symlink { name, target } => self.symlink(request, name, target, reply),
+            Operation::Mknod { name, mode, device } => {
+                self.mknod(request, name, mode, device, reply);
+            }
+            Operation::Mkdir { name, mode } => self.mkdir(request, name, mode, reply),
+            Operation::Unlink(name) => self.unlink(request, name, reply),
+            Operation::Rmdir(name) => self.rmdir(request, name, reply),
+            Operation::Rename { name, to, flags } => self.rename(request, name, to, flags, reply),
+            Operation::Link { name, file } => self.link(request, name, file, reply),
+            Operation::Create { name, mode, flags } => {
+                self.create(request, name, mode, flags, reply);
+            }
+            Operation::Open(flags) => self.open(request, flags, reply),
+            Operation::Read(read) => self.read(request, read, reply),
+            Operation::Write(write) => self.write(request, write, data, reply),
+            Operation::Fallocate(allocate) => self.fallocate(request, allocate, reply),
+            // The kernel does not ask again after `ENOSYS`.
+            Operation::Flush { .. } | Operation::Fsync | Operation::FsyncDir
+                if !self.fs.is_writable() =>
+            {
+                reply.error(libc::ENOSYS);
+            }
+            Operation::Flush { handle } => self.flush(request, handle, reply),
+            Operation::Fsync => self.save(request, true, reply),
+            Operation::Release(release) => self.release(request, release, reply),
+            Operation::Lock { lock, waits } => self.flock(request, lock, waits, reply),
+            Operation::OpenDir => self.opendir(request, reply),
+            Operation::ReadDir(read) => self.readdir(request, read, reply),
+            Operation::ReadDirPlus(read) => self.readdirplus(request, read, reply),
+            Operation::FsyncDir => self.fsyncdir(request, reply),
+            Operation::ReleaseDir { handle } => self.releasedir(request, handle, reply),
+            Operation::Statfs => self.statfs(request, reply),
+            Operation::SetXattr { name, value, flags } => {
+                self.setxattr(request, name, value, flags, reply);
+            }
+            Operation::GetXattr { name, size } => self.getxattr(request, name, size, reply),
+            Operation::ListXattr { size } => self.listxattr(request, size, reply),
+            Operation::RemoveXattr(name) => self.removexattr(request, name, reply),
+            Operation::Ioctl(ioctl, data) => self.ioctl(request, ioctl, data, reply),
+            Operation::Unsupported => reply.error(libc::ENOSYS),
+        }
+    }
+
+    /// Polls `work`, which ends with a reply, once; hands it to the runtime if that is not enough.
+    /// Dropped without a reply, the request fails.
+    fn serve(&self, op: Op, by: Request, work: impl Future<Output = ()> + Send + 'static) {
+        self.serve_since(Instant::now(), op, by, work);
+    }
+
+    /// The same for a request whose work has begun already.
+    fn serve_since(
+        &self,
+        started: Instant,
+        op: Op,
+        by: Request,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.cpu_latency.request();
+        let mut work = Box::pin(work);
+        let _runtime = self.runtime.enter();
+        match work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(()) => self.fs.metrics.answered(op, started.elapsed()),
+            Poll::Pending => {
+                let (fs, thread) = (self.fs.clone(), by.thread);
+                fs.metrics.deferred.inc();
+                self.waiting.spawn_on(
+                    async move {
+                        tokio::select! {
+                            () = work => fs.metrics.answered(op, started.elapsed()),
+                            () = killed(thread) => {
+                                tracing::debug!(?op, thread, "the program that waited for the answer was killed");
+                            }
+                        }
+                    },
+                    &self.runtime,
+                );
+            }
+        }
+    }
+}

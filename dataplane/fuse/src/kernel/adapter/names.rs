@@ -1,0 +1,168 @@
+//! Looks up, creates, renames and removes names.
+
+use super::{
+    Adapter,
+    answer::{answer, attr_lease, entry_lease, fail},
+    attributes::{access, stat},
+};
+use crate::{
+    fs::{Failure, Fs},
+    kernel::{
+        backing::BackingFile,
+        protocol::{
+            abi::{EntryOut, Stat},
+            reply::Reply,
+            request::Request,
+        },
+    },
+    metrics::Op,
+};
+use forebay_types::{Attr, Code, FileKind, Ino, Special};
+use forebay_vfs::Leased;
+use rustix::fs::RenameFlags;
+use std::time::Duration;
+
+/// What the kernel learns of a name. `valid`: how long the answer may be kept.
+pub(super) fn entry(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> EntryOut {
+    let (name, attributes) = (entry_lease(fs, valid), attr_lease(fs, attr, valid));
+    EntryOut::new(attr.ino.0, stat(attr, fs.ownership()), name, attributes)
+}
+
+/// The reply to a request that creates a name without opening it.
+fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: Reply) {
+    match made {
+        Ok(attr) => reply.value(&entry(fs, &attr, Duration::ZERO)),
+        Err(failure) => fail(fs, op, &failure, reply),
+    }
+}
+
+impl Adapter {
+    pub(super) fn lookup(&self, request: Request, name: Vec<u8>, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Lookup, request, async move {
+            match fs.lookup(request.ino, &name).await {
+                Ok(Leased {
+                    value: Some(attr),
+                    valid,
+                }) => reply.value(&entry(&fs, &attr, valid)),
+                Ok(Leased { value: None, valid }) => match entry_lease(&fs, valid) {
+                    Duration::ZERO => reply.error(libc::ENOENT),
+                    valid => reply.value(&EntryOut::new(0, Stat::default(), valid, valid)),
+                },
+                Err(failure) => fail(&fs, Op::Lookup, &failure, reply),
+            }
+        });
+    }
+
+    pub(super) fn readlink(&self, request: Request, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            match fs.readlink(request.ino).await {
+                Ok(target) => reply.value(&target[..]),
+                Err(failure) => fail(&fs, Op::Other, &failure, reply),
+            }
+        });
+    }
+
+    pub(super) fn mkdir(&self, request: Request, name: Vec<u8>, mode: u32, reply: Reply) {
+        let fs = self.fs.clone();
+        let access = fs
+            .ownership()
+            .create(access(request, mode), FileKind::Directory);
+        self.serve(Op::Other, request, async move {
+            let made = fs.mkdir(request.ino, &name, access).await;
+            let made = fs.unless_made(made, request.ino, &name, request.id).await;
+            answer_made(&fs, Op::Other, made, reply);
+        });
+    }
+
+    pub(super) fn symlink(&self, request: Request, name: Vec<u8>, target: Vec<u8>, reply: Reply) {
+        let (fs, access) = (self.fs.clone(), access(request, 0o644));
+        self.serve(Op::Other, request, async move {
+            let made = fs.symlink(request.ino, &name, &target, access).await;
+            let made = fs.unless_made(made, request.ino, &name, request.id).await;
+            answer_made(&fs, Op::Other, made, reply);
+        });
+    }
+
+    pub(super) fn mknod(
+        &self,
+        request: Request,
+        name: Vec<u8>,
+        mode: u32,
+        device: u32,
+        reply: Reply,
+    ) {
+        let special = match mode & libc::S_IFMT {
+            libc::S_IFREG => None,
+            libc::S_IFIFO => Some(Special::Fifo),
+            libc::S_IFSOCK => Some(Special::Socket),
+            libc::S_IFCHR => Some(Special::CharacterDevice(device)),
+            libc::S_IFBLK => Some(Special::BlockDevice(device)),
+            _ => return reply.error(libc::EINVAL),
+        };
+        let fs = self.fs.clone();
+        let access = fs.ownership().create(access(request, mode), FileKind::File);
+        self.serve(Op::Create, request, async move {
+            let made = fs.mknod(request.ino, &name, access, special).await;
+            let made = fs.unless_made(made, request.ino, &name, request.id).await;
+            answer_made(&fs, Op::Create, made, reply);
+        });
+    }
+
+    pub(super) fn link(&self, request: Request, name: Vec<u8>, file: Ino, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            let linked = fs.hard_link(file, request.ino, &name, request.id).await;
+            answer_made(&fs, Op::Other, linked, reply);
+        });
+    }
+
+    pub(super) fn unlink(&self, request: Request, name: Vec<u8>, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            let unlinked = fs.unlink(request.ino, &name).await;
+            let unlinked = request.id.unless_done(unlinked, Code::NotFound);
+            answer(&fs, Op::Other, unlinked, reply);
+        });
+    }
+
+    pub(super) fn rmdir(&self, request: Request, name: Vec<u8>, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            let removed = fs.rmdir(request.ino, &name).await;
+            let removed = request.id.unless_done(removed, Code::NotFound);
+            answer(&fs, Op::Other, removed, reply);
+        });
+    }
+
+    pub(super) fn rename(
+        &self,
+        request: Request,
+        name: Vec<u8>,
+        to: (Ino, Vec<u8>),
+        flags: RenameFlags,
+        reply: Reply,
+    ) {
+        let fs = self.fs.clone();
+        if flags == RenameFlags::EXCHANGE {
+            let exchange = async move {
+                let (one, other) = ((request.ino, &*name), (to.0, &*to.1));
+                let exchange = fs.begin_exchange(request.id);
+                let exchanged = fs.exchange(one, other, &exchange).await;
+                answer(&fs, Op::Other, exchanged, reply);
+            };
+            // It must not stop halfway if the program is killed.
+            return drop(self.waiting.spawn_on(exchange, &self.runtime));
+        }
+        let no_replace = flags == RenameFlags::NOREPLACE;
+        if !no_replace && !flags.is_empty() {
+            return reply.error(libc::EINVAL);
+        }
+        self.serve(Op::Other, request, async move {
+            let (from, to) = ((request.ino, &*name), (to.0, &*to.1));
+            let renamed = fs.rename(from, to, no_replace, request.id).await;
+            answer(&fs, Op::Other, renamed, reply);
+        });
+    }
+}

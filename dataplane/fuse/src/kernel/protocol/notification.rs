@@ -1,0 +1,60 @@
+//! Sends notifications: messages to the kernel that answer no request.
+
+use super::reply::{header, write};
+use forebay_types::Ino;
+use std::{
+    fs::File,
+    io::{self, Write as _},
+};
+use zerocopy::IntoBytes as _;
+
+const INVAL_INODE: i32 = 2;
+const INVAL_ENTRY: i32 = 3;
+const RESEND: i32 = 7;
+const INC_EPOCH: i32 = 8;
+
+/// Makes the kernel look up every name again. `InvalidInput`: it is older than Linux 6.16.
+pub(crate) fn raise_epoch(device: &File) -> io::Result<()> {
+    write(device, 0, INC_EPOCH, &[])
+}
+
+/// Makes the kernel repeat the requests that were read and not answered.
+pub(crate) fn resend(device: &File) -> io::Result<()> {
+    write(device, 0, RESEND, &[])
+}
+
+/// Makes the kernel ask for the attributes of an inode again. It leaves the page cache alone, so it waits for no lock that
+/// another request may hold: unlike other notifications, it may be sent while a request is answered. Returns whether the
+/// kernel has the inode.
+pub(crate) fn forget_attributes(device: &File, ino: Ino) -> bool {
+    // A negative offset means no pages.
+    write(device, 0, INVAL_INODE, [ino.0, u64::MAX, 0].as_bytes()).is_ok()
+}
+
+/// The same for its attributes and its page cache, which for a directory has the names. It waits for reads of the inode.
+pub(crate) fn forget_content(device: &File, ino: Ino) -> bool {
+    write(device, 0, INVAL_INODE, [ino.0, 0, 0].as_bytes()).is_ok()
+}
+
+/// The notification that makes the kernel forget a name. Writing it waits for all requests in the directory.
+pub(crate) fn forget_name(parent: Ino, name: &[u8]) -> Vec<u8> {
+    let body = [
+        parent.0.as_bytes(),
+        [name.len() as u32, 0].as_bytes(),
+        name,
+        &[0],
+    ]
+    .concat();
+    [header(0, INVAL_ENTRY, &body).as_bytes(), &body].concat()
+}
+
+/// Writes concatenated notifications to a FUSE device, one at a time. Each starts with its length.
+pub(crate) fn send_all(mut device: &File, mut notifications: &[u8]) {
+    while let Some(length @ 1..) = notifications.first_chunk().copied().map(u32::from_ne_bytes)
+        && let Some((first, rest)) = notifications.split_at_checked(length as usize)
+    {
+        // The mount is ending, or the kernel does not have the name.
+        let _refused = device.write(first);
+        notifications = rest;
+    }
+}
