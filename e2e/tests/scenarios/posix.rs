@@ -353,12 +353,7 @@ fn unprivileged_changes_clear_the_set_id_bits() {
     for size in [2, 16 << 20] {
         for (n, change) in changes.into_iter().enumerate() {
             for user in [0, 1000] {
-                let truncates = change.to_lowercase().contains("trunc");
-                let mode = if user == 0 && !truncates {
-                    "0o6777"
-                } else {
-                    "0o777"
-                };
+                let mode = if user == 0 { "0o6777" } else { "0o777" };
                 let name = format!("{size}-{n}-{user}");
                 program.run(&format!(
                     "name = '{name}'; write(name, bytes({size})); os.chmod(name, 0o6777)"

@@ -17,7 +17,7 @@ pub(crate) mod passthrough;
 mod quota;
 mod request;
 mod serial;
-pub(crate) mod set_ids;
+mod set_ids;
 mod touched;
 pub(crate) mod usage;
 mod write_back;

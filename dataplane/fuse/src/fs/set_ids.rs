@@ -1,5 +1,5 @@
-//! Clears the set-user-ID and set-group-ID bits of a file when it gets another owner, is truncated, or an unprivileged
-//! program writes to it.
+//! Clears the set-user-ID and set-group-ID bits of a file when it gets another owner, or an unprivileged program
+//! truncates it or writes to it.
 //!
 //! The kernel leaves this to the file system (`FUSE_HANDLE_KILLPRIV_V2`). Otherwise it would ask for `security.capability`
 //! before every write, even in passthrough.
@@ -20,13 +20,6 @@ fn cleared(mode: u16) -> Option<u16> {
         SET_UID | SET_GID
     };
     (mode & bits != 0).then_some(mode & !bits)
-}
-
-/// Whether a change of attributes clears the bits. A privileged program counts as any other.
-pub(crate) fn clears_set_ids(set: SetAttr, resizes: bool) -> bool {
-    // The kernel sends an empty change for `chown(-1, -1)`, and before a write or `fallocate` that has to clear them.
-    let is_empty = set == SetAttr::default();
-    set.mode.is_none() && (set.uid.or(set.gid).is_some() || is_empty || resizes)
 }
 
 impl<B: Backing> Fs<B> {

@@ -5,10 +5,7 @@ use super::{
     answer::{answer, attr_lease, fail},
 };
 use crate::{
-    fs::{
-        Failure, Fs, ownership::Ownership, set_ids::clears_set_ids, usage::waiting,
-        writing::time_ns,
-    },
+    fs::{Failure, Fs, ownership::Ownership, usage::waiting, writing::time_ns},
     inodes::is_link,
     kernel::{
         backing::BackingFile,
@@ -110,6 +107,13 @@ fn to_set(set: &SetAttrIn) -> SetAttr {
     }
 }
 
+/// Whether a request clears the set-user-ID and set-group-ID bits.
+fn clears_set_ids(set: &SetAttrIn) -> bool {
+    // The kernel sends an empty change for `chown(-1, -1)`, and before a write or `fallocate` that has to clear them.
+    let is_empty = set.valid & fattr::SIZE == 0 && to_set(set) == SetAttr::default();
+    set.valid & fattr::MODE == 0 && (set.valid & fattr::KILL_SUIDGID != 0 || is_empty)
+}
+
 /// `size`: of the program's buffer; 0 asks for the size of the answer.
 fn answer_xattr(fs: &Fs<BackingFile>, bytes: Result<Vec<u8>, Failure>, size: u32, reply: Reply) {
     match bytes {
@@ -137,8 +141,8 @@ impl Adapter {
 
     pub(super) fn setattr(&self, request: Request, set: &SetAttrIn, reply: Reply) {
         let size = (set.valid & fattr::SIZE != 0).then_some(set.size);
+        let clears = clears_set_ids(set);
         let (fs, by_path, set) = (self.fs.clone(), set.valid & fattr::FH == 0, to_set(set));
-        let clears = clears_set_ids(set, size.is_some());
         self.serve(Op::Other, request, async move {
             let changed = async {
                 let mut set = fs.ownership().change(set);

@@ -88,10 +88,10 @@ impl Adapter {
         });
     }
 
-    pub(super) fn open(&self, request: Request, flags: OFlags, reply: Reply) {
+    pub(super) fn open(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
         let ino = request.ino;
         if is_draft(ino) {
-            return self.open_draft(request, flags, reply);
+            return self.open_draft(request, flags, clears_set_ids, reply);
         }
         if flags.intersects(OFlags::ACCMODE) {
             return reply.error(self.fs.claim(ino).errno);
@@ -122,7 +122,7 @@ impl Adapter {
         });
     }
 
-    fn open_draft(&self, request: Request, flags: OFlags, reply: Reply) {
+    fn open_draft(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
         let (fs, device, ino) = (self.fs.clone(), self.device.clone(), request.ino);
         let (direct, writes) = (
             self.past_page_cache(flags),
@@ -140,7 +140,7 @@ impl Adapter {
         self.serve(Op::Open, request, async move {
             let register = |file: &_| BackingFile::register(&device, file);
             let opened = fs.open_draft(ino, flags, request.id, register).await;
-            if flags.contains(OFlags::TRUNC) && opened.is_ok() {
+            if clears_set_ids && opened.is_ok() {
                 // The file has changed, so the masters are not asked.
                 let _ = fs.clear_set_ids(ino).await;
             }

@@ -98,7 +98,10 @@ impl Adapter {
             Operation::Create { name, mode, flags } => {
                 self.create(request, name, mode, flags, reply);
             }
-            Operation::Open(flags) => self.open(request, flags, reply),
+            Operation::Open {
+                flags,
+                clears_set_ids,
+            } => self.open(request, flags, clears_set_ids, reply),
             Operation::Read(read) => self.read(request, read, reply),
             Operation::Write(write) => self.write(request, write, data, reply),
             Operation::Fallocate(allocate) => self.fallocate(request, allocate, reply),

@@ -44,8 +44,11 @@ pub(crate) mod fattr {
     pub(crate) const FH: u32 = 1 << 6;
     pub(crate) const ATIME_NOW: u32 = 1 << 7;
     pub(crate) const MTIME_NOW: u32 = 1 << 8;
+    pub(crate) const KILL_SUIDGID: u32 = 1 << 11;
 }
 
+/// Flag of `fuse_open_in`: an unprivileged program truncates.
+pub(crate) const OPEN_KILL_SUIDGID: u32 = 1 << 0;
 /// Flag of [`IoIn`]: an unprivileged program writes.
 pub(crate) const WRITE_KILL_SUIDGID: u32 = 1 << 2;
 /// Flag of [`ReleaseIn`]: the file may have a `flock`.

@@ -1,6 +1,8 @@
 //! Parses requests.
 
-use super::abi::{FallocateIn, InHeader, IoIn, IoctlIn, LockIn, ReleaseIn, SetAttrIn};
+use super::abi::{
+    FallocateIn, InHeader, IoIn, IoctlIn, LockIn, OPEN_KILL_SUIDGID, ReleaseIn, SetAttrIn,
+};
 use crate::fs::RequestId;
 use forebay_types::Ino;
 use rustix::fs::{OFlags, RenameFlags, XattrFlags};
@@ -62,7 +64,10 @@ pub(crate) enum Operation {
         mode: u32,
         flags: OFlags,
     },
-    Open(OFlags),
+    Open {
+        flags: OFlags,
+        clears_set_ids: bool,
+    },
     Read(IoIn),
     /// Without its data.
     Write(IoIn),
@@ -156,7 +161,13 @@ impl Arguments<'_> {
                 file: Ino(self.take()?),
                 name: self.name()?,
             },
-            14 => Operation::Open(OFlags::from_bits_retain(self.take()?)),
+            14 => {
+                let [flags, open_flags] = self.take()?;
+                Operation::Open {
+                    flags: OFlags::from_bits_retain(flags),
+                    clears_set_ids: open_flags & OPEN_KILL_SUIDGID != 0,
+                }
+            }
             15 => Operation::Read(self.take()?),
             WRITE => Operation::Write(self.take()?),
             17 => Operation::Statfs,
