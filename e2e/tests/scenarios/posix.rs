@@ -6,7 +6,11 @@ use crate::{
     world::eventually,
     writing::{BACK, PATIENCE, THROUGH, await_closed},
 };
-use forebay_testkit::s3::{Effect, Fault, Op};
+use forebay_testkit::{
+    http::{get, metric},
+    port,
+    s3::{Effect, Fault, Op},
+};
 use rustix::{
     fs::{CWD, FileType, Mode, XattrFlags, getxattr, listxattr, mknodat, removexattr, setxattr},
     io::Errno,
@@ -202,6 +206,25 @@ fn a_new_version_has_another_number_while_the_old_one_is_read() {
     let _reader = File::open(&path).unwrap();
     fs::rename(&path, store.world.at("log.1")).unwrap();
     assert_eq!(ino(&store.world.at("log.1")), number);
+}
+
+#[test]
+fn a_lookup_suffices_for_stat_of_a_file_that_was_written() {
+    let (store, address) = (Store::scratch(), port::reserve().unwrap().to_string());
+    let _local = store.mount_with(&["--http", &address]);
+    let path = store.world.at("new");
+    let number = File::create(&path).unwrap().metadata().unwrap().ino();
+    await_closed(&path);
+    let requests = || {
+        let (_, metrics) = get(&address, "/metrics").unwrap();
+        metric(
+            &metrics,
+            r#"forebay_fuse_request_seconds_count{op="getattr"}"#,
+        )
+    };
+    let before = requests();
+    assert!((0..100).all(|_| ino(&path) == number));
+    assert!(before > 0.0 && requests() < before + 50.0);
 }
 
 #[test]

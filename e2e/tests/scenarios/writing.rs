@@ -31,7 +31,7 @@ pub(crate) fn noise(seed: u64, size: usize) -> Vec<u8> {
 /// returned.
 pub(crate) fn await_closed(path: &Path) {
     eventually("the file is closed", PATIENCE, || {
-        // Without a request for the attributes, this is the node id, whose top bit marks a draft.
+        // Without a request for the attributes, a draft shows its node id, which has the top bit set.
         let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO);
         found.unwrap().stx_ino < 1 << 63
     });

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// The lease that the kernel gets for an answer that may be kept for `valid`: it counts in ticks of up to 10 ms, and
 /// rounds up twice.
-fn kernel_lease(valid: Duration) -> Duration {
+pub(super) fn kernel_lease(valid: Duration) -> Duration {
     valid.saturating_sub(Duration::from_millis(20))
 }
 
@@ -24,8 +24,8 @@ pub(super) fn entry_lease(fs: &Fs<BackingFile>, valid: Duration) -> Duration {
     kernel_lease(valid)
 }
 
-/// The same for attributes. A lookup has the node id as `st_ino`, and the kernel keeps the number of the last answer. So it
-/// must ask for each `stat` of a file that shows another number.
+/// The same for attributes, unless a lookup returns them. `st_ino` of a renumbered file depends on its other versions, and
+/// no invalidation reports a change of it. Each call with a path starts with a lookup, but one with a descriptor has to ask.
 pub(super) fn attr_lease(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> Duration {
     if fs.is_renumbered(attr) {
         return Duration::ZERO;

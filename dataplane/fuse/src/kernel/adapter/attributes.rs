@@ -69,7 +69,7 @@ pub(super) fn stat(attr: &Attr, owner: Ownership) -> Stat {
 }
 
 /// The same with the number that programs see.
-fn numbered_stat(fs: &Fs<BackingFile>, attr: &Attr) -> Stat {
+pub(super) fn numbered_stat(fs: &Fs<BackingFile>, attr: &Attr) -> Stat {
     Stat {
         ino: fs.st_ino(attr).0,
         ..stat(attr, fs.ownership())

@@ -2,11 +2,11 @@
 
 use super::{
     Adapter,
-    answer::{answer, attr_lease, entry_lease, fail},
-    attributes::{access, stat},
+    answer::{answer, attr_lease, entry_lease, fail, kernel_lease},
+    attributes::{access, numbered_stat, stat},
 };
 use crate::{
-    fs::{Failure, Fs},
+    fs::{Failure, Fs, drafts::is_draft},
     kernel::{
         backing::BackingFile,
         protocol::{
@@ -28,6 +28,16 @@ pub(super) fn entry(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> Entry
     EntryOut::new(attr.ino.0, stat(attr, fs.ownership()), name, attributes)
 }
 
+/// The same for a lookup. It has `st_ino`, so that `stat` and `open` need no further request.
+fn looked_up(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> EntryOut {
+    if is_draft(attr.ino) {
+        // Its attributes have no lease, and `close` recognizes its descriptors faster by the node id.
+        return entry(fs, attr, valid);
+    }
+    let (name, attributes) = (entry_lease(fs, valid), kernel_lease(valid));
+    EntryOut::new(attr.ino.0, numbered_stat(fs, attr), name, attributes)
+}
+
 /// The reply to a request that creates a name without opening it.
 fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: Reply) {
     match made {
@@ -44,7 +54,7 @@ impl Adapter {
                 Ok(Leased {
                     value: Some(attr),
                     valid,
-                }) => reply.value(&entry(&fs, &attr, valid)),
+                }) => reply.value(&looked_up(&fs, &attr, valid)),
                 Ok(Leased { value: None, valid }) => match entry_lease(&fs, valid) {
                     Duration::ZERO => reply.error(libc::ENOENT),
                     valid => reply.value(&EntryOut::new(0, Stat::default(), valid, valid)),
