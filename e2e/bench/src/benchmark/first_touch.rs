@@ -8,10 +8,10 @@ use super::{
     table::Unit,
 };
 use anyhow::ensure;
+use rand::{SeedableRng as _, rngs::SmallRng, seq::SliceRandom as _};
 use std::{
     fs::File,
     io::Read,
-    path::PathBuf,
     thread,
     time::{Duration, Instant},
 };
@@ -127,11 +127,8 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 5]) -> anyhow
     let what = at("the same in random order, 16 readers; bare: 16 GETs at a time");
     let mut random = Row::ratio(names[3], &what, Unit::FilesPerS, 0.9);
     let together = bare.small("random/", files, READERS, None)?;
-    // Each file once: a prime step through the directory.
-    let paths: Vec<PathBuf> = op::paths(&mount.join("random"), files);
-    let shuffled: Vec<PathBuf> = (0..paths.len())
-        .map(|n| paths[n * 7_919 % paths.len()].clone())
-        .collect();
+    let mut shuffled = op::paths(&mount.join("random"), files);
+    shuffled.shuffle(&mut SmallRng::seed_from_u64(files));
     let begun = Instant::now();
     thread::scope(|scope| {
         let parts = shuffled.chunks(shuffled.len().div_ceil(READERS));
