@@ -217,7 +217,7 @@ fn kills_lose_no_write_and_repeat_none_over_a_later_one() {
         let mut program = writing(&at);
         let stop = node.world.dir.path().join("stop");
         program.run("import random; model = bytearray(b'.' * START + bytes(8 * MIB)); noise = memoryview(os.urandom(2 * MIB))");
-        program.run("def change(size): at = random.randrange(7 * MIB) + START; data = noise[random.randrange(MIB):][:size]; os.pwrite(fd, data, at); model[at:at + size] = data");
+        program.run("def change(size): at = random.randrange(7 * MIB) + START; data = noise[random.randrange(MIB):][:size]; assert os.pwrite(fd, data, at) == size, 'short write'; model[at:at + size] = data");
         program.run("os.ftruncate(fd, len(model)); reader = os.open('file', os.O_RDONLY)");
         for round in 0..8 {
             // Later writes would cover what a kill has damaged, so each burst is checked.
