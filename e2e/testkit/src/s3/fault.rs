@@ -23,6 +23,8 @@ pub enum Effect {
     InvalidRequest,
     /// `501 NotImplemented` for a PUT with a condition.
     NoConditions,
+    /// A PUT is stored even if its condition does not hold.
+    IgnoredConditions,
     /// `404 NoSuchBucket`, as of a gateway that has just started.
     NoSuchBucket,
     /// `200 OK` with a document that is not an answer, as of a proxy.
@@ -105,6 +107,7 @@ pub struct FaultHandle {
 pub(super) struct Struck {
     pub(super) refuse: Option<Effect>,
     pub(super) refuses_conditions: bool,
+    pub(super) ignores_conditions: bool,
     pub(super) delay: Duration,
     pub(super) hold: Option<Gate>,
     pub(super) hold_body: Option<(u64, Gate)>,
@@ -171,6 +174,7 @@ impl Faults {
                     struck.refuse = Some(*effect);
                 }
                 Effect::NoConditions => struck.refuses_conditions = true,
+                Effect::IgnoredConditions => struck.ignores_conditions = true,
                 Effect::Delay(delay) => struck.delay += delay,
                 Effect::Hold => struck.hold = Some(gate()),
                 Effect::HoldBody(after) => struck.hold_body = Some((after, gate())),

@@ -4,10 +4,16 @@ use super::{
     After, Backend, Content, Effect, Faults, Listing, Meta, Missing, Op, Query, body::Body,
     fault::Struck, stats::Counters, uploads::Uploads,
 };
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use http::StatusCode;
+use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
 use s3s::{
     S3, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError,
     dto::{
@@ -21,7 +27,8 @@ use s3s::{
         UploadPartInput, UploadPartOutput,
     },
 };
-use std::sync::Arc;
+use std::{io, sync::Arc, time::Duration};
+use tokio::net::unix::pipe::Receiver;
 
 /// Most keys in one page, as S3 has it.
 const PAGE: i32 = 1_000;
@@ -44,7 +51,9 @@ impl Service {
         };
         self.counters.struck();
         if !struck.delay.is_zero() {
-            tokio::time::sleep(struck.delay).await;
+            sleep_exactly(struck.delay)
+                .await
+                .map_err(S3Error::internal_error)?;
         }
         if let Some(gate) = &mut struck.hold {
             gate.opened().await;
@@ -110,12 +119,28 @@ impl Service {
     }
 }
 
-async fn collect(body: Option<StreamingBlob>) -> S3Result<Bytes> {
+/// The timers of tokio are up to 2 ms late, which is a tenth of the delay in benchmarks. `delay` is not zero.
+async fn sleep_exactly(delay: Duration) -> io::Result<()> {
+    let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
+    let once = Itimerspec {
+        it_interval: Timespec::default(),
+        it_value: delay.try_into().map_err(io::Error::other)?,
+    };
+    timerfd_settime(&timer, TimerfdTimerFlags::empty(), &once)?;
+    // The only safe wrapper of tokio for any descriptor.
+    Receiver::from_owned_fd_unchecked(timer)?.readable().await
+}
+
+/// Reads a body, and compares it with its `Content-MD5`.
+async fn collect(body: Option<StreamingBlob>, md5: Option<String>) -> S3Result<Bytes> {
     let mut bytes = BytesMut::new();
     if let Some(mut body) = body {
         while let Some(piece) = body.try_next().await.map_err(broken)? {
             bytes.extend_from_slice(&piece);
         }
+    }
+    if md5.is_some_and(|md5| md5 != STANDARD.encode(Md5::digest(&bytes))) {
+        return Err(S3ErrorCode::BadDigest.into());
     }
     Ok(bytes.freeze())
 }
@@ -293,18 +318,20 @@ impl S3 for Service {
     ) -> S3Result<S3Response<PutObjectOutput>> {
         let input = req.input;
         let struck = self.admit(Op::Put, &input.key).await?;
-        let content = Content::from(collect(input.body).await?);
+        let content = Content::from(collect(input.body, input.content_md5).await?);
         let is_conditional = input.if_match.is_some() || input.if_none_match.is_some();
         if is_conditional && struck.refuses_conditions {
             return Err(S3ErrorCode::NotImplemented.into());
         }
         let object = (input.bucket, input.key);
         let _alone = self.replacing.lock();
-        self.replaceable(
-            &object,
-            input.if_match.as_ref(),
-            input.if_none_match.as_ref(),
-        )?;
+        if !struck.ignores_conditions {
+            self.replaceable(
+                &object,
+                input.if_match.as_ref(),
+                input.if_none_match.as_ref(),
+            )?;
+        }
         Ok(S3Response::new(PutObjectOutput {
             e_tag: Some(self.store(object, content, input.metadata)?),
             ..PutObjectOutput::default()
@@ -353,7 +380,10 @@ impl S3 for Service {
     ) -> S3Result<S3Response<UploadPartOutput>> {
         let input = req.input;
         self.admit(Op::Put, &input.key).await?;
-        let (number, content) = (input.part_number, collect(input.body).await?);
+        let (number, content) = (
+            input.part_number,
+            collect(input.body, input.content_md5).await?,
+        );
         if !self.uploads.add(&input.upload_id, number, content) {
             return Err(S3ErrorCode::NoSuchUpload.into());
         }
