@@ -379,3 +379,29 @@ async fn a_store_that_refuses_conditions_gets_uploads_without_them() {
     // Versions are still compared before.
     assert_eq!(put(b'a').await.unwrap_err().code(), Code::Stale);
 }
+
+#[tokio::test]
+async fn new_objects_need_no_head_only_where_conditions_are_enforced() {
+    for (effect, heads) in [(None, 16), (Some(Effect::IgnoredConditions), 50)] {
+        let (_, server, store) = open(&[]);
+        let _fault = effect.map(|effect| server.inject(Fault::new(effect)));
+        let writer = store.writer().unwrap();
+        let put = async |key: &str| {
+            writer
+                .put(key.as_bytes(), "content".into(), &Precondition::Absent)
+                .await
+        };
+        let mut created = Vec::new();
+        for key in (0..50).map(|number: u32| number.to_string()) {
+            created.push((put(&key).await.unwrap(), key));
+        }
+        assert_eq!((server.stats().put, server.stats().head), (51, heads));
+        for (version, key) in created {
+            assert_eq!(put(&key).await.unwrap_err().code(), Code::Stale);
+            assert_eq!(
+                store.stat(key.as_bytes()).await.unwrap().fingerprint,
+                version
+            );
+        }
+    }
+}

@@ -5,6 +5,7 @@
 use crate::{
     directory::rename_directory,
     error::Result,
+    object::conditions::{MAX_SMALL, PROBE_AFTER},
     under_store::{Depth, ListPage, Object, UnderStore},
     writer::{PART_SIZE, Precondition, StoreWriter},
 };
@@ -48,6 +49,7 @@ pub async fn reads(store: Arc<dyn UnderStore>, put: Put, keys: Keys) {
 pub async fn writes(store: &dyn UnderStore) {
     if let Some(writer) = store.writer() {
         writing(store, writer).await;
+        many_new_objects(store, writer).await;
         uploads(store, writer).await;
         copies(store, writer).await;
         renames(store, writer).await;
@@ -373,6 +375,19 @@ async fn writing(store: &dyn UnderStore, writer: &dyn StoreWriter) {
         .expect_err("it was deleted");
     assert_eq!(gone.code(), Code::NotFound, "{gone}");
     refused(put("other", Precondition::Version(second)).await);
+}
+
+/// None is overwritten, whatever a probe has found out about the store.
+async fn many_new_objects(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+    let other = pattern(MAX_SMALL, 0);
+    for number in 0..PROBE_AFTER + 4 {
+        let key = format!("written/new-{number}");
+        let put = |content| writer.put(key.as_bytes(), content, &Precondition::Absent);
+        let first = made(put("first".into()).await);
+        refused(put(other.clone()).await);
+        assert_eq!(written(store, &key, &first).await, "first");
+        made(writer.delete(key.as_bytes(), &first).await);
+    }
 }
 
 async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {

@@ -3,6 +3,7 @@
 
 pub(crate) mod bucket;
 pub(crate) mod change;
+pub(crate) mod conditions;
 mod list;
 pub(crate) mod protocol;
 pub(crate) mod refusal;

@@ -2,6 +2,7 @@
 
 use super::{
     bucket::{Bucket, into_unavailable},
+    conditions::Conditions,
     list::{Pages, list},
     protocol::Route,
     request::ListQuery,
@@ -21,10 +22,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream, stream::BoxStream};
-use std::{
-    ops::Range,
-    sync::{Arc, atomic::AtomicU32},
-};
+use parking_lot::Mutex;
+use std::{ops::Range, sync::Arc};
 
 /// Keys in a full page of a listing, at most stores.
 const PAGE_KEYS: usize = 1_000;
@@ -34,8 +33,7 @@ pub(crate) struct ObjectStore {
     pub(super) bucket: Arc<Bucket>,
     /// Maximum number of concurrent requests to list a directory.
     list_parallel: usize,
-    /// Consecutive uploads that the store refused with a condition that held, and accepted without it.
-    pub(super) refused_conditions: AtomicU32,
+    pub(super) conditions: Mutex<Conditions>,
 }
 
 impl ObjectStore {
@@ -49,7 +47,7 @@ impl ObjectStore {
         let store = ObjectStore {
             bucket: Arc::new(Bucket::new(location, options, route)),
             list_parallel,
-            refused_conditions: AtomicU32::new(0),
+            conditions: Mutex::default(),
         };
         if options.boolean("listing") == Some(false) {
             return Arc::new(UnlistedStore(store));

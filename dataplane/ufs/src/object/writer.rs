@@ -7,6 +7,7 @@
 use super::{
     bucket::{Bucket, MAX_ERROR_DOCUMENT, identity},
     change::{Change, Expected, Purpose},
+    conditions::MAX_SMALL,
     refusal::Operation,
     store::ObjectStore,
     xml::{self, ChangeDocument, change_document},
@@ -25,7 +26,7 @@ use http::{
     HeaderMap,
     header::{ETAG, HeaderValue},
 };
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How long a copy may go on after the response, and how often the store is asked about it.
@@ -34,8 +35,6 @@ const COPY_POLL: Duration = Duration::from_millis(200);
 
 /// How stores refuse a condition, whether it fails or they do not support it.
 const REFUSALS: [Code; 3] = [Code::Stale, Code::Unsupported, Code::InvalidArgument];
-/// After this many refusals in a row, bodies are no longer sent twice. A single one may have another cause.
-const MAX_REFUSALS: u32 = 3;
 
 /// The response to a change that was made.
 struct Written {
@@ -182,30 +181,56 @@ impl ObjectStore {
             let expected = self.expect(purpose, key, condition).await;
             expected.map_err(|error| Refused { error, retried })
         };
-        let expected = compare(false).await?;
-        let has_body = matches!(upload, Change::Put { content, .. } if !content.is_empty());
-        let refusals = &self.refused_conditions;
-        if matches!(expected, Expected::Unchecked(_))
-            || !self.bucket.route().writes().may_compare()
-            || (has_body && refusals.load(Ordering::Relaxed) >= MAX_REFUSALS)
-        {
-            return self.bucket.write(key, &upload.replacing(&expected)).await;
+        let size = match upload {
+            Change::Put { content, .. } => content.len(),
+            _ => 0,
+        };
+        let (has_body, now) = (size > 0, Instant::now().into_std());
+        let is_small_and_new =
+            has_body && size <= MAX_SMALL && matches!(condition, Precondition::Absent);
+        if !(is_small_and_new && self.conditions.lock().are_enforced(now)) {
+            let expected = compare(false).await?;
+            if matches!(expected, Expected::Unchecked(_))
+                || !self.bucket.route().writes().may_compare()
+                || (has_body && self.conditions.lock().are_refused())
+            {
+                return self.bucket.write(key, &upload.replacing(&expected)).await;
+            }
         }
         let retried = match self.bucket.write(key, &upload).await {
             Err(Refused { error, retried }) if REFUSALS.contains(&error.code) => retried,
             Ok(written) if has_body => {
-                refusals.store(0, Ordering::Relaxed);
+                if self.conditions.lock().accepted(is_small_and_new, now) {
+                    return Ok(self.probe(key, &upload).await.or(written));
+                }
                 return Ok(written);
             }
             done => return done,
         };
         let expected = compare(retried).await?;
         let written = self.bucket.write(key, &upload.replacing(&expected)).await?;
-        if has_body && refusals.fetch_add(1, Ordering::Relaxed) + 1 == MAX_REFUSALS {
+        if has_body && self.conditions.lock().refused() {
             let root = &self.bucket.root;
             tracing::warn!(%root, "the store does not support conditional uploads: of two simultaneous changes to a file, one may be lost");
         }
         Ok(written)
+    }
+
+    /// Repeats an upload that has just created its object. Returns the response if it was stored again.
+    async fn probe(&self, key: &Bytes, upload: &Change<'_>) -> Option<Written> {
+        match self.bucket.try_write(key, upload).await {
+            Ok(written) => {
+                self.conditions.lock().ignored();
+                return written;
+            }
+            Err(Failure { error, .. }) if error.code == Code::Stale => {
+                self.conditions.lock().enforced(Instant::now().into_std());
+            }
+            Err(Failure { error, .. }) => {
+                tracing::debug!(%error, "cannot find out whether the store enforces conditions");
+            }
+        }
+        None
     }
 
     /// The fingerprint of an object, if this upload has made it.
