@@ -19,6 +19,8 @@ use http_body_util::Full;
 use md5::{Digest as _, Md5};
 use std::ops::Range;
 
+pub(crate) const CONTENT_MD5: HeaderName = HeaderName::from_static("content-md5");
+
 /// A request that can still be changed.
 pub(crate) struct Draft {
     pub(crate) method: Method,
@@ -117,10 +119,7 @@ impl Draft {
         let digest = tokio::task::spawn_blocking(move || Md5::digest(body)).await;
         let digest =
             digest.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?;
-        self.with_header(
-            HeaderName::from_static("content-md5"),
-            &STANDARD.encode(digest),
-        )
+        self.with_header(CONTENT_MD5, &STANDARD.encode(digest))
     }
 
     /// Adds a header.

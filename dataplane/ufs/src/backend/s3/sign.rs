@@ -2,9 +2,10 @@
 //!
 //! Algorithm: <https://docs.aws.amazon.com/IAM/latest/UserGuide/create-signed-request.html>.
 //! The key of the day and all that depends on it are derived once; a request costs a hash, an HMAC and
-//! no formatting of dates within the same second, and a body another hash. Only Host and the `x-amz-`
-//! headers are signed.
+//! no formatting of dates within the same second, and a body another hash. Only Host, Content-MD5 and the
+//! `x-amz-` headers are signed. A body with Content-MD5 is not hashed again, because the signature covers that checksum.
 
+use crate::object::request::CONTENT_MD5;
 use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION};
 use jiff::{Timestamp, tz::TimeZone};
 use parking_lot::Mutex;
@@ -61,7 +62,7 @@ impl Signer {
         }
     }
 
-    /// Adds the headers that sign `method path?query` with this body at `now`. Headers that begin with
+    /// Adds the headers that sign `method path?query` with this body at `now`. Content-MD5 and headers that begin with
     /// `x-amz-` must have been set before: they are signed, too.
     #[expect(clippy::too_many_arguments, reason = "the parts of a request")]
     pub(crate) fn sign(
@@ -78,6 +79,8 @@ impl Signer {
         let mut hash = String::with_capacity(64);
         if body.is_empty() {
             hash.push_str(EMPTY_HASH);
+        } else if headers.contains_key(CONTENT_MD5) {
+            hash.push_str("UNSIGNED-PAYLOAD");
         } else {
             push_hex(&mut hash, digest::digest(&digest::SHA256, body).as_ref());
         }
@@ -91,10 +94,10 @@ impl Signer {
             headers.insert(PAYER, HeaderValue::from_static("requester"));
         }
         let mut canonical = String::with_capacity(path.len() + query.len() + 512);
-        for part in [method, "\n", path, "\n", query, "\nhost:", &self.host, "\n"] {
+        for part in [method, "\n", path, "\n", query, "\n"] {
             canonical.push_str(part);
         }
-        let names = push_signed_headers(&mut canonical, headers)?;
+        let names = push_signed_headers(&mut canonical, &self.host, headers)?;
         for part in ["\n", &names, "\n", &hash] {
             canonical.push_str(part);
         }
@@ -173,25 +176,26 @@ impl Signer {
     }
 }
 
-/// Appends the `x-amz-` headers in the order of their names. Returns the names, and `host`.
+/// Appends the signed headers in the order of their names. Returns the names.
 fn push_signed_headers(
     canonical: &mut String,
+    host: &str,
     headers: &HeaderMap,
 ) -> Result<String, BadCredential> {
-    let signed = headers
-        .iter()
-        .filter(|(name, _)| name.as_str().starts_with("x-amz-"));
-    let mut signed: Vec<_> = signed.collect();
-    signed.sort_unstable_by_key(|(name, _)| name.as_str());
-    let mut names = "host".to_owned();
-    for (name, value) in signed {
-        let value = value.to_str().map_err(|_| BadCredential)?;
-        for part in [name.as_str(), ":", value.trim(), "\n"] {
-            canonical.push_str(part);
+    let mut signed = Vec::with_capacity(headers.len() + 1);
+    signed.push(("host", host));
+    for (name, value) in headers {
+        if name == CONTENT_MD5 || name.as_str().starts_with("x-amz-") {
+            signed.push((name.as_str(), value.to_str().map_err(|_| BadCredential)?));
         }
-        names.push(';');
-        names.push_str(name.as_str());
     }
+    signed.sort_unstable();
+    let mut names = String::new();
+    for (name, value) in signed {
+        canonical.extend([name, ":", value.trim(), "\n"]);
+        names.extend([name, ";"]);
+    }
+    names.pop();
     Ok(names)
 }
 
@@ -254,6 +258,22 @@ mod tests {
             signature("/", "lifecycle="),
             "fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543"
         );
+    }
+
+    #[test]
+    fn the_signature_covers_the_checksum_of_a_body_or_else_the_body() {
+        let (signer, credential) = (Signer::new("r", "h", false), Arc::default());
+        let sign = |checksum: Option<&str>, body: &[u8]| {
+            let checksum = checksum.map(|checksum| (CONTENT_MD5, checksum.parse().unwrap()));
+            let (mut headers, now) = (checksum.into_iter().collect(), Timestamp::UNIX_EPOCH);
+            signer
+                .sign(&mut headers, &credential, "PUT", "/", "", body, now)
+                .unwrap();
+            headers[AUTHORIZATION].clone()
+        };
+        assert_ne!(sign(None, b"one"), sign(None, b"two"));
+        assert_ne!(sign(Some("1"), b"one"), sign(Some("2"), b"one"));
+        assert_eq!(sign(Some("1"), b"one"), sign(Some("1"), b"two"));
     }
 
     #[test]
