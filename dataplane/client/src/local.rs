@@ -129,7 +129,8 @@ pub trait LocalWorker: Send + Sync + 'static {
     }
 
     /// Lets the worker upload parts of a file before [`LocalWorker::upload`]. Does not wait for the under store.
-    async fn stream(&self, _content: Arc<File>, _event: StreamEvent) -> Result<()> {
+    /// `false`: the worker wants no further events for this content.
+    async fn stream(&self, _content: Arc<File>, _event: StreamEvent) -> Result<bool> {
         Err(cannot_write())
     }
 

@@ -391,7 +391,7 @@ impl LocalWorker for SocketWorker {
         Ok(fd.into())
     }
 
-    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<()> {
+    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<bool> {
         let call = Call::Stream(match event {
             StreamEvent::Written { mount, key, range } => LocalStream {
                 mount: mount.0,
@@ -402,7 +402,8 @@ impl LocalWorker for SocketWorker {
             StreamEvent::Aborted => LocalStream::default(),
         });
         let answer = timeout(OPEN, self.call(call, Some(&content))).await;
-        answer.map_err(|_| self.failed("not responding"))?.map(drop)
+        let (response, _) = answer.map_err(|_| self.failed("not responding"))??;
+        Ok(!response.is_declined)
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {

@@ -29,8 +29,15 @@ impl Vfs {
             };
             (state.content.clone(), event)
         };
-        if let Err(error) = async { self.writer()?.stream(content, event).await }.await {
-            tracing::debug!(%error, "cannot upload a file while it is written");
+        match async { self.writer()?.stream(content.clone(), event).await }.await {
+            Ok(true) => {}
+            Ok(false) => {
+                let mut state = draft.state.lock();
+                if Arc::ptr_eq(&state.content, &content) {
+                    state.streaming.stop();
+                }
+            }
+            Err(error) => tracing::debug!(%error, "cannot upload a file while it is written"),
         }
     }
 

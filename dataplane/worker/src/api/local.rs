@@ -60,9 +60,8 @@ impl LocalWorker for LocalSession {
         self.engine.create_draft(mount).await
     }
 
-    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<()> {
-        self.engine.stream(content, event);
-        Ok(())
+    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<bool> {
+        Ok(self.engine.stream(content, event))
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {

@@ -201,8 +201,11 @@ impl Connection {
         } else {
             StreamEvent::Written { mount, key, range }
         };
-        self.session.stream(content(passed)?, event).await?;
-        Ok((LocalResponse::default(), None))
+        let response = LocalResponse {
+            is_declined: !self.session.stream(content(passed)?, event).await?,
+            ..LocalResponse::default()
+        };
+        Ok((response, None))
     }
 
     async fn upload(&self, upload: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {

@@ -51,15 +51,15 @@ impl Streams {
 }
 
 impl Engine {
-    /// Starts, continues or aborts the streaming upload of a file. Never blocks.
-    pub(crate) fn stream(self: &Arc<Self>, content: Arc<File>, event: StreamEvent) {
+    /// Starts, continues or aborts the streaming upload of a file. Returns whether it has one now. Never blocks.
+    pub(crate) fn stream(self: &Arc<Self>, content: Arc<File>, event: StreamEvent) -> bool {
         let Ok(id) = ContentId::of(&content) else {
-            return;
+            return false;
         };
         let mut streams = self.streams.0.lock();
         let StreamEvent::Written { mount, key, range } = event else {
             streams.remove(&id);
-            return;
+            return false;
         };
         if let Some(stream) = streams.get(&id) {
             stream
@@ -87,6 +87,7 @@ impl Engine {
                 engine.streams.0.lock().remove(&id);
             });
         }
+        streams.contains_key(&id)
     }
 
     async fn run_stream(

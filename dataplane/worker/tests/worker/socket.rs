@@ -2,7 +2,8 @@
 
 use crate::support::{MIB, MOUNT, Rig, content, pread, put, until};
 use forebay_client::{
-    DraftRecord, Ensured, LeaseEvent, LocalWorker, ReadAhead, RemoteReader, SocketWorker, Upload,
+    DraftRecord, Ensured, LeaseEvent, LocalWorker, ReadAhead, RemoteReader, SocketWorker,
+    StreamEvent, Upload,
 };
 use forebay_proto::v1::{Attr, DraftRow};
 use forebay_rpc::Dialer;
@@ -155,4 +156,20 @@ async fn a_writer_in_another_process_stores_content_and_caches_it() {
         .await
         .unwrap();
     assert_eq!(std::fs::metadata(kept).unwrap().len(), 20 * MIB);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_declines_the_rest_of_a_file_that_it_does_not_stream() {
+    let rig = Rig::new(Arc::new(MemStore::new()), 100 * MIB);
+    let path = rig.dir.path().join("run/worker.sock");
+    forebay_worker::api::socket::serve(&path, rig.engine.clone(), &rig.shutdown).unwrap();
+    let (client, _token) = connect(&path).await;
+    let content = Arc::new(client.create_draft(MOUNT).await.unwrap());
+    let announce = async |range| {
+        let (mount, key) = (MOUNT, "a".into());
+        let event = StreamEvent::Written { mount, key, range };
+        client.stream(content.clone(), event).await.unwrap()
+    };
+    assert!(!announce(1..2).await);
+    assert!(announce(0..1).await && announce(1..2).await);
 }
