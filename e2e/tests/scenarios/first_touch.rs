@@ -64,6 +64,29 @@ fn known_paths_cost_few_requests_and_only_their_own_bytes() {
 }
 
 #[test]
+fn known_paths_do_not_wait_for_the_first_listing_of_a_long_directory() {
+    let world = World::new();
+    let key = |n: u64| format!("many/{n:05}");
+    for n in 0..2_000 {
+        world.put(&key(n), n, 100);
+    }
+    let _local = world.local("1GiB", &[]);
+    fs::read(world.at(&key(0))).unwrap();
+    let hold = Fault::new(Effect::Hold).on(Op::List).below("many/");
+    let late = world.server.inject(hold.times(1));
+    thread::scope(|scope| {
+        let listing = scope.spawn(|| fs::read_dir(world.at("many")).unwrap().count());
+        assert!(late.wait_for_hits(1, PATIENCE));
+        for n in 1..20 {
+            fs::read(world.at(&key(n * 1_919 % 2_000))).unwrap();
+        }
+        assert!(!listing.is_finished());
+        late.lift();
+        assert_eq!(listing.join().unwrap(), 2_000);
+    });
+}
+
+#[test]
 fn a_recursive_listing_does_not_undo_what_was_changed_meanwhile() {
     let world = World::new();
     for key in ["a/file", "b/file", "b/replaced/old", "c/new"] {

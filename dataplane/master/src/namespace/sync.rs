@@ -330,8 +330,14 @@ impl Sync {
 
     /// Whether the directory can be read with at most a few requests to its under store.
     pub(crate) async fn is_quickly_listed(&self, dir: Ino) -> Result<bool> {
-        let due = self.freshness(dir, &self.context.dir_state(dir)?)? == Freshness::Due;
-        Ok(!due || self.is_shorter(dir, QUICKLY_LISTED).await?)
+        Ok(match self.freshness(dir, &self.context.dir_state(dir)?)? {
+            Freshness::Fresh(_) => true,
+            Freshness::Due => self.is_shorter(dir, QUICKLY_LISTED).await?,
+            Freshness::Unloaded => match self.list_if_short(dir) {
+                Some(listing) => listing.result().await?,
+                None => false,
+            },
+        })
     }
 
     /// Since when the under store of a mount has been unreachable, so that its metadata may be outdated; nanoseconds

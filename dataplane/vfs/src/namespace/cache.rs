@@ -26,8 +26,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The numbers of misses in one directory after which the whole directory is fetched, if it can be.
-const MISSES: [u32; 4] = [4, 16, 64, 256];
+/// The numbers of misses in one directory after which the whole directory is fetched, if it can be. The master declines until
+/// it has listed a long directory.
+const MISSES: [u32; 6] = [4, 16, 64, 256, 1_024, 4_096];
 /// Misses further apart than this do not add up.
 const MISS_WINDOW: Duration = Duration::from_secs(30);
 
@@ -300,6 +301,14 @@ impl MetaCache {
         if let Some(misses) = self.misses.get(&dir) {
             let is_large = true;
             self.misses.insert(dir, Misses { is_large, ..misses });
+        }
+    }
+
+    /// Records that a directory is too long to be fetched, so that it is not tried again for the present misses.
+    pub(super) fn set_too_long(&self, dir: Ino) {
+        if let Some(misses) = self.misses.get(&dir) {
+            let [.., count] = MISSES;
+            self.misses.insert(dir, Misses { count, ..misses });
         }
     }
 

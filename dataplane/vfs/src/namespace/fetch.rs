@@ -215,9 +215,14 @@ impl View {
         // A listing cut at the limit must not be taken for a whole one.
         let asked = Instant::now();
         let parts = self.collect(dir, Some(PREFETCH_ENTRIES as u64 + 1));
-        let listing = parts.await?.listing();
-        let whole = listing.filter(|(listing, _)| listing.entries.len() <= PREFETCH_ENTRIES);
-        Ok(whole.map(|listing| self.put(listing, mark, asked)))
+        let parts = parts.await?;
+        if parts.entries.len() > PREFETCH_ENTRIES {
+            self.cache.set_too_long(dir);
+            return Ok(None);
+        }
+        Ok(parts
+            .listing()
+            .map(|listing| self.put(listing, mark, asked)))
     }
 
     fn put(
