@@ -136,20 +136,24 @@ fn through(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
         Unit::FilesPerS,
         0.7,
     );
+    // First, because the disk is busy for a while after a large file, and a commit has to wait for it.
+    say("write=through, small files");
+    let files = FILES.min(scale.files);
+    stage.server.delay(LATENCY)?;
+    for round in 1..=scale.rounds {
+        let directory = mount.join(format!("small-{round}"));
+        fs::create_dir(&directory)?;
+        let alone = bare.put(&format!("bare/{round}-"), files, OBJECT, WRITERS as usize)?;
+        small.round(alone, op::write_files(&directory, files, OBJECT, WRITERS)?);
+    }
+    stage.server.delay(Duration::ZERO)?;
     let finished = native.join("large");
     op::write_large(&finished, scale.large)?;
-    let files = FILES.min(scale.files);
     for round in 1..=scale.rounds {
         say(&format!("write=through, round {round} of {}", scale.rounds));
-        stage.server.delay(Duration::ZERO)?;
         let alone = bare.upload(&format!("bare/{round}"), &finished)?;
         large.round(alone, op::write_large(&mount.join("large"), scale.large)?);
         fs::remove_file(mount.join("large"))?;
-        stage.server.delay(LATENCY)?;
-        let alone = bare.put(&format!("bare/{round}-"), files, OBJECT, WRITERS as usize)?;
-        small.round(alone, op::write_files(&mount, files, OBJECT, WRITERS)?);
-        stage.server.delay(Duration::ZERO)?;
-        remove_files(&mount)?;
     }
     stage.finish()?;
     Ok(vec![large, small])
