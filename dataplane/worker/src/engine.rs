@@ -64,6 +64,8 @@ pub struct Engine {
     verify_turn: tokio::sync::Semaphore,
     /// Files that may be loaded ahead of readers at the same time.
     ahead: Arc<tokio::sync::Semaphore>,
+    /// The only FUSE host is in this process. After a restart, it resumes the dirty files of this node itself.
+    pub(crate) is_embedded: bool,
     /// The dirty files.
     pub(crate) pending: Arc<Mutex<Table>>,
     /// Shared while a replica changes, exclusive while replicas become orphans.
@@ -95,6 +97,7 @@ impl Engine {
         sources: Arc<Sources>,
         metrics: Metrics,
         data_dir: &Path,
+        is_embedded: bool,
         on_stale: OnStale,
         shutdown: &Shutdown,
     ) -> Arc<Engine> {
@@ -122,6 +125,7 @@ impl Engine {
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
             ahead: Arc::new(tokio::sync::Semaphore::new(MAX_AHEAD)),
+            is_embedded,
             pending: Arc::default(),
             takeover: tokio::sync::RwLock::default(),
             replication_room: tokio::sync::Semaphore::new(REPLICATION_ROOM),

@@ -112,6 +112,7 @@ impl Worker {
                 sources,
                 metrics.clone(),
                 data_dir.path(),
+                config.socket.is_none(),
                 on_stale,
                 shutdown,
             );
@@ -167,7 +168,6 @@ impl Worker {
             let recovery = Recovery {
                 engine: engine.clone(),
                 master,
-                is_embedded: config.socket.is_none(),
             };
             recovery.start(shutdown);
             shutdown.spawn(engine.clone().abort_abandoned_uploads());

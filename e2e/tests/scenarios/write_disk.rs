@@ -3,13 +3,13 @@
 use crate::{
     editing::refusal,
     node::{
-        guard::mapping,
+        guard::{create, mapping},
         in_place::{content, run_without},
         write_behind,
     },
     store::Store,
     world::assert_same,
-    writing::{BACK, THROUGH, noise},
+    writing::{BACK, THROUGH, await_closed, noise},
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use rustix::{
@@ -224,6 +224,32 @@ fn what_a_mapping_has_synced_survives_a_power_cut() {
     let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
     let _local = world.local("256MiB", &BACK);
     store.assert_has("file", content("ab"));
+}
+
+#[test]
+fn what_a_mapping_has_synced_in_scratch_survives_a_power_cut() {
+    let store = Store::scratch();
+    let (world, dir) = (&store.world, store.world.dir.path());
+    let [image, after] = ["image", "after"].map(|name| dir.join(name));
+    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("cache")) else {
+        return;
+    };
+    let mount = || world.local_of_files("256MiB", &[], &["scratch:"]);
+    let mut local = mount();
+    create(&world.at("file"));
+    let mut program = mapping(&world.mount_point());
+    let sync = "m[:2] = b'ab'; m.flush(0, 4096)";
+    std::mem::forget(run_without(&local.process, &mut program, sync));
+    run(Command::new("cp").args([&image, &after])).unwrap();
+    local.process.kill();
+    program.end();
+    drop((local, disk));
+
+    let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
+    let _local = mount();
+    await_closed(&world.at("file"));
+    store.assert_has("file", content("ab"));
+    assert_eq!(fs::read_dir(world.mount_point()).unwrap().count(), 1);
 }
 
 #[test]

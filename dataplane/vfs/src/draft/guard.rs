@@ -1,7 +1,8 @@
 //! Makes `msync` safe in passthrough, where the kernel syncs the content without telling this process (decision 30).
 //!
-//! With `write=back` and one copy, a sync promises that one disk has the bytes. So it suffices that the worker keeps the very
-//! content that the kernel writes, durably, from `open` until passthrough ends, and stores it if its owner is lost: a *guard*.
+//! In scratch mounts, and with `write=back` and one copy, a sync promises that one disk has the bytes. So it suffices that the
+//! worker keeps the very content that the kernel writes, durably, from `open` until passthrough ends: a *guard*. If its owner
+//! is lost, it is stored like any dirty file.
 //!
 //! Writes of a mapping are noticed like others. A sync write-protects all pages, and the next fault changes the time.
 
@@ -47,7 +48,7 @@ impl Vfs {
         let (record, content) = draft.record();
         let is_disk = fstatfs(&content).is_ok_and(|disk| DISKS.contains(&disk.f_type));
         // What follows a truncation must not replace what was acknowledged before.
-        if record.is_scratch() || record.adopted || draft.is_emptied() || !is_disk {
+        if record.adopted || draft.is_emptied() || !is_disk {
             return false;
         }
         let (vfs, draft) = (self.clone(), draft.clone());

@@ -8,6 +8,11 @@ use forebay_types::{Code, Ino, Name};
 use std::{fmt, fs::File, sync::Arc};
 use tokio::sync::MutexGuard;
 
+/// Whether the key of a file belongs to `name` in a directory with `prefix`. Keys of scratch files do not depend on names.
+fn has_key(record: &DraftRecord, prefix: &[u8], name: &Name) -> bool {
+    record.is_scratch() || [prefix, name.as_bytes()].concat() == record.key
+}
+
 impl Vfs {
     /// The files that the cache has kept since an earlier process ended. Each has to be stored.
     pub async fn kept_drafts(&self) -> Result<Vec<Draft>> {
@@ -26,6 +31,10 @@ impl Vfs {
             let place = self.find_place(&record, &path).await?;
             let is_lost = place.is_none() && record.place.is_some();
             record.place = place.or(record.place);
+            if record.is_scratch() {
+                // Its record does not show whether this content or a snapshot of it was published last.
+                (record.adopted, record.maybe_stored) = (true, true);
+            }
             let draft = Draft::resume_kept(record, content, None, is_durable, since_ns);
             draft.set_closed(true);
             if is_lost {
@@ -58,24 +67,24 @@ impl Vfs {
     /// Whether the under store has the files of a directory where the key of this one is.
     async fn is_home(&self, dir: Ino, name: &Name, record: &DraftRecord) -> Result<bool> {
         match self.keys_in(dir).await {
-            Ok((mount, prefix)) => {
-                Ok(mount == record.mount && [&prefix, name.as_bytes()].concat() == record.key)
-            }
+            Ok((mount, prefix)) => Ok(mount == record.mount && has_key(record, &prefix, name)),
             Err(error) if error.code.is_transient() => Err(error),
             Err(_) => Ok(false),
         }
     }
 
-    /// Has the cache keep what was written, if the mount has `write=back`. With `is_durable`, it survives a power cut.
-    /// `false`: [`Vfs::write_through`] has to follow.
+    /// Has the cache keep what was written, if the mount has `write=back`, or if a scratch file with a guard is synced.
+    /// With `is_durable`, it survives a power cut. `false`: [`Vfs::write_through`] has to follow.
     pub async fn keep_changes(&self, draft: &Draft, is_durable: bool) -> Result<bool> {
         // Even of a removed file, which is saved nowhere.
         self.apply_queued(draft).await?;
-        if is_durable && draft.is_guarded() {
+        let syncs_guard = is_durable && draft.is_guarded();
+        if syncs_guard {
             // Also what a mapping has written and nobody has noticed yet.
             sync(draft.content()).await?;
         }
-        if draft.is_changed() && !draft.is_scratch() && self.keep_draft(draft, is_durable).await {
+        let may_keep = syncs_guard || !draft.is_scratch();
+        if draft.is_changed() && may_keep && self.keep_draft(draft, is_durable).await {
             return draft.check().map(|()| true);
         }
         Ok(false)
@@ -95,7 +104,14 @@ impl Vfs {
             .await
     }
 
-    /// The same. With `is_guard`, it is kept even if the under store has it.
+    /// Updates the name in the record of a scratch file whose present content it keeps.
+    pub(super) async fn keep_name(&self, draft: &Draft) {
+        if draft.is_safe() {
+            self.keep_draft(draft, false).await;
+        }
+    }
+
+    /// The same as [`Vfs::keep_draft`]. With `is_guard`, it is kept even if the under store has it.
     pub(super) async fn keep_as(
         &self,
         draft: &Draft,
@@ -221,12 +237,9 @@ impl Vfs {
     /// Why the masters no longer accept files in the directory of this one, if so.
     pub async fn refusal(&self, draft: &Draft) -> Option<Code> {
         let record = draft.record().0;
-        let (dir, name) = record.place?;
+        let (dir, name) = record.place.clone()?;
         match self.keys_in(dir).await {
-            Ok((_, prefix)) => {
-                let was_renamed = [&prefix, name.as_bytes()].concat() != record.key;
-                was_renamed.then_some(Code::NotFound)
-            }
+            Ok((_, prefix)) => (!has_key(&record, &prefix, &name)).then_some(Code::NotFound),
             Err(error) => Some(error.code),
         }
     }

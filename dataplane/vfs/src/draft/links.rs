@@ -47,10 +47,13 @@ impl Vfs {
             Err(error) if error.code == Code::NotFound => return Ok(false),
             found => found?,
         };
-        let record = &mut draft.state.lock().record;
-        record.place = found.name.map(|name| (found.parent, name));
-        record.attr.links = found.attr.links;
-        record.attr.ctime_ns = record.attr.ctime_ns.max(found.attr.ctime_ns);
+        {
+            let record = &mut draft.state.lock().record;
+            record.place = found.name.map(|name| (found.parent, name));
+            record.attr.links = found.attr.links;
+            record.attr.ctime_ns = record.attr.ctime_ns.max(found.attr.ctime_ns);
+        }
+        self.keep_name(draft).await;
         Ok(true)
     }
 }

@@ -132,8 +132,11 @@ impl Vfs {
             return self.settle(draft, place, attr.ino).await;
         }
         // In a scratch mount, the inode and its content stay.
-        let record = &mut draft.state.lock().record;
-        (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
+        {
+            let record = &mut draft.state.lock().record;
+            (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
+        }
+        self.keep_name(draft).await;
         Ok(())
     }
 

@@ -66,6 +66,9 @@ impl Engine {
     ) -> Result<[Vec<Digest>; 2]> {
         let (mut earlier, stored) = (Vec::new(), record.stored.clone().map(Into::into));
         let mut attempted = Vec::new();
+        if record.is_scratch() {
+            return Ok([earlier, attempted]);
+        }
         for entry in self.versions(content, record.mount, &record.key) {
             // Otherwise the owner has learned since what the under store has.
             if entry

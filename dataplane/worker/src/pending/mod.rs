@@ -3,6 +3,9 @@
 //! A FUSE host owns its dirty files, and stores them. The worker of its node, their *origin*, keeps a link and a record of
 //! each, and sends replicas to other workers, the *holders* ([`replicate`], [`holder`]). A file whose owner is gone is an
 //! *orphan*, and any worker that has it stores it ([`recovery`]). Uploads are conditional, so two may try at once.
+//!
+//! A scratch file is dirty only if it has a guard (decision 30). Workers may not publish such files, so they keep them
+//! only for a FUSE host in their own process, which resumes them.
 
 pub(crate) mod digest;
 pub(crate) mod holder;
@@ -82,7 +85,8 @@ impl Engine {
     /// Keeps a file until [`Engine::forget_draft`]. `false`: its under store has to have it now.
     pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
         if keep.is_guard && keep.is_snapshot {
-            return self.note_attempt(&content, &keep.record).await;
+            // The FUSE host recognizes its own snapshot of a scratch file.
+            return Ok(keep.record.is_scratch() || self.note_attempt(&content, &keep.record).await?);
         }
         let snapshot = keep.is_snapshot.then(|| id_of(&content)).transpose()?;
         let is_kept = self.keep_replicated(content, keep).await?;
@@ -102,9 +106,10 @@ impl Engine {
             .entries
             .get(&id)
             .map(|entry| entry.row.clone());
+        let copies = if spec.is_scratch() { 1 } else { spec.copies() };
         let is_replicated =
-            spec.copies() > 1 || before.as_ref().is_some_and(|row| !row.holders.is_empty());
-        let is_refused = !spec.writes_back()
+            copies > 1 || before.as_ref().is_some_and(|row| !row.holders.is_empty());
+        let is_refused = !(spec.writes_back() || (spec.is_scratch() && self.is_embedded))
             || spec.is_isolated()
             || (keep.is_guard && is_replicated)
             || self.pending.lock().is_draining;
@@ -113,16 +118,15 @@ impl Engine {
         if is_refused && !is_cleaned {
             return Ok(false);
         }
-        // Gets its credentials while the masters are reachable.
-        mounted.store().await?;
+        if !spec.is_scratch() {
+            // Gets its credentials while the masters are reachable.
+            mounted.store().await?;
+        }
         // The FUSE host and the keeper share this open file, so the lock lasts as long as one of them has it.
         content
             .try_lock_shared()
             .map_err(|error| unreadable(&error.into()))?;
-        let Some(mut row) = before
-            .clone()
-            .or_else(|| self.new_row(mount, spec.copies()))
-        else {
+        let Some(mut row) = before.clone().or_else(|| self.new_row(mount, copies)) else {
             return Ok(false);
         };
         [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
@@ -299,12 +303,14 @@ impl Engine {
         Ok(drafts)
     }
 
-    /// The mount of an under store that clients can change, and its path. It may have got another number since `before`.
+    /// The mount that clients can change, and its path. That of an under store may have got another number since `before`.
     fn mounted_again(&self, uri: &str, before: MountId) -> Option<(MountId, String)> {
         let view = self.sources.view();
         let mounts = view.mounts.iter();
-        let mut mounts =
-            mounts.filter(|(_, mounted)| mounted.spec().uri == uri && mounted.spec().is_writable());
+        let mut mounts = mounts.filter(|(id, mounted)| {
+            let spec = mounted.spec();
+            spec.uri == uri && (spec.is_writable() || (spec.is_scratch() && **id == before))
+        });
         let first = mounts.clone().next();
         let found = mounts.find(|(id, _)| **id == before).or(first)?;
         Some((*found.0, found.1.spec().path.clone()))

@@ -55,8 +55,6 @@ pub(super) fn follows(file: &Entry, earlier: &Entry) -> bool {
 pub(crate) struct Recovery {
     pub(crate) engine: Arc<Engine>,
     pub(crate) master: Master,
-    /// A FUSE host in this process resumes the files of this node itself.
-    pub(crate) is_embedded: bool,
 }
 
 impl Recovery {
@@ -73,7 +71,7 @@ impl Recovery {
                 .engine
                 .pending
                 .lock()
-                .select(|entry| entry.row.is_replica || !self.is_embedded);
+                .select(|entry| entry.row.is_replica || !self.engine.is_embedded);
             let (mut origins, mut unowned) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
             for entry in entries {
                 if entry.row.is_replica {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use forebay_cache::ContentId;
 use forebay_proto::v1::{DirtyFiles, PendingFile};
-use forebay_types::{Fingerprint, MountId};
+use forebay_types::{Attr, Fingerprint, MountId, SCRATCH_PREFIX};
 use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
     hash::{BuildHasher as _, RandomState},
@@ -62,11 +62,20 @@ impl Entry {
         &self.key()[..slashes.take(depth).last().map_or(0, |(end, _)| end)]
     }
 
-    /// Whether it was written later under the same key on the same node.
+    /// Whether it is a later content of the same file, written on the same node.
     pub(super) fn supersedes(&self, other: &Entry) -> bool {
         self.row.number > other.row.number
             && (self.key(), &self.row.uri, self.row.origin)
                 == (other.key(), &other.row.uri, other.row.origin)
+            && self.scratch_serial() == other.scratch_serial()
+    }
+
+    /// The serial number of a scratch file, whose key does not identify it.
+    fn scratch_serial(&self) -> Option<u64> {
+        let attr = self.row.file.as_ref()?.attr.map(Attr::from)?;
+        self.key()
+            .starts_with(SCRATCH_PREFIX)
+            .then_some(attr.serial.0)
     }
 
     pub(super) fn dirty(&self) -> DirtyFiles {

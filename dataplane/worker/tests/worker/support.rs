@@ -92,6 +92,7 @@ impl Rig {
             told,
             metrics.clone(),
             dir.path(),
+            true,
             on_stale,
             &shutdown,
         );

@@ -1,4 +1,4 @@
-//! With `write=back` and one copy, the kernel also writes files by itself that programs can map (decision 30).
+//! In scratch mounts, and with `write=back` and one copy, the kernel also writes files by itself that programs can map (decision 30).
 
 use super::{
     in_place::{SIZE, content, run_without},
@@ -17,6 +17,12 @@ use forebay_testkit::{
 };
 use std::os::unix::fs::MetadataExt as _;
 
+/// Writes the file through a mount.
+pub(crate) fn create(path: &Path) {
+    Program::start(path.parent().unwrap()).run(&format!("write('file', b'.' * {SIZE})"));
+    await_closed(path);
+}
+
 /// A program that has opened `file` as `fd`, and mapped it as `m`.
 pub(crate) fn mapping(at: &Path) -> Program {
     let mut program = Program::start(at);
@@ -26,8 +32,13 @@ pub(crate) fn mapping(at: &Path) -> Program {
 
 /// A store with the file, its mount, and a program that has mapped it.
 fn mapped(store: &Store) -> (Local, Program) {
-    store.put("file", &content(""));
+    if !store.is_scratch() {
+        store.put("file", &content(""));
+    }
     let local = store.mount();
+    if store.is_scratch() {
+        create(&store.world.at("file"));
+    }
     let program = mapping(&store.world.mount_point());
     (local, program)
 }
@@ -47,8 +58,7 @@ fn in_cluster() -> (Node, PathBuf, Program) {
     node.mount_with("/ns/x", "x", secret, "back", &[("copies", "1")])
         .unwrap();
     let at = node.attach(&volume_at(&node, 0)).unwrap();
-    Program::start(&at).run(&format!("write('file', b'.' * {SIZE})"));
-    await_closed(&at.join("file"));
+    create(&at.join("file"));
     let program = mapping(&at);
     (node, at, program)
 }
@@ -68,6 +78,86 @@ fn what_a_mapping_has_synced_unnoticed_survives_a_kill() {
         let mode = fs::metadata(store.world.at("renamed")).unwrap().mode();
         assert_eq!(mode & 0o777, 0o600);
     }
+}
+
+#[test]
+fn scratch_files_that_mappings_have_synced_survive_a_kill_under_their_present_names() {
+    let store = Store::scratch();
+    let at = |path| store.world.at(path);
+    let (local, mut program) = mapped(&store);
+    // Their keys are all the same.
+    let others = ["linked", "removed", "unchanged"].map(|dir| {
+        fs::create_dir(at(dir)).unwrap();
+        create(&at(dir).join("file"));
+        mapping(&at(dir))
+    });
+    let [mut linked, mut removed, unchanged] = others;
+    program.run("os.rename('file', 'renamed'); os.fchmod(fd, 0o600)");
+    linked.run("os.link('file', 'second'); os.remove('file'); m[:1] = b'l'; m.flush()");
+    removed.run("os.remove('file'); m[:1] = b'r'; m.flush(); os.fsync(fd)");
+    let sync = "m[:2] = b'ab'; m.flush()";
+    std::mem::forget(run_without(&local.process, &mut program, sync));
+    crash(&store, local, program);
+    [linked, removed, unchanged]
+        .into_iter()
+        .for_each(Program::end);
+
+    let _local = store.mount();
+    store.assert_has("renamed", content("ab"));
+    assert_eq!(fs::metadata(at("renamed")).unwrap().mode() & 0o777, 0o600);
+    store.assert_has("linked/second", content("l"));
+    store.assert_has("unchanged/file", content(""));
+    let all = ["", "linked", "removed", "unchanged"].map(|dir| names(&at(dir)).join(" "));
+    assert_eq!(
+        all,
+        ["linked removed renamed unchanged", "second", "", "file"]
+    );
+    assert!(names(&store.world.dir.path().join("cache/pending")).is_empty());
+}
+
+#[test]
+fn a_mapped_scratch_file_is_synced_without_a_copy_and_published_by_close() {
+    let store = Store::scratch();
+    let (_local, mut program) = mapped(&store);
+    let cache = |dir| names(&store.world.dir.path().join("cache").join(dir));
+    let before = cache("scratch");
+    program.run("os.pwrite(fd, b'a', 0); os.fsync(fd)");
+    assert_eq!(cache("scratch"), before);
+    program.run("m[1:2] = b'b'; m.close(); os.close(fd)");
+    let published = store.world.fs_at_master(&["cat", "/file"]).output();
+    assert!(published.unwrap().as_bytes() == content("ab"));
+    eventually("one content is left", PATIENCE, || {
+        cache("pending").is_empty() && cache("scratch").len() == 1
+    });
+    assert_eq!(names(&store.world.mount_point()), ["file"]);
+    store.assert_has("file", content("ab"));
+}
+
+#[test]
+fn a_mapping_that_outlives_its_mount_does_not_change_a_published_scratch_file() {
+    let store = Store::scratch();
+    let (mut local, mut program) = mapped(&store);
+    program.run("m[:1] = b'a'; m.flush()");
+    local.process.kill();
+    drop(local);
+    let _local = store.mount();
+    await_closed(&store.world.at("file"));
+    program.run("m[:1] = b'b'");
+    store.assert_has("file", content("a"));
+}
+
+#[test]
+fn in_a_cluster_msync_of_a_scratch_file_reaches_the_fuse_host() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = super::scratch::volumes(&node);
+    node.await_workers();
+    create(&here.join("file"));
+    let mut program = mapping(&here);
+    program.run("m[:1] = b'a'; m.flush()");
+    eventually("the other node sees it", PATIENCE, || {
+        fs::read(there.join("file")).is_ok_and(|bytes| bytes == content("a"))
+    });
+    assert!(names(&node.cache(0, "pending")).is_empty());
 }
 
 #[test]
@@ -212,8 +302,7 @@ fn where_one_disk_is_not_enough_msync_reaches_the_fuse_host() {
         let mut node = Node::in_cluster(1, 2);
         let at = writable_volume(&node, mode);
         node.await_workers();
-        Program::start(&at).run(&format!("write('file', b'.' * {SIZE})"));
-        await_closed(&at.join("file"));
+        create(&at.join("file"));
         let mut program = mapping(&at);
         program.run("m[:1] = b'a'; m.flush()");
         node.lose();
