@@ -130,7 +130,12 @@ impl<B: Backing> Fs<B> {
 
     /// The same for a file whose descriptors were closed earlier. Keeps what a mapping has written since.
     pub(super) async fn end_mapped(&self, ino: Ino, draft: &Draft, closing: u64) {
-        if self.end_passthrough(ino, closing).await {
+        if !self.end_passthrough(ino, closing).await {
+            return;
+        }
+        if draft.is_scratch() {
+            self.vfs.update_kept(draft).await;
+        } else {
             // A conflict was logged before.
             let _ = self.vfs.keep_changes(draft, false).await;
         }

@@ -130,7 +130,8 @@ fn follows(marker: &Draft, other: &Draft) -> bool {
     let (marker, other) = (marker.record().0, other.record().0);
     let end = marker.key.iter().rposition(|byte| *byte == b'/');
     let directory = &marker.key[..end.map_or(0, |end| end + 1)];
-    marker.mount == other.mount && other.key.starts_with(directory)
+    // The keys of scratch files do not name their directories, and their data is published by `close`.
+    !marker.is_scratch() && marker.mount == other.mount && other.key.starts_with(directory)
 }
 
 impl<B: Backing> Fs<B> {

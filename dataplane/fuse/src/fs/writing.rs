@@ -371,8 +371,7 @@ impl<B: Backing> Fs<B> {
         self.store_predecessors(draft).await?;
         self.vfs.write_through(draft).await?;
         if is_durable && draft.is_scratch() && draft.place().is_some() {
-            let file = self.namespace().file_ref(draft.ino(), true).await?;
-            self.vfs.sync_scratch(&file).await?;
+            self.vfs.sync_published(draft).await?;
         }
         Ok(())
     }

@@ -240,10 +240,6 @@ impl Vfs {
 
     /// Copies the content if the cache has it as it is.
     pub(super) async fn take_back(&self, draft: &Draft) -> Result<()> {
-        // First, because the turn may have to wait for an upload.
-        if !draft.record().0.adopted {
-            return Ok(());
-        }
         let _alone = draft.turn.lock().await;
         let (_rest, content) = draft.rest().await;
         if draft.record().0.adopted {

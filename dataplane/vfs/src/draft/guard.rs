@@ -6,7 +6,7 @@
 //!
 //! Writes of a mapping are noticed like others. A sync write-protects all pages, and the next fault changes the time.
 
-use super::{Draft, EXT4, State};
+use super::{Draft, EXT4, State, now_ns};
 use crate::vfs::Vfs;
 use forebay_client::Result;
 use rustix::fs::{FsWord, fstatfs};
@@ -32,6 +32,17 @@ impl State {
     pub(super) fn is_only_guarded(&self) -> bool {
         let kept = self.kept.as_ref();
         self.is_guarded() && kept.is_some_and(|kept| kept.changes <= self.stored_changes)
+    }
+
+    /// Counts the changes so far as kept by the guard.
+    fn set_dirty(&mut self) {
+        if let Some(kept) = self
+            .kept
+            .as_mut()
+            .filter(|kept| kept.changes < self.changes)
+        {
+            (kept.changes, kept.since_ns) = (self.changes, now_ns());
+        }
     }
 }
 
@@ -73,7 +84,10 @@ impl Vfs {
     pub async fn follow_guarded(self: &Arc<Vfs>, draft: &Arc<Draft>) -> Result<()> {
         if draft.state.lock().is_only_guarded() && !draft.is_emptied() {
             draft.notice_writes();
-            if !self.keep_draft(draft, true).await {
+            if draft.is_scratch() {
+                // Only this process stores it, so the worker need not know. Its record would wait for the disk.
+                draft.state.lock().set_dirty();
+            } else if !self.keep_draft(draft, true).await {
                 self.write_through(draft).await?;
             }
         }

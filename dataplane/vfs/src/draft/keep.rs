@@ -31,10 +31,8 @@ impl Vfs {
             let place = self.find_place(&record, &path).await?;
             let is_lost = place.is_none() && record.place.is_some();
             record.place = place.or(record.place);
-            if record.is_scratch() {
-                // Its record does not show whether this content or a snapshot of it was published last.
-                (record.adopted, record.maybe_stored) = (true, true);
-            }
+            // The record of a guard does not show whether a snapshot was published.
+            record.maybe_stored |= record.is_scratch();
             let draft = Draft::resume_kept(record, content, None, is_durable, since_ns);
             draft.set_closed(true);
             if is_lost {
@@ -104,8 +102,8 @@ impl Vfs {
             .await
     }
 
-    /// Updates the name in the record of a scratch file whose present content it keeps.
-    pub(super) async fn keep_name(&self, draft: &Draft) {
+    /// Updates the record of a scratch file, if the cache keeps its present content.
+    pub async fn update_kept(&self, draft: &Draft) {
         if draft.is_safe() {
             self.keep_draft(draft, false).await;
         }
@@ -214,6 +212,13 @@ impl Vfs {
             state.kept.take_if(is_done)
         };
         if let Some(kept) = kept {
+            // `msync` of an unchanged file has reached only the guard, not the content that stays.
+            if draft.is_scratch()
+                && draft.place().is_some()
+                && let Err(error) = self.sync_published(draft).await
+            {
+                tracing::debug!(%error, "cannot sync a scratch file; it may have been removed");
+            }
             self.forget_content(kept.content).await;
         }
     }

@@ -53,7 +53,7 @@ impl Vfs {
             record.attr.links = found.attr.links;
             record.attr.ctime_ns = record.attr.ctime_ns.max(found.attr.ctime_ns);
         }
-        self.keep_name(draft).await;
+        self.update_kept(draft).await;
         Ok(true)
     }
 }

@@ -81,6 +81,8 @@ struct State {
     /// The kernel writes to the content, so it is neither replaced nor given to the cache.
     passthrough: Option<Passthrough>,
     has_had_passthrough: bool,
+    /// What was published last of a scratch file, if that was a snapshot.
+    snapshot: Option<(Arc<File>, Arc<DraftRecord>)>,
 }
 
 impl State {
@@ -156,6 +158,7 @@ impl Draft {
                 streaming: Streaming::Off,
                 passthrough: None,
                 has_had_passthrough: false,
+                snapshot: None,
             }),
         }
     }

@@ -136,7 +136,7 @@ impl Vfs {
             let record = &mut draft.state.lock().record;
             (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
         }
-        self.keep_name(draft).await;
+        self.update_kept(draft).await;
         Ok(())
     }
 

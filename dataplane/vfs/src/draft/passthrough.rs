@@ -133,7 +133,10 @@ impl Draft {
 impl Vfs {
     /// Gives a draft a content of its own, and has the cache make room for a snapshot. `NoSpace`: it cannot.
     pub async fn prepare_passthrough(&self, draft: &Draft) -> Result<()> {
-        self.take_back(draft).await?;
+        // Only then, because it waits for an upload.
+        if draft.record().0.adopted {
+            self.take_back(draft).await?;
+        }
         self.writer()?
             .make_room(draft.content(), draft.attr().size)
             .await

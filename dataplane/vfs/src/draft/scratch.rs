@@ -1,7 +1,7 @@
 //! Publishes and syncs files of scratch mounts. The worker of this node keeps the very file that was written, and the
 //! masters detect conflicts.
 
-use super::{Draft, failed, sync};
+use super::{Draft, attributes::changed_between, failed, sync};
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Result, Upload};
 use forebay_types::{Code, FileRef, Fingerprint, Ino, PAGE_SIZE};
@@ -18,14 +18,28 @@ impl Vfs {
         &self,
         draft: &Draft,
         record: &mut DraftRecord,
-        written: Arc<File>,
+        mut written: Arc<File>,
         changes: u64,
     ) -> Result<Ino> {
+        if equals_snapshot(draft, record, &written).await {
+            let mut state = draft.state.lock();
+            (state.uploaded_changes, state.record.maybe_stored) = (changes, false);
+            return Ok(record.attr.ino);
+        }
+        if draft
+            .kept()
+            .is_some_and(|(kept, ..)| Arc::ptr_eq(&kept, &written))
         {
+            // It was a guard, so a program that has outlived its mount may still write to it.
+            written = Arc::new(self.copy_of(draft, &written).await?);
+        }
+        let is_snapshot = {
             let mut state = draft.state.lock();
             let is_snapshot = !Arc::ptr_eq(&state.content, &written);
-            (state.record.adopted, state.record.maybe_stored) = (!is_snapshot, true);
-        }
+            state.record.adopted |= !is_snapshot;
+            (state.record.maybe_stored, state.snapshot) = (true, None);
+            is_snapshot
+        };
         let earlier = if record.maybe_stored {
             self.published_before(record, &written).await?
         } else {
@@ -41,7 +55,7 @@ impl Vfs {
                 replaces: replaces.clone(),
                 is_streamed: false,
             };
-            self.writer()?.upload(written, to).await?
+            self.writer()?.upload(written.clone(), to).await?
         };
         let mut published = self.publish(record, content.clone(), replaces).await;
         if published
@@ -58,6 +72,7 @@ impl Vfs {
         let mut state = draft.state.lock();
         (state.record.stored, state.record.maybe_stored) = (Some(content), false);
         state.uploaded_changes = changes;
+        state.snapshot = is_snapshot.then(|| (written, Arc::new(record.clone())));
         Ok(ino)
     }
 
@@ -82,7 +97,11 @@ impl Vfs {
         let found = self.namespace().file_ref(found.ino, true).await?;
         if found.size() > 0 {
             let worker = self.writer()?;
-            let opened = worker.open(&found).await?;
+            let opened = match worker.open(&found).await {
+                // A power cut has damaged it.
+                Err(error) if matches!(error.code, Code::Corrupt | Code::Stale) => return Ok(None),
+                opened => opened?,
+            };
             worker.release(opened.lease);
             let theirs = opened.file.metadata();
             let is_same =
@@ -97,6 +116,12 @@ impl Vfs {
         Ok(Some(found.fingerprint))
     }
 
+    /// Makes what was published last of a scratch draft survive a power cut.
+    pub async fn sync_published(&self, draft: &Draft) -> Result<()> {
+        let file = self.namespace().file_ref(draft.ino(), true).await?;
+        self.sync_scratch(&file).await
+    }
+
     /// Makes a scratch file survive a power cut, if this node holds it. Does nothing for other files.
     pub async fn sync_scratch(&self, file: &FileRef) -> Result<()> {
         if file.scratch_content().is_none() {
@@ -107,6 +132,20 @@ impl Vfs {
         worker.release(opened.lease);
         sync(opened.file).await
     }
+}
+
+/// Whether the last snapshot has the same bytes and attributes. The end of passthrough counts as a change, and to publish
+/// that would be a conflict with whatever others have done to the file since `close` returned.
+async fn equals_snapshot(draft: &Draft, record: &DraftRecord, written: &Arc<File>) -> bool {
+    let Some((snapshot, then)) = draft.state.lock().snapshot.clone() else {
+        return false;
+    };
+    let (Ok(old), Ok(new)) = (snapshot.metadata(), written.metadata()) else {
+        return false;
+    };
+    old.len() == new.len()
+        && changed_between(record.attr.ino, &then, record).is_empty()
+        && has_same_bytes(snapshot, written.clone(), new.len()).await
 }
 
 /// Whether the first `size` bytes of two files can be read, and are equal.

@@ -63,10 +63,6 @@ impl Vfs {
         let (vfs, draft) = (self.clone(), draft.clone());
         // Ends with the answers of the under store and the masters.
         let stored = tokio::spawn(async move {
-            if draft.is_safe() && draft.is_scratch() {
-                // It would be published without a copy, although a program that has outlived its mount may write to it.
-                vfs.take_back(&draft).await?;
-            }
             let _alone = draft.turn.lock().await;
             let _rest = draft.rest().await;
             if !condition(&draft.state.lock()) {

@@ -24,7 +24,7 @@ use bytes::Bytes;
 use forebay_cache::{ContentId, Pending};
 use forebay_client::{DraftRecord, Error, Keep, KeptDraft, Result};
 use forebay_proto::v1::PendingFile;
-use forebay_types::{Fingerprint, MountId, error::chain};
+use forebay_types::{Fingerprint, MountId, MountSpec, error::chain};
 use jiff::Timestamp;
 use prost::Message as _;
 use std::{collections::BTreeMap, fs::File, sync::Arc};
@@ -273,7 +273,12 @@ impl Engine {
         let mut elsewhere = BTreeMap::<&str, usize>::new();
         for entry in &entries {
             let Some((mount, path)) = self.mounted_again(&entry.row.uri, entry.mount()) else {
-                *elsewhere.entry(&entry.row.uri).or_default() += 1;
+                if entry.row.uri == MountSpec::SCRATCH {
+                    self.set_aside(entry, "its scratch mount was removed", false)
+                        .await?;
+                } else {
+                    *elsewhere.entry(&entry.row.uri).or_default() += 1;
+                }
                 continue;
             };
             if entries.iter().any(|other| other.supersedes(entry)) {

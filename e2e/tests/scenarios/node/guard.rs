@@ -134,6 +134,53 @@ fn a_mapped_scratch_file_is_synced_without_a_copy_and_published_by_close() {
 }
 
 #[test]
+fn a_scratch_file_that_is_removed_right_after_its_close_does_not_come_back() {
+    let store = Store::scratch();
+    let (_local, mut program) = mapped(&store);
+    let remove = store.world.fs_at_master(&["rm", "/file"]);
+    program.run("m[:1] = b'a'; m.close(); os.close(fd)");
+    remove.output().unwrap();
+    eventually("passthrough has ended", PATIENCE, || {
+        names(&store.world.dir.path().join("cache/pending")).is_empty()
+    });
+    assert_eq!(names(&store.world.mount_point()), [""; 0]);
+}
+
+#[test]
+fn what_a_mapping_has_synced_in_scratch_outlasts_a_truncation() {
+    let store = Store::scratch();
+    let _local = store.mount();
+    create(&store.world.at("file"));
+    let mut program = Program::start(&store.world.mount_point());
+    // Python's own mappings keep a descriptor.
+    program
+        .run("from ctypes import *; c = CDLL(None); c.mmap.restype = c_void_p; size = c_size_t(9)");
+    program.run(
+        "fd = os.open('file', os.O_RDWR); at = c_void_p(c.mmap(None, size, 3, 1, fd, c_long(0)))",
+    );
+    program.run("os.close(fd); os.listdir('.'); os.stat('file')");
+    program.run("memmove(at, b'a', 1); assert c.msync(at, size, 4) == 0; c.munmap(at, size)");
+    program.run("fd = os.open('file', os.O_WRONLY | os.O_TRUNC); os.write(fd, b'half')");
+    eventually("it is published", RECOVERY, || {
+        let published = store.world.fs_at_master(&["cat", "/file"]).output();
+        published.is_ok_and(|text| text.starts_with('a'))
+    });
+    program.end();
+}
+
+#[test]
+fn a_guard_takes_the_place_of_a_damaged_scratch_file() {
+    let store = Store::scratch();
+    let (local, mut program) = mapped(&store);
+    program.run("m[:1] = b'a'; m.flush()");
+    let contents = store.world.dir.path().join("cache/scratch");
+    fs::write(contents.join(&names(&contents)[0]), "short").unwrap();
+    crash(&store, local, program);
+    let _local = store.mount();
+    store.assert_has("file", content("a"));
+}
+
+#[test]
 fn a_mapping_that_outlives_its_mount_does_not_change_a_published_scratch_file() {
     let store = Store::scratch();
     let (mut local, mut program) = mapped(&store);
