@@ -16,6 +16,8 @@ const PORTION: usize = 128;
 const MAX_ENTRIES: usize = 4_096;
 /// Most directories that are listed ahead of a walk.
 const MAX_AHEAD: usize = 32;
+/// On each level, at least one part in this many of them is listed ahead.
+const OUTER_SHARE: usize = 4;
 /// Most listings that one request causes.
 const MAX_LISTINGS: usize = 64;
 
@@ -204,14 +206,17 @@ impl Cursor {
     }
 
     /// Starts the first listings of directories among the next `names` names, so that the walk need not wait for
-    /// one after the other.
+    /// one after the other. Each outer level gets a share even if it is further away, because the subdirectories of its
+    /// next directories can only be listed afterwards.
     fn list_ahead(&mut self, mut names: usize) -> Result<()> {
+        let share = names / OUTER_SHARE;
         for level in (0..self.levels.len()).rev() {
-            if names == 0 {
+            let here = names.max(share);
+            if here == 0 {
                 break;
             }
-            self.refill(level, names)?;
-            for DirEntry { attr, .. } in self.levels[level].entries.iter().take(names) {
+            self.refill(level, here)?;
+            for DirEntry { attr, .. } in self.levels[level].entries.iter().take(here) {
                 if attr.kind == FileKind::Directory
                     && self.is_listed(attr.ino)? == Some(false)
                     && self.started.len() < MAX_LISTINGS
@@ -219,7 +224,7 @@ impl Cursor {
                 {
                     drop(self.namespace.sync().list_ahead(attr.ino));
                 }
-                names -= 1;
+                names = names.saturating_sub(1);
             }
         }
         Ok(())
