@@ -9,7 +9,7 @@ use crate::{
     pending::Pending,
     tier::exclusive::{Exclusive, UnlinkedFile},
 };
-use forebay_types::{ContentVersion, FileId, Ino};
+use forebay_types::{ContentVersion, FileId, Ino, PAGE_SIZE};
 use rustix::{
     fs::{self, AtFlags, FlockOperation, Mode, OFlags, ResolveFlags},
     io::Errno,
@@ -208,11 +208,11 @@ impl Device {
         }
     }
 
-    /// Creates an empty sparse file. Fails if it exists.
+    /// Creates an empty sparse file. Fails if it exists. A file of one page gets its size when that is written.
     pub(crate) fn create(&self, id: FileId, size: u64) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = File::from(fs::openat(&self.files, name(id), flags, Mode::from(0o600))?);
-        if size > 0 {
+        if size > PAGE_SIZE {
             fs::ftruncate(&file, size)?;
         }
         Ok(file)
