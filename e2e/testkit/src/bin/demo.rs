@@ -9,6 +9,7 @@ use forebay_testkit::{
     s3::{S3Child, Stats, Storage, serve_if_asked, synthetic},
 };
 use indicatif::{ProgressBar, ProgressStyle};
+use rustix::fs::syncfs;
 use std::{
     collections::BTreeMap,
     env,
@@ -104,6 +105,8 @@ fn run() -> anyhow::Result<ExitCode> {
     ] {
         let before = server.stats()?;
         let file = read_large(name, &large.join(LARGE_FILE))?;
+        // Otherwise the kernel writes the cached large file back at some point while the small ones are measured.
+        syncfs(File::open(scratch.path())?)?;
         let (mib, files) = read_small(name, sources, &small)?;
         passes.push(Pass {
             name,
