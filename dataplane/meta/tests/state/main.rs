@@ -7,6 +7,7 @@ mod links;
 mod model;
 mod mounting;
 mod once;
+mod past;
 mod reaping;
 mod scratch;
 mod support;

@@ -15,7 +15,7 @@ const ACCESS: Access = Access {
 };
 
 /// With an under store that clients can change.
-fn writable() -> World {
+pub(crate) fn writable() -> World {
     let mut world = World::new();
     let options = [("write".to_owned(), "through".to_owned())].into();
     let spec = MountSpec {
@@ -27,14 +27,14 @@ fn writable() -> World {
     world
 }
 
-fn content(text: &str) -> Fingerprint {
+pub(crate) fn content(text: &str) -> Fingerprint {
     match file("any", text).kind {
         UfsKind::File { fingerprint, .. } => fingerprint,
         UfsKind::Directory { .. } => unreachable!(),
     }
 }
 
-fn publish(parent: Ino, text: &str, stored: &str) -> Command {
+pub(crate) fn publish(parent: Ino, text: &str, stored: &str) -> Command {
     publish_with(parent, text, stored, Details::default())
 }
 
@@ -51,7 +51,7 @@ fn publish_with(parent: Ino, text: &str, stored: &str, details: Details) -> Comm
     })
 }
 
-fn rename(text: &str, new_text: &str) -> Op {
+pub(crate) fn rename(text: &str, new_text: &str) -> Op {
     Op::Rename {
         parent: Ino::ROOT,
         name: name(text),
@@ -76,7 +76,7 @@ fn code(outcome: &Outcome) -> Code {
 }
 
 /// What a listing of the root says that began when the commands up to `index` were applied.
-fn listing_of(index: u64, world: &mut World, entries: &[forebay_meta::UfsEntry]) {
+pub(crate) fn listing_of(index: u64, world: &mut World, entries: &[forebay_meta::UfsEntry]) {
     let names: Vec<_> = entries.iter().map(|entry| entry.name.clone()).collect();
     let known = world.meta.read_dir(Ino::ROOT, None, usize::MAX).unwrap();
     let gone = known.into_iter().map(|(name, _)| name);

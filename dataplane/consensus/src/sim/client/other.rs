@@ -1,11 +1,19 @@
 //! Commands that change no register. They must have the same outcome on all masters, and take effect once.
 
 use super::{PUBLISHED, SCRATCH_MOUNT, name};
-use forebay_meta::{Command, Meta, ObjectCopy, RenameStep};
-use forebay_types::{Access, Details, Fingerprint, Ino, Op, ScratchContent, WorkerId, XattrChange};
+use forebay_meta::{Command, Meta, ObjectCopy, RenameStep, UfsEntry, UfsKind};
+use forebay_types::{
+    Access, Details, Fingerprint, Ino, Op, ScratchContent, SetAttr, WorkerId, XattrChange,
+};
 
 /// Beyond the keys of registers.
 const SPARE: u64 = 100;
+
+const ACCESS: Access = Access {
+    mode: 0o755,
+    uid: 0,
+    gid: 0,
+};
 
 /// A command that fits what a node knows; it may well be refused.
 pub(super) fn command(choice: u8, meta: &Meta, scratch: Ino) -> Command {
@@ -52,7 +60,75 @@ pub(super) fn command(choice: u8, meta: &Meta, scratch: Ino) -> Command {
             other_parent: scratch,
             other_name: other,
         }),
+        5 => write_through(meta, value),
         _ => rename(meta, value),
+    }
+}
+
+/// A change of two files in the root, as clients of a mount with an under store make it, or a listing that started before.
+fn write_through(meta: &Meta, value: u64) -> Command {
+    let (kind, parent) = (value / 2 % 8, Ino::ROOT);
+    let (one, other) = (name(SPARE + 2 + value % 2), name(SPARE + 3 - value % 2));
+    let found = meta.lookup(parent, &one).ok().flatten();
+    let (ino, index) = (
+        found.map_or(Ino(0), |file| file.ino),
+        meta.applied().saturating_sub(value),
+    );
+    let content = Fingerprint {
+        size: value,
+        ..Fingerprint::default()
+    };
+    let as_of = |command| Command::AsOf {
+        index,
+        command: Box::new(command),
+    };
+    match kind {
+        0 => Command::Made {
+            op: Op::Rename {
+                parent,
+                name: one,
+                new_parent: parent,
+                new_name: other,
+                no_replace: false,
+            },
+            moved: Some((ino, content)),
+        },
+        1 => Command::Made {
+            op: Op::Remove { parent, name: one },
+            moved: None,
+        },
+        2 => as_of(Command::RemoveEntries {
+            parent,
+            names: vec![one, other],
+        }),
+        3 => as_of(Command::UpsertEntries {
+            parent,
+            entries: vec![UfsEntry {
+                name: one,
+                kind: UfsKind::File {
+                    fingerprint: content,
+                    mtime_ns: 0,
+                },
+            }],
+        }),
+        4 => Command::ForgetChanges { index },
+        5 => Command::Op(Op::SetAttr {
+            ino,
+            set: SetAttr {
+                mode: Some(value as u16),
+                ..SetAttr::default()
+            },
+        }),
+        _ => Command::Op(Op::Publish {
+            parent,
+            name: one,
+            access: ACCESS,
+            content,
+            mtime_ns: 0,
+            details: Details::default(),
+            replaces: None,
+            key: None,
+        }),
     }
 }
 
@@ -91,11 +167,7 @@ fn rename(meta: &Meta, value: u64) -> Command {
         None => Command::Op(Op::Mkdir {
             parent: Ino::ROOT,
             name: name(SPARE),
-            access: Access {
-                mode: 0o755,
-                uid: 0,
-                gid: 0,
-            },
+            access: ACCESS,
         }),
     }
 }
