@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx pjdfstest model programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx pjdfstest model outages programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -130,6 +130,11 @@ $(CACHE)/tools/bin/pjdfstest:
 RUNS ?= 200
 model: build
 	PROPTEST_CASES=$(RUNS) $(CARGO) test $(PROFILE) --workspace --test scenarios -- model::
+
+# Programs write while the under store or the masters are unreachable: make outages OUTAGE_SECONDS=60. It mostly waits.
+OUTAGE_SECONDS ?= 600
+outages: build
+	OUTAGE_SECONDS=$(OUTAGE_SECONDS) $(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --test-threads=4 long_outage::
 
 # Damaged inputs for all that reads foreign bytes, SECONDS in total: make fuzz SECONDS=120. make test runs a sample.
 fuzz: build

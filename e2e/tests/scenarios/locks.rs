@@ -1,6 +1,7 @@
 //! Locks of files that are written.
 
 use crate::{
+    node::program::Program,
     store::Store,
     writing::{THROUGH, await_closed},
 };
@@ -16,6 +17,25 @@ fn is_locked(file: &File) -> bool {
         Ok(()) => file.unlock().map(|()| false).unwrap(),
         Err(TryLockError::WouldBlock) => true,
         Err(error) => panic!("{error}"),
+    }
+}
+
+#[test]
+fn fcntl_locks_exclude_other_processes_from_their_ranges() {
+    for store in Store::with_scratch() {
+        let _local = store.mount();
+        let [mut first, mut second] = [(); 2].map(|()| {
+            let mut program = Program::start(&store.world.mount_point());
+            program.run("from fcntl import *; fd = os.open('data', os.O_RDWR | os.O_CREAT)");
+            program
+        });
+        first.run("lockf(fd, LOCK_EX, 10, 0)");
+        second.run("lockf(fd, LOCK_EX | LOCK_NB, 10, 10)");
+        second.send("lockf(fd, LOCK_SH | LOCK_NB, 1, 9)");
+        assert_eq!(second.answer().as_deref(), Some("EAGAIN"), "{store}");
+        first.end();
+        second.run("lockf(fd, LOCK_EX | LOCK_NB, 10, 0)");
+        second.end();
     }
 }
 

@@ -171,6 +171,28 @@ fn a_file_can_be_written_anew_while_it_is_stored() {
 }
 
 #[test]
+fn a_change_in_the_store_while_a_file_waits_loses_neither_version() {
+    let [store, _] = Store::both(BACK);
+    store.put("file", b"old");
+    let _local = store.mount();
+    let held = Fault::new(Effect::Hold).on(Op::Put);
+    let held = store.world.server.inject(held);
+    fs::write(store.world.at("file"), "ours").unwrap();
+    assert!(held.wait_for_hits(1, PATIENCE));
+    store.put("file", b"theirs");
+    held.lift();
+    eventually("both are stored", PATIENCE, || store.keys().len() == 2);
+    let beside = &store.keys()[1];
+    assert!(beside.starts_with("file.conflict-"), "{beside}");
+    for (name, text) in [("file", "theirs"), (beside, "ours")] {
+        store.assert_has(name, text);
+        eventually("the mount shows it", PATIENCE, || {
+            fs::read_to_string(store.world.at(name)).is_ok_and(|found| found == text)
+        });
+    }
+}
+
+#[test]
 fn what_waits_finds_its_bucket_again() {
     let [store, _] = Store::both(BACK);
     let mount = |prefix: &str| {

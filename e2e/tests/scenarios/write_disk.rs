@@ -28,7 +28,7 @@ use std::{
 const MIB: u64 = 1 << 20;
 
 /// The mount point of an image with ext4.
-struct Disk(PathBuf);
+pub(crate) struct Disk(PathBuf);
 
 fn run(command: &mut Command) -> Option<()> {
     let is_done = command.status().is_ok_and(|status| status.success());
@@ -39,7 +39,7 @@ fn run(command: &mut Command) -> Option<()> {
 }
 
 impl Disk {
-    fn new(image: &Path, size: u64, at: PathBuf) -> Option<Disk> {
+    pub(crate) fn new(image: &Path, size: u64, at: PathBuf) -> Option<Disk> {
         File::create(image).unwrap().set_len(size).unwrap();
         run(Command::new("mkfs.ext4")
             .args(["-q", "-b4096", "-m0"])
@@ -47,7 +47,7 @@ impl Disk {
         Disk::mount(image, at)
     }
 
-    fn mount(image: &Path, at: PathBuf) -> Option<Disk> {
+    pub(crate) fn mount(image: &Path, at: PathBuf) -> Option<Disk> {
         fs::create_dir_all(&at).unwrap();
         // Only what is synced reaches the image soon.
         run(Command::new("mount")

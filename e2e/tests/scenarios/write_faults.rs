@@ -15,7 +15,7 @@ use std::{
 };
 
 /// Writes a file that the store does not take; returns the error of `fsync`.
-fn fail_to_write(world: &World, name: &str, content: &str) -> Errno {
+pub(crate) fn fail_to_write(world: &World, name: &str, content: &str) -> Errno {
     let mut file = File::options()
         .write(true)
         .create_new(true)
@@ -92,6 +92,20 @@ fn dirty_files_that_fail_are_listed_but_not_discarded() {
     });
     assert!(refusal(world, &["discard", "/file"]).contains("retried automatically"));
     denied.lift();
+    store.assert_has("file", "acknowledged");
+}
+
+#[test]
+fn dirty_files_outlast_expired_credentials() {
+    let [store, _] = Store::both(BACK);
+    let (_local, world) = (store.mount(), &store.world);
+    let expired = Fault::new(Effect::ExpiredToken).on(Op::Put);
+    let expired = world.server.inject(expired);
+    fs::write(world.at("file"), "acknowledged").unwrap();
+    eventually("the remedy is listed", PATIENCE, || {
+        world.fs(&["problems"], "").contains("renew them")
+    });
+    expired.lift();
     store.assert_has("file", "acknowledged");
 }
 

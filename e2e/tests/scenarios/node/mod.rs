@@ -3,6 +3,7 @@
 mod crash_matrix;
 pub(crate) mod guard;
 pub(crate) mod in_place;
+mod long_outage;
 pub(crate) mod program;
 mod provisioned;
 mod replacement;

@@ -66,6 +66,25 @@ fn another_node_reads_a_file_from_its_holder_also_across_a_restart() {
 }
 
 #[test]
+fn files_of_a_lost_tier_keep_their_names_and_fail_until_they_are_overwritten() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    Program::start(&here).run("write('file', b'only copy')");
+    eventually("the other node sees the file", PATIENCE, || {
+        there.join("file").exists()
+    });
+    node.signal_worker(0, Signal::KILL);
+    fs::remove_dir_all(node.cache(0, "")).unwrap();
+    let _worker = node.restart_worker(0);
+    let mut program = Program::start(&there);
+    program.send("open('file').read()");
+    let answer = program.answer().unwrap();
+    assert!(["ESTALE", "EAGAIN"].contains(&&answer[..]), "{answer}");
+    program.run("write('file', b'new'); assert open('file').read() == 'new'");
+}
+
+#[test]
 fn an_exclusive_create_excludes_other_nodes_once_the_file_is_closed() {
     let node = Node::in_cluster(1, 2);
     let [here, there] = volumes(&node);

@@ -2,16 +2,17 @@
 
 use super::{
     program::Program,
-    writing::{writable_volume, write_while_replaced},
+    writing::{volume_at, writable_volume, write_while_replaced},
     *,
 };
+use crate::write_disk::Disk;
 use forebay_proto::v1::{AwaitRequest, DirtyFiles, DirtyRequest};
 use forebay_testkit::{
     http::{get, metric},
     process::{Member, wait_for_end},
     s3::{Backend as _, Effect, Fault, FaultHandle, Op},
 };
-use std::os::unix::fs::MetadataExt as _;
+use std::{os::unix::fs::MetadataExt as _, process::Command};
 use walkdir::WalkDir;
 
 /// Includes the time after which a holder takes over.
@@ -208,6 +209,62 @@ fn a_restarted_node_stores_its_files_and_leaves_damaged_ones_to_the_holder() {
     refusal.lift();
     for name in ["whole", "torn", "lost"] {
         node.await_object(name, name.as_bytes());
+    }
+}
+
+#[test]
+fn what_was_synced_survives_a_lost_node_and_a_power_cut_of_its_holder() {
+    let (mut node, at) = start();
+    let [image, after] = ["image", "after"].map(|name| node.world.dir.path().join(name));
+    node.signal_worker(1, Signal::KILL);
+    let Some(disk) = Disk::new(&image, 5 << 30, node.cache(1, "")) else {
+        return;
+    };
+    let mut holder = node.restart_worker(1);
+    node.await_workers();
+    let refusal = node.refuse_uploads("");
+    let mut program = Program::start(&at);
+    program.run(
+        "file = open('file', 'wb', 0); file.write(b'synced' * 100_000); os.fsync(file.fileno())",
+    );
+    holder.kill();
+    assert!(
+        Command::new("cp")
+            .args([&image, &after])
+            .status()
+            .unwrap()
+            .success()
+    );
+    node.lose();
+    drop(disk);
+
+    let _disk = Disk::mount(&after, node.cache(1, "")).unwrap();
+    let _holder = node.restart_worker(1);
+    refusal.lift();
+    node.await_object("file", &b"synced".repeat(100_000));
+}
+
+#[test]
+fn another_node_sees_a_file_when_the_store_has_it() {
+    for mode in ["through", "back"] {
+        let node = Node::in_cluster(1, 2);
+        let here = writable_volume(&node, mode);
+        let there = node.attach(&volume_at(&node, 1)).unwrap();
+        node.await_workers();
+        let mut program = Program::start(&here);
+        for text in ["first", "second"] {
+            // The other node caches what it sees, and the mount is never synced.
+            let before = fs::read_to_string(there.join("file")).ok();
+            program.run(&format!(
+                "file = open('file', 'wb', 0); file.write(b'{text}')"
+            ));
+            assert_eq!(fs::read_to_string(there.join("file")).ok(), before);
+            program.run("file.close()");
+            eventually("the other node sees it", PATIENCE, || {
+                fs::read_to_string(there.join("file")).is_ok_and(|found| found == text)
+            });
+            assert_eq!(node.object("file").unwrap(), text.as_bytes());
+        }
     }
 }
 
