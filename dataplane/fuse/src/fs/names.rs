@@ -215,7 +215,8 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// Waits until the under store has all names of a directory and below.
+    /// Waits until the under store has followed the renames of large directories that concern this one. Other changes of
+    /// names are safe when their calls return.
     pub async fn sync_directory(&self, ino: Ino) -> Result<()> {
         let renamed = self
             .namespace()
