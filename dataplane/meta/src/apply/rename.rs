@@ -168,7 +168,11 @@ pub(super) fn move_content(
 ) -> Result<Reply, Fault> {
     let owner = stored(txn, to.0)?;
     writable(txn, from.0)?;
-    let old = txn.known_inode(ino)?;
+    // A comparison may have removed it while the under store was renaming it, and orphans are reaped.
+    let Some(old) = txn.inode(ino)? else {
+        let reason = format!("'{}' was removed while it was renamed", from.1);
+        return refused(Code::NotFound, reason);
+    };
     let new = InodeRow {
         access: Some(shown_access(txn, &old)),
         ..InodeRow::file(place(to.0, to.1), old.mtime.0, owner.mount, content)

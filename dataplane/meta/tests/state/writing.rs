@@ -202,6 +202,20 @@ fn a_renamed_file_keeps_its_attributes_and_gets_its_new_key() {
 }
 
 #[test]
+fn the_rename_of_a_file_that_was_reaped_meanwhile_is_refused() {
+    let mut world = writable();
+    let moved = Some((world.ino("/f"), content("one")));
+    world.remove("/", &["f"]);
+    world.reap_all();
+    let op = rename("f", "g");
+    assert_eq!(
+        code(&world.apply(Command::Made { op, moved })),
+        Code::NotFound
+    );
+    assert_eq!(world.tree("/"), ["d/"]);
+}
+
+#[test]
 fn a_renamed_directory_is_listed_under_its_new_key() {
     let mut world = writable();
     let old = world.ino("/d");
