@@ -14,6 +14,7 @@ use forebay_testkit::{
 };
 use rustix::io::Errno;
 use std::{env, io::Write as _};
+use tokio::net::TcpSocket;
 
 /// Pause between two files.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -55,9 +56,16 @@ fn outlast_the_store(options: [&'static str; 4], hangs: bool) {
         )
     };
     let held = hangs.then(|| world.server.inject(Fault::new(Effect::Hold)));
-    if !hangs {
+    let _reserved = (!hangs).then(|| {
         world.server = start((address.ip(), 0).into(), world).unwrap();
-    }
+        // Bound but not listening, so that no other test gets the port.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        eventually("the port is free", PATIENCE, || {
+            socket.bind(address).is_ok()
+        });
+        socket
+    });
     let written = write_for_a_while(&store);
     assert_eq!(store.keys(), ["old"]);
     let problems = store.world.fs(&["problems"], "");
