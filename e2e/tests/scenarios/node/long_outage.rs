@@ -107,7 +107,7 @@ fn writing_through_fails_without_the_store_and_keeps_the_files() {
 }
 
 fn outlast_the_masters(mode: &str) {
-    let node = Node::in_cluster(1, 2);
+    let mut node = Node::in_cluster(1, 2);
     node.await_workers();
     let at = match mode {
         "scratch" => volumes::<1>(&node)[0].clone(),
@@ -116,6 +116,8 @@ fn outlast_the_masters(mode: &str) {
     let [mut closing, mut opening] = [(); 2].map(|()| Program::start(&at));
     opening.run("write('old', b'acknowledged')");
     await_closed(&at.join("old"));
+    // A late report of that change would make the FUSE host forget the name. Its successor gets none.
+    node.replace_host(false);
     opening.run("assert open('old').read() == 'acknowledged'");
     closing.run("file = open('new', 'wb', 0); file.write(b'new')");
 
