@@ -425,12 +425,14 @@ def without_root(b):
     """
     b.mount("s3://b", "--option", "write=through", program=["unshare", "--mount", "sh", "-c", desktop, "sh"])
     with open(f"/proc/{b.p.pid}/mounts") as mounts:
+        check(f" {b.m} " in mounts.read(), "it is not in the mount table")
         r = sh(f"nsenter --mount --target {b.p.pid} {user} cp {b.m}/old {b.m}/new")
         check(r.returncode == 0, r.stderr)
         check(ur.urlopen(b.url + "/b/new").read() == b"stored", "the bucket has other bytes")
         b.p.terminate()
         check(b.p.wait(30) == 0, b.said())
-        check("fuse.forebay" not in mounts.read(), "it is still mounted")
+        mounts.seek(0)
+        check(f" {b.m} " not in mounts.read(), "it is still mounted")
 
 
 @case
