@@ -20,11 +20,22 @@ impl Store {
     /// Creates a file without a name, for content that is being written, on the tier with the most free space. The space
     /// is free again when the file is closed, unless it is adopted.
     pub fn create_draft(&self) -> Result<File, Error> {
-        let tiers = self.tiers.iter().filter(|tier| !tier.is_faulty());
-        let roomiest = tiers.max_by_key(|tier| tier.capacity().free);
-        let tier = roomiest.ok_or(Error::NoSpace(0))?;
+        let tier = self.roomiest().ok_or(Error::NoSpace(0))?;
         let created = tier.device().create_unnamed();
         created.map_err(|error| tier.fail(error, 0))
+    }
+
+    /// Creates the file of the next [`Store::create_draft`] in advance. That takes 20 µs, but ten times as long on ext4
+    /// without a journal, which skips recently deleted inodes one by one.
+    pub fn prepare_draft(&self) {
+        if let Some(tier) = self.roomiest() {
+            tier.device().prepare_unnamed();
+        }
+    }
+
+    fn roomiest(&self) -> Option<&Arc<Tier>> {
+        let tiers = self.tiers.iter().filter(|tier| !tier.is_faulty());
+        tiers.max_by_key(|tier| tier.capacity().free)
     }
 
     /// Whether the disk of a draft has `bytes` free. If not, asks maintenance to evict; `NoSpace` if that cannot suffice.

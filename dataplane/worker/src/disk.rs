@@ -110,6 +110,11 @@ impl Disk {
         }
     }
 
+    /// Starts `call` on the pool for blocking calls, without waiting for it.
+    pub fn start(&self, call: impl FnOnce() + Send + 'static) {
+        self.handle.spawn_blocking(call);
+    }
+
     pub fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,

@@ -10,6 +10,7 @@ use crate::{
     tier::exclusive::{Exclusive, UnlinkedFile},
 };
 use forebay_types::{ContentVersion, FileId, Ino, PAGE_SIZE};
+use parking_lot::Mutex;
 use rustix::{
     fs::{self, AtFlags, FlockOperation, Mode, OFlags, ResolveFlags},
     io::Errno,
@@ -40,6 +41,8 @@ pub(crate) struct Device {
     place: (u64, u64),
     /// The identity file, which is locked.
     lock: File,
+    /// What [`Device::create_unnamed`] returns next. Locked while it is created.
+    spare: Mutex<Option<File>>,
 }
 
 /// The cause of an I/O error.
@@ -151,6 +154,7 @@ impl Device {
             identity,
             place: (meta.dev(), meta.ino()),
             lock,
+            spare: Mutex::default(),
         })
     }
 
@@ -220,6 +224,20 @@ impl Device {
 
     /// Creates a file without a name.
     pub(crate) fn create_unnamed(&self) -> io::Result<File> {
+        let spare = self.spare.lock().take();
+        spare.map_or_else(|| self.open_unnamed(), Ok)
+    }
+
+    /// Creates the next such file in advance. If that fails, [`Device::create_unnamed`] finds the error itself.
+    pub(crate) fn prepare_unnamed(&self) {
+        if let Some(mut spare) = self.spare.try_lock()
+            && spare.is_none()
+        {
+            *spare = self.open_unnamed().ok();
+        }
+    }
+
+    fn open_unnamed(&self) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::TMPFILE | OFlags::CLOEXEC;
         match fs::openat(&self.files, ".", flags, Mode::from(0o600)) {
             // Network file systems and older overlays cannot.
@@ -515,6 +533,18 @@ mod tests {
         device.create_unnamed().unwrap().set_len(5).unwrap();
         device.list(|id| seen.push(id)).unwrap();
         assert!(seen.is_empty());
+    }
+
+    #[test]
+    fn a_prepared_file_is_handed_out_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let device = Device::open(&dir.path().join("tier")).unwrap();
+        let number = |file: &File| file.metadata().unwrap().ino();
+        device.prepare_unnamed();
+        let prepared = device.spare.lock().as_ref().map(number).unwrap();
+        device.prepare_unnamed();
+        let files = [(); 2].map(|()| device.create_unnamed().unwrap());
+        assert!(number(&files[0]) == prepared && number(&files[1]) != prepared);
     }
 
     #[test]

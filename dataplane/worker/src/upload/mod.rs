@@ -85,6 +85,8 @@ impl Engine {
         }
         let store = self.store.clone();
         let created = self.disk.run(move || store.create_draft()).await;
+        let store = self.store.clone();
+        self.disk.start(move || store.prepare_draft());
         created.map_err(|error| Error::new(error.code(), chain(&error)))
     }
 
