@@ -215,16 +215,39 @@ fn a_lookup_suffices_for_stat_of_a_file_that_was_written() {
     let path = store.world.at("new");
     let number = File::create(&path).unwrap().metadata().unwrap().ino();
     await_closed(&path);
-    let requests = || {
-        let (_, metrics) = get(&address, "/metrics").unwrap();
-        metric(
-            &metrics,
-            r#"forebay_fuse_request_seconds_count{op="getattr"}"#,
-        )
-    };
-    let before = requests();
+    let before = getattr_requests(&address);
     assert!((0..100).all(|_| ino(&path) == number));
-    assert!(before > 0.0 && requests() < before + 50.0);
+    assert!(before > 0.0 && getattr_requests(&address) < before + 50.0);
+}
+
+#[test]
+fn a_new_file_needs_no_request_for_its_attributes_and_shows_each_change() {
+    let (store, address) = (Store::scratch(), port::reserve().unwrap().to_string());
+    let _local = store.mount_with(&["--http", &address]);
+    let at = |n: u32| store.world.at(&format!("dir/{n}"));
+    fs::create_dir(store.world.at("dir")).unwrap();
+    let before = getattr_requests(&address);
+    for n in 0..100 {
+        fs::write(at(n), "new").unwrap();
+    }
+    assert!(getattr_requests(&address) < before + 50.0);
+    for n in 100..120 {
+        let mut file = File::create(at(n)).unwrap();
+        let number = file.metadata().unwrap().ino();
+        file.write_all(b"new").unwrap();
+        assert_eq!((file.metadata().unwrap().len(), ino(&at(n))), (3, number));
+        let removed = File::create(at(0).with_extension("tmp")).unwrap();
+        fs::remove_file(at(0).with_extension("tmp")).unwrap();
+        assert_eq!(removed.metadata().unwrap().nlink(), 0);
+    }
+}
+
+fn getattr_requests(address: &str) -> f64 {
+    let (_, metrics) = get(address, "/metrics").unwrap();
+    metric(
+        &metrics,
+        r#"forebay_fuse_request_seconds_count{op="getattr"}"#,
+    )
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::{
     attributes::access,
     handle::{flock_owner, handle, has_created, opener},
     killed::interrupted,
-    names::entry,
+    names::created,
 };
 use crate::{
     fs::{
@@ -73,7 +73,7 @@ impl Adapter {
         self.serve(Op::Create, request, async move {
             match fs.create(request.ino, &name, access, request.id).await {
                 Ok(attr) => {
-                    let entry = entry(&fs, &attr, Duration::ZERO);
+                    let entry = created(&fs, &attr);
                     reply.value(&[entry.as_bytes(), opened.as_bytes()].concat()[..]);
                 }
                 // Somebody was faster: the kernel looks the name up again, and opens what is there.

@@ -38,6 +38,13 @@ fn looked_up(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> EntryOut {
     EntryOut::new(attr.ino.0, numbered_stat(fs, attr), name, attributes)
 }
 
+/// The same for a file that is created and opened. The shortest lease spares the request with which the kernel checks the
+/// permissions next. Any lookup ends that lease, and the kernel knows what is done through the descriptor.
+pub(super) fn created(fs: &Fs<BackingFile>, attr: &Attr) -> EntryOut {
+    let (name, attributes) = (Duration::ZERO, Duration::from_nanos(1));
+    EntryOut::new(attr.ino.0, numbered_stat(fs, attr), name, attributes)
+}
+
 /// The reply to a request that creates a name without opening it.
 fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: Reply) {
     match made {
