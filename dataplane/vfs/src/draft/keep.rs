@@ -211,16 +211,24 @@ impl Vfs {
             let is_done = |kept: &mut Kept| is_removed || kept.changes <= stored;
             state.kept.take_if(is_done)
         };
-        if let Some(kept) = kept {
-            // `msync` of an unchanged file has reached only the guard, not the content that stays.
-            if draft.is_scratch()
-                && draft.place().is_some()
-                && let Err(error) = self.sync_published(draft).await
-            {
-                tracing::debug!(%error, "cannot sync a scratch file; it may have been removed");
+        let Some(kept) = kept else { return };
+        // `msync` of an unchanged file has reached only the guard, not the content that stays.
+        if draft.is_scratch()
+            && draft.place().is_some()
+            && let Err(error) = self.sync_published(draft).await
+            // Otherwise it was replaced or removed.
+            && !matches!(error.code, Code::Stale | Code::NotFound)
+        {
+            let mut state = draft.state.lock();
+            state.kept = Some(kept);
+            if !error.code.is_transient() {
+                // A second sync would succeed without the lost pages.
+                (state.changes, state.snapshot) = (state.changes + 1, None);
+                tracing::warn!(%error, "cannot sync a scratch file: publishing it again from its guard");
             }
-            self.forget_content(kept.content).await;
+            return;
         }
+        self.forget_content(kept.content).await;
     }
 
     async fn forget_content(&self, content: Arc<File>) {

@@ -181,6 +181,22 @@ fn a_guard_takes_the_place_of_a_damaged_scratch_file() {
 }
 
 #[test]
+fn a_guard_stays_until_the_published_scratch_file_is_safe() {
+    let store = Store::scratch();
+    let (_local, mut program) = mapped(&store);
+    program.run("m.flush()");
+    let cache = store.world.dir.path().join("cache");
+    let contents = cache.join("scratch");
+    fs::write(contents.join(&names(&contents)[0]), "short").unwrap();
+    program.end();
+    eventually("the guard is removed", RECOVERY, || {
+        names(&cache.join("pending")).is_empty()
+    });
+    await_closed(&store.world.at("file"));
+    store.assert_has("file", content(""));
+}
+
+#[test]
 fn a_mapping_that_outlives_its_mount_does_not_change_a_published_scratch_file() {
     let store = Store::scratch();
     let (mut local, mut program) = mapped(&store);
