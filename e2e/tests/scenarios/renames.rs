@@ -3,7 +3,7 @@
 use crate::{
     store::Store,
     world::{BUCKET, assert_same, eventually},
-    writing::{PATIENCE, THROUGH},
+    writing::{BACK, PATIENCE, THROUGH},
 };
 use forebay_testkit::{
     process::Forebay,
@@ -126,6 +126,26 @@ fn an_exchange_that_the_store_refuses_is_undone() {
     assert_eq!(store.keys(), ["a", "b"]);
     store.assert_has("a", "a");
     store.assert_has("b", "b");
+}
+
+#[test]
+fn fsync_of_a_directory_waits_for_its_rename_also_when_writing_back() {
+    let [store, _] = Store::both(BACK);
+    fill(&store, "old");
+    let (_local, world) = (store.mount(), &store.world);
+    let hold = Fault::new(Effect::Hold).on(Op::Delete).below("old/0/0");
+    let delete = world.server.inject(hold);
+    fs::rename(world.at("old"), world.at("new")).unwrap();
+    thread::scope(|scope| {
+        let syncing = scope.spawn(|| {
+            sync(&world.at("new"));
+            stored_below(&store, "old/")
+        });
+        assert!(delete.wait_for_hits(1, PATIENCE));
+        delete.lift();
+        assert_eq!(syncing.join().unwrap(), 0);
+    });
+    assert_eq!(stored_below(&store, "new/"), FILES);
 }
 
 #[test]

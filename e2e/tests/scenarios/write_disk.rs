@@ -294,3 +294,39 @@ fn what_was_synced_in_scratch_survives_a_power_cut() {
         "it had not reached the disk"
     );
 }
+
+#[test]
+fn names_in_scratch_survive_a_power_cut_of_the_masters_with_or_without_fsync() {
+    let store = Store::scratch();
+    let (world, dir) = (&store.world, store.world.dir.path());
+    let [image, after] = ["image", "after"].map(|name| dir.join(name));
+    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("disk")) else {
+        return;
+    };
+    fs::create_dir(disk.0.join("state")).unwrap();
+    symlink(disk.0.join("state"), dir.join("state")).unwrap();
+    let mount = || world.local_of_files("64MiB", &[], &["scratch:"]);
+    let mut local = mount();
+    for name in ["synced", "unsynced"] {
+        let at = |file| world.at(name).join(file);
+        fs::create_dir(world.at(name)).unwrap();
+        for file in ["removed", "renamed"] {
+            fs::write(at(file), file).unwrap();
+        }
+        fs::rename(at("renamed"), at("kept")).unwrap();
+        fs::remove_file(at("removed")).unwrap();
+        if name == "synced" {
+            File::open(world.at(name)).unwrap().sync_all().unwrap();
+        }
+    }
+    local.process.kill();
+    run(Command::new("cp").args([&image, &after])).unwrap();
+    drop((local, disk));
+
+    let _disk = Disk::mount(&after, dir.join("disk")).unwrap();
+    let _local = mount();
+    for name in ["synced", "unsynced"] {
+        assert_eq!(fs::read_dir(world.at(name)).unwrap().count(), 1);
+        store.assert_has(&format!("{name}/kept"), "renamed");
+    }
+}
