@@ -134,7 +134,7 @@ model: build
 # Programs write while the under store or the masters are unreachable: make outages OUTAGE_SECONDS=60. It mostly waits.
 OUTAGE_SECONDS ?= 600
 outages: build
-	OUTAGE_SECONDS=$(OUTAGE_SECONDS) $(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --test-threads=4 long_outage::
+	OUTAGE_SECONDS=$(OUTAGE_SECONDS) $(CARGO) test $(PROFILE) --workspace --test scenarios -- --ignored --test-threads=5 long_outage::
 
 # Damaged inputs for all that reads foreign bytes, SECONDS in total: make fuzz SECONDS=120. make test runs a sample.
 fuzz: build

@@ -48,6 +48,15 @@ impl Failure {
         Failure::of(Code::Internal, self.message)
     }
 
+    /// The same as an error of an `open` for writing. `EAGAIN` would mean that it has not waited.
+    #[must_use]
+    pub fn of_opening(self) -> Failure {
+        if self.errno != libc::EAGAIN {
+            return self;
+        }
+        Failure::of(Code::Internal, self.message)
+    }
+
     /// A failure of a kind.
     pub fn of(code: Code, message: impl Into<String>) -> Failure {
         Failure {

@@ -70,7 +70,8 @@ fn outlast_the_store(options: [&'static str; 4], hangs: bool) {
     assert_eq!(store.keys(), ["old"]);
     let problems = store.world.fs(&["problems"], "");
     // An upload without an answer fails only after all its retries have timed out.
-    assert!(hangs || problems.contains("/new-0"), "{problems}");
+    let is_waiting = hangs && options == BACK;
+    assert!(is_waiting || problems.contains("/new-0"), "{problems}");
 
     drop(held);
     if !hangs {
@@ -106,6 +107,12 @@ fn writing_through_fails_without_the_store_and_keeps_the_files() {
     outlast_the_store(THROUGH, false);
 }
 
+#[test]
+#[ignore = "needs ten minutes: make outages"]
+fn writing_through_fails_while_the_store_hangs_and_keeps_the_files() {
+    outlast_the_store(THROUGH, true);
+}
+
 fn outlast_the_masters(mode: &str) {
     let mut node = Node::in_cluster(1, 2);
     node.await_workers();
@@ -131,7 +138,7 @@ fn outlast_the_masters(mode: &str) {
     opening.run("assert open('old').read() == 'acknowledged'");
     opening.send("open('old', 'wb')");
     closing.send("file.close()");
-    assert_eq!(opening.answer().as_deref(), Some("EAGAIN"));
+    assert_eq!(opening.answer().as_deref(), Some("EIO"));
     let closed = if mode == "back" { "ok" } else { "EIO" };
     assert_eq!(closing.answer().as_deref(), Some(closed));
 

@@ -83,7 +83,7 @@ impl Adapter {
                 {
                     reply.error(libc::ESTALE);
                 }
-                Err(failure) => fail(&fs, Op::Create, &failure, reply),
+                Err(failure) => fail(&fs, Op::Create, &failure.of_opening(), reply),
             }
         });
     }
@@ -153,7 +153,7 @@ impl Adapter {
                     let keep = flag_if(keep_cache, fopen::KEEP_CACHE);
                     reply.value(&OpenOut::new(handle, no_flush | direct | keep));
                 }
-                Err(failure) => fail(&fs, Op::Open, &failure, reply),
+                Err(failure) => fail(&fs, Op::Open, &failure.of_opening(), reply),
             }
         });
     }
