@@ -87,6 +87,25 @@ fn known_paths_do_not_wait_for_the_first_listing_of_a_long_directory() {
 }
 
 #[test]
+fn known_paths_in_a_long_directory_do_not_wait_for_each_other() {
+    let world = World::new();
+    let key = |n: u64| format!("many/{n:05}");
+    for n in 0..2_000 {
+        world.put(&key(n), n, 100);
+    }
+    let _local = world.local("1GiB", &[]);
+    let hold = Fault::new(Effect::Hold).on(Op::Head).below(&key(0));
+    let late = world.server.inject(hold);
+    thread::scope(|scope| {
+        let first = scope.spawn(|| fs::read(world.at(&key(0))).unwrap());
+        assert!(late.wait_for_hits(1, PATIENCE));
+        fs::read(world.at(&key(1))).unwrap();
+        assert!(late.hits() == 1 && !first.is_finished());
+        late.lift();
+    });
+}
+
+#[test]
 fn a_recursive_listing_does_not_undo_what_was_changed_meanwhile() {
     let world = World::new();
     for key in ["a/file", "b/file", "b/replaced/old", "c/new"] {

@@ -42,12 +42,15 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::sync::broadcast;
+use tokio::{sync::broadcast, time::timeout};
 use tokio_util::sync::CancellationToken;
 use view::View;
 
 /// Size of the cache where nothing is kept longer than it takes to answer.
 const UNCACHED: u64 = 1 << 20;
+/// How long a lookup waits for the first one in its directory. A later answer waits for the under store, and then possibly
+/// for a request about its own name, which the other names need not follow.
+const FIRST_LOOKUP_PATIENCE: Duration = Duration::from_millis(10);
 
 /// The namespace; cheap to clone.
 #[derive(Clone)]
@@ -185,7 +188,8 @@ impl Namespace {
             let ask = || view.clone().fetch_first_lookup(parent, name.clone(), mark);
             Some(questions.first_lookups.join(parent, mark, ask).await)
         } else {
-            questions.first_lookups.join_running(&parent, mark).await
+            let running = questions.first_lookups.join_running(&parent, mark);
+            timeout(FIRST_LOOKUP_PATIENCE, running).await.ok().flatten()
         };
         let mut listing = match first {
             Some(first) if first.name == *name => return first.found,
