@@ -29,6 +29,20 @@ pub(crate) fn fail_to_write(world: &World, name: &str, content: &str) -> Errno {
 }
 
 #[test]
+fn a_file_is_not_stored_after_its_close_has_failed() {
+    let [store, _] = Store::both(THROUGH);
+    let (_local, world) = (store.mount(), &store.world);
+    // Those of `fsync` and `close`.
+    let refusal = Fault::new(Effect::AccessDenied).on(Op::Put).times(2);
+    let _denied = world.server.inject(refusal);
+    assert_eq!(fail_to_write(world, "file", "ours"), Errno::ACCESS);
+    assert_eq!(store.get("file"), None);
+    assert!(world.fs(&["problems"], "").contains("s3:PutObject"));
+    world.fs(&["retry"], "");
+    store.assert_has("file", "ours");
+}
+
+#[test]
 fn unsent_files_are_listed_and_then_retried_or_discarded() {
     let [store, _] = Store::both(THROUGH);
     store.put("run/old", b"");

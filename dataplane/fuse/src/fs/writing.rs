@@ -355,6 +355,9 @@ impl<B: Backing> Fs<B> {
         // A successor must know of every upload that the worker is about to learn of.
         self.record(ino).await;
         let saved = self.save_draft(&draft, is_durable).await;
+        if let Err(failure) = &saved {
+            draft.set_failed(&failure.message);
+        }
         self.set_pending(ino);
         self.record(ino).await;
         saved.map_err(Failure::of_saving)
@@ -401,7 +404,12 @@ impl<B: Backing> Fs<B> {
             .filter(|draft| !is_left_to_others(draft))
         {
             // A program that has inherited the descriptor may have written after the last flush.
-            let saved = self.save_draft(&draft, false).await;
+            draft.notice_writes();
+            let saved = match draft.failure() {
+                // A failure that was reported must not silently turn into a success.
+                Some(reason) => Err(Failure::of(Code::Internal, &*reason)),
+                None => self.save_draft(&draft, false).await,
+            };
             let Counts { opens, writers, .. } = self.drafts.counts(ino);
             if opens == 1
                 && draft.is_changed()

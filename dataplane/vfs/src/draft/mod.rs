@@ -83,6 +83,8 @@ struct State {
     has_had_passthrough: bool,
     /// What was published last of a scratch file, if that was a snapshot.
     snapshot: Option<(Arc<File>, Arc<DraftRecord>)>,
+    /// The number of changes when `close` or `fsync` failed last, and the reason.
+    failure: Option<(u64, Arc<str>)>,
 }
 
 impl State {
@@ -159,6 +161,7 @@ impl Draft {
                 passthrough: None,
                 has_had_passthrough: false,
                 snapshot: None,
+                failure: None,
             }),
         }
     }
@@ -342,6 +345,19 @@ impl Draft {
     /// Whether the cache keeps the file for the under store, or an earlier content of it.
     pub fn is_kept(&self) -> bool {
         self.state.lock().kept.is_some()
+    }
+
+    /// Notes that a program has learned why the file cannot be saved.
+    pub fn set_failed(&self, reason: &str) {
+        let mut state = self.state.lock();
+        state.failure = Some((state.changes, reason.into()));
+    }
+
+    /// That reason, unless the file has changed or was saved since.
+    pub fn failure(&self) -> Option<Arc<str>> {
+        let (changes, reason) = self.state.lock().failure.clone()?;
+        let is_unsaved = self.is_changed() && !self.is_uploaded() && !self.is_safe();
+        (is_unsaved && changes == self.state.lock().changes).then_some(reason)
     }
 
     /// Whether no program has the file open for writing.
