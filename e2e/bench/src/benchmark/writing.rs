@@ -89,14 +89,11 @@ fn on_disk(
     }
     for round in 1..=scale.rounds {
         say(&format!("{mode}, round {round} of {}", scale.rounds));
+        await_deletions(&stage, scale)?;
         let mut figures = [[0.0; 3]; 2];
         for (side, figures) in sides.into_iter().zip(&mut figures) {
             let file = side.join("large");
-            // A virtual machine gives free memory back to its host within seconds, and writes to such memory four times as
-            // slowly. So each side gets what was just freed.
-            let ballast = native.join("ballast");
-            op::write_large(&ballast, scale.large)?;
-            fs::remove_file(&ballast)?;
+            free_memory(&native, scale.large)?;
             figures[0] = op::write_large(&file, scale.large)?;
             if *side == native {
                 // As Forebay writes its own. On ext4, larger pieces make each later write slower.
@@ -151,7 +148,9 @@ fn through(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     op::write_large(&finished, scale.large)?;
     for round in 1..=scale.rounds {
         say(&format!("write=through, round {round} of {}", scale.rounds));
+        free_memory(&native, scale.large)?;
         let alone = bare.upload(&format!("bare/{round}"), &finished)?;
+        free_memory(&native, scale.large)?;
         large.round(alone, op::write_large(&mount.join("large"), scale.large)?);
         fs::remove_file(mount.join("large"))?;
     }
@@ -191,6 +190,28 @@ fn memory(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Row> {
         (peak >> 20) as f64,
         (BUDGET_MIB + 100).into(),
     ))
+}
+
+/// A virtual machine gives free memory back to its host within seconds, and writes to such memory four times as slowly. So each
+/// side gets `bytes` that were just freed.
+fn free_memory(native: &Path, bytes: u64) -> anyhow::Result<()> {
+    let ballast = native.join("ballast");
+    op::write_large(&ballast, bytes)?;
+    Ok(fs::remove_file(&ballast)?)
+}
+
+/// Waits until the free space stops growing. The worker deletes the files of the last round in the background, which would
+/// take a core from the next one. The native side has deleted its own by then, and that is not measured either.
+fn await_deletions(stage: &Stage, scale: &Scale) -> anyhow::Result<()> {
+    /// Longer than the worker waits between two collections.
+    const QUIET: Duration = Duration::from_secs(2);
+    loop {
+        let before = stage.scratch.free()?;
+        thread::sleep(QUIET);
+        if stage.scratch.free()? < before + scale.large / 8 {
+            return Ok(());
+        }
+    }
 }
 
 /// Removes the files of a directory.
