@@ -245,7 +245,8 @@ async fn start(
         tls: None,
         memory: ByteSize(quarter),
     };
-    let host = FuseHost::start(host, Some(worker.local()), dialer, registry, shutdown).await?;
+    let (master, local) = (Some(master.local()), Some(worker.local()));
+    let host = FuseHost::start(host, master, local, dialer, registry, shutdown).await?;
     Ok((worker, host))
 }
 

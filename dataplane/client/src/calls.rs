@@ -4,6 +4,7 @@
 //! The stream is opened by the first call, and reopened by the first call after it broke. Calls in
 //! flight then fail with `Unavailable`, and the caller may repeat them.
 
+use async_trait::async_trait;
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, status, to_any_voter},
@@ -13,9 +14,10 @@ use forebay_proto::{
 };
 use forebay_rpc::MAX_MESSAGE;
 use forebay_types::Code;
-use futures::Stream;
+use futures::{Stream, StreamExt as _, stream::BoxStream};
 use parking_lot::Mutex;
 use std::{
+    fmt,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -31,7 +33,37 @@ const OVERHEAD: u32 = 256;
 
 type Answered = Result<AnswerKind, Status>;
 
-/// Calls over a channel. Clones share the stream.
+/// The messages of a master on a stream of calls.
+pub type Answers = BoxStream<'static, Result<v1::AnswerBatch, Status>>;
+
+/// A master in this process (decision 35).
+#[async_trait]
+pub trait LocalMaster: fmt::Debug + Send + Sync {
+    /// Opens a stream as the gRPC method `Calls` does, for a caller without a certificate.
+    async fn calls(&self, calls: BoxStream<'static, v1::CallBatch>) -> Result<Answers, Status>;
+}
+
+/// Where a stream is opened.
+#[derive(Clone, Debug)]
+enum Route {
+    Leader(Channel),
+    AnyVoter(Channel),
+    Local(Arc<dyn LocalMaster>),
+}
+
+impl Route {
+    async fn open(self, outgoing: Outgoing) -> Result<Answers, Status> {
+        let (channel, request) = match self {
+            Route::Leader(channel) => (channel, Request::new(outgoing)),
+            Route::AnyVoter(channel) => (channel, to_any_voter(outgoing)),
+            Route::Local(master) => return master.calls(outgoing.boxed()).await,
+        };
+        let mut client = MetadataClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
+        Ok(client.calls(request).await?.into_inner().boxed())
+    }
+}
+
+/// Calls to one master. Clones share the stream.
 #[derive(Clone, Debug)]
 pub struct Calls {
     shared: Arc<Shared>,
@@ -39,8 +71,7 @@ pub struct Calls {
 
 #[derive(Debug)]
 struct Shared {
-    channel: Channel,
-    any_voter: bool,
+    route: Route,
     room: Semaphore,
     /// The current stream.
     stream: Mutex<Option<Arc<CallStream>>>,
@@ -88,19 +119,23 @@ macro_rules! queries {
 impl Calls {
     /// Calls to the leader. Connects on the first call.
     pub fn new(channel: Channel) -> Calls {
-        Calls::to(channel, false)
+        Calls::to(Route::Leader(channel))
     }
 
     /// Queries that the voter at the other end may answer even if it is not the leader.
     pub fn to_any_voter(channel: Channel) -> Calls {
-        Calls::to(channel, true)
+        Calls::to(Route::AnyVoter(channel))
     }
 
-    fn to(channel: Channel, any_voter: bool) -> Calls {
+    /// Calls to a master in this process.
+    pub(crate) fn local(master: Arc<dyn LocalMaster>) -> Calls {
+        Calls::to(Route::Local(master))
+    }
+
+    fn to(route: Route) -> Calls {
         Calls {
             shared: Arc::new(Shared {
-                channel,
-                any_voter,
+                route,
                 room: Semaphore::new(ROOM as usize),
                 stream: Mutex::new(None),
             }),
@@ -160,12 +195,9 @@ impl Calls {
         };
         if let Some((call, waiter)) = unsent {
             let stream = Arc::new(CallStream::default());
-            let Shared {
-                channel, any_voter, ..
-            } = &*self.shared;
             // Queue the call before the stream is opened, because the master may refuse it at once.
             stream.send(call, waiter);
-            tokio::spawn(run(channel.clone(), *any_voter, stream.clone()));
+            tokio::spawn(run(self.shared.route.clone(), stream.clone()));
             *current = Some(stream);
         }
     }
@@ -263,26 +295,16 @@ impl Stream for Outgoing {
 }
 
 /// Runs the stream: delivers responses until it ends.
-async fn run(channel: Channel, any_voter: bool, stream: Arc<CallStream>) {
-    let mut client = MetadataClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
-    let outgoing = Outgoing(stream.clone());
-    let request = if any_voter {
-        to_any_voter(outgoing)
-    } else {
-        Request::new(outgoing)
-    };
-    let why = match client.calls(request).await {
+async fn run(route: Route, stream: Arc<CallStream>) {
+    let why = match route.open(Outgoing(stream.clone())).await {
         Err(status) => status,
-        Ok(answers) => {
-            let mut answers = answers.into_inner();
-            loop {
-                match answers.message().await {
-                    Ok(Some(batch)) => stream.answer(batch.answers),
-                    Ok(None) => break broken("the master closed the call stream"),
-                    Err(status) => break status,
-                }
+        Ok(mut answers) => loop {
+            match answers.next().await {
+                Some(Ok(batch)) => stream.answer(batch.answers),
+                Some(Err(status)) => break status,
+                None => break broken("the master closed the call stream"),
             }
-        }
+        },
     };
     stream.close(&transient(why));
 }
@@ -315,7 +337,7 @@ fn cost(what: Option<&CallKind>) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::{FutureExt, StreamExt};
+    use futures::FutureExt;
 
     fn getattr(ino: u64) -> v1::Call {
         v1::Call {

@@ -30,11 +30,16 @@ use crate::{
         watch::Hub,
     },
     rpc::{
-        admin::AdminService, backup::Backups, metadata::MetadataService, raft::RaftService,
-        registry::RegistryService, server,
+        admin::AdminService,
+        backup::Backups,
+        metadata::{LocalService, MetadataService},
+        raft::RaftService,
+        registry::RegistryService,
+        server,
     },
 };
 use anyhow::Context;
+use forebay_client::LocalMaster;
 use forebay_config::MasterConfig;
 use forebay_consensus::{Options, Raft, Transport};
 use forebay_kv_rocksdb::RocksKv;
@@ -80,6 +85,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Master {
     address: Address,
     proposer: Arc<Proposer>,
+    local: Arc<LocalService>,
 }
 
 impl Master {
@@ -165,16 +171,18 @@ impl Master {
             if proposer.raft().members().len() == 1 {
                 leadership.started().await?;
             }
+            let metadata = Arc::new(MetadataService {
+                authorizer: authorizer.clone(),
+                leadership: leadership.clone(),
+                proposer: proposer.clone(),
+                hub,
+                metrics: metrics.clone(),
+                shutdown: shutdown.clone(),
+            });
+            let local = Arc::new(LocalService(Arc::downgrade(&metadata)));
             server::serve(
                 server,
-                MetadataService {
-                    authorizer: authorizer.clone(),
-                    leadership: leadership.clone(),
-                    proposer: proposer.clone(),
-                    hub,
-                    metrics: metrics.clone(),
-                    shutdown: shutdown.clone(),
-                },
+                metadata,
                 RegistryService {
                     authorizer: authorizer.clone(),
                     leadership: leadership.clone(),
@@ -202,7 +210,11 @@ impl Master {
                 serve_http(listen, &metrics, dialer, leadership, shutdown).await?;
             }
             tracing::info!(%address, id = config.id, "master is serving");
-            Ok(Master { address, proposer })
+            Ok(Master {
+                address,
+                proposer,
+                local,
+            })
         }
         .boxed()
     }
@@ -210,6 +222,11 @@ impl Master {
     /// The address of the gRPC server, with the actual port.
     pub fn address(&self) -> &Address {
         &self.address
+    }
+
+    /// The master for a FUSE host in the same process.
+    pub fn local(&self) -> Arc<dyn LocalMaster> {
+        self.local.clone()
     }
 
     /// Transfers the leadership to another master, if this one leads, so that clients need not wait for an

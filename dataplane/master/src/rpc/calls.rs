@@ -21,7 +21,11 @@ use forebay_proto::{
     v1::{self, answer::What as Response, call::What as Request},
 };
 use forebay_types::{Attr, Code, Ino, Name, Op};
-use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use futures::{
+    FutureExt, Stream, StreamExt,
+    future::BoxFuture,
+    stream::{BoxStream, FuturesUnordered},
+};
 use std::{
     pin::Pin,
     sync::Arc,
@@ -29,17 +33,20 @@ use std::{
     time::Duration,
 };
 use tokio::time::sleep;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 /// Most unanswered calls of a stream.
 const MAX_IN_FLIGHT: usize = 8_192;
+
+/// The messages of a client.
+pub(super) type Incoming = BoxStream<'static, std::result::Result<v1::CallBatch, Status>>;
 
 /// A read with the id of its call.
 type Read = (u32, Request);
 
 pub(super) struct Calls {
     /// `None` once the client has finished.
-    incoming: Option<Streaming<v1::CallBatch>>,
+    incoming: Option<Incoming>,
     source: Source,
     authorizer: Arc<Authorizer>,
     /// The caller, if it is a FUSE host with a certificate.
@@ -59,7 +66,7 @@ pub(super) struct Calls {
 
 impl Calls {
     pub(super) fn new(
-        incoming: Streaming<v1::CallBatch>,
+        incoming: Incoming,
         source: Source,
         authorizer: Arc<Authorizer>,
         node: Option<String>,

@@ -23,7 +23,7 @@ const LAST_ANSWERS: Duration = Duration::from_secs(5);
 /// Starts to serve; `shutdown` owns the task.
 pub(crate) fn serve(
     server: Server,
-    metadata: MetadataService,
+    metadata: Arc<MetadataService>,
     registry: RegistryService,
     admin: AdminService,
     raft: RaftService,
@@ -44,7 +44,7 @@ pub(crate) fn serve(
     };
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
         .add_service(
-            MetadataServer::new(metadata)
+            MetadataServer::from_arc(metadata)
                 .max_decoding_message_size(forebay_proto::MAX_BATCH_BYTES as usize),
         )
         .add_service(RegistryServer::new(registry))
