@@ -26,7 +26,7 @@ impl Store {
     }
 
     /// Creates the file of the next [`Store::create_draft`] in advance. That takes 20 µs, but ten times as long on ext4
-    /// without a journal, which skips recently deleted inodes one by one.
+    /// without a journal, which skips recently deleted inodes one by one. [`Store::maintain`] closes it again.
     pub fn prepare_draft(&self) {
         if let Some(tier) = self.roomiest() {
             tier.device().prepare_unnamed();

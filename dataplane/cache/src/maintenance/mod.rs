@@ -40,6 +40,9 @@ impl Store {
         self.clean_up_released();
         self.probe();
         self.drop_empty();
+        for tier in &self.tiers {
+            tier.device().drop_prepared();
+        }
         let untrimmed = std::mem::take(&mut *self.untrimmed.lock());
         for file in untrimmed.into_iter().filter_map(|id| self.find(id)) {
             self.trim(&file);

@@ -237,6 +237,13 @@ impl Device {
         }
     }
 
+    /// Closes a prepared file, which would look like a leak on an idle worker.
+    pub(crate) fn drop_prepared(&self) {
+        if let Some(mut spare) = self.spare.try_lock() {
+            *spare = None;
+        }
+    }
+
     fn open_unnamed(&self) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::TMPFILE | OFlags::CLOEXEC;
         match fs::openat(&self.files, ".", flags, Mode::from(0o600)) {
