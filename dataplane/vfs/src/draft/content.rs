@@ -1,6 +1,6 @@
 //! Opens drafts, and changes their content.
 
-use super::{Change, Draft, failed, now_ns, write_at};
+use super::{Change, Draft, EDITED_FOLIO, failed, now_ns, write_at};
 use crate::{data::Data, vfs::Vfs};
 use forebay_client::{Error, Result};
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
@@ -89,7 +89,8 @@ impl Vfs {
         let pieces = pieces.map(|offset| async move {
             let piece = self.read(original.handle(), offset..offset + PIECE).await?;
             let write = || {
-                ready(write_at(content, offset, &piece).map_err(|error| failed("write", &error)))
+                let written = write_at(content, offset, &piece, EDITED_FOLIO);
+                ready(written.map_err(|error| failed("write", &error)))
             };
             self.with_room(content, PIECE, write).await
         });

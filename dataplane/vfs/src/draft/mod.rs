@@ -40,6 +40,10 @@ use write_behind::Queue;
 
 /// The magic number of the file system.
 const EXT4: FsWord = 0xef53;
+/// Bytes of a folio in what programs write, see [`write_at`] …
+const FOLIO: usize = 256 << 10;
+/// … and in the copy of a file that is opened to be changed. Smaller ones take longer to fill, but less to change.
+const EDITED_FOLIO: usize = 64 << 10;
 
 /// A name in a directory.
 pub type Place = (Ino, Name);
@@ -409,7 +413,7 @@ impl Draft {
 
     fn write(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
         self.apply_queued()?;
-        let written = write_at(&change.content, offset, bytes);
+        let written = write_at(&change.content, offset, bytes, FOLIO);
         let end = offset.saturating_add(bytes.len() as u64);
         self.state.lock().streaming.wrote(offset..end);
         self.changed();
@@ -501,11 +505,10 @@ impl Vfs {
     }
 }
 
-/// Writes in pieces of 256 KiB. The page cache makes each write one folio, and ext4 of Linux 6.16 and later visits all its
-/// blocks for every later write into it: 18 µs instead of 4 for a folio of 1 MiB. Pieces of 64 KiB take a fifth longer.
-fn write_at(content: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
-    const PIECE: usize = 256 << 10;
-    if bytes.len() >= PIECE && fstatfs(content).is_ok_and(|disk| disk.f_type == EXT4) {
+/// Writes in pieces of `folio` bytes. The page cache makes each write one folio, and ext4 of Linux 6.16 and later visits all
+/// its blocks for every later write into it: 18 µs instead of 4 for a folio of 1 MiB.
+fn write_at(content: &File, offset: u64, bytes: &[u8], folio: usize) -> io::Result<()> {
+    if bytes.len() >= FOLIO && fstatfs(content).is_ok_and(|disk| disk.f_type == EXT4) {
         // Otherwise ext4 reserves each block by itself, which takes a fifth of the time. The write reports any error.
         let _ = fallocate(
             content,
@@ -514,9 +517,9 @@ fn write_at(content: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
             bytes.len() as u64,
         );
     }
-    let mut pieces = bytes.chunks(PIECE).enumerate();
+    let mut pieces = bytes.chunks(folio).enumerate();
     pieces.try_for_each(|(number, piece)| {
-        content.write_all_at(piece, offset.saturating_add((number * PIECE) as u64))
+        content.write_all_at(piece, offset.saturating_add((number * folio) as u64))
     })
 }
 

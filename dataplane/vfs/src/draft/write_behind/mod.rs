@@ -8,7 +8,7 @@ mod slots;
 
 pub use buffer::WriteBuffer;
 
-use super::{Draft, failed, write_at};
+use super::{Draft, FOLIO, failed, write_at};
 use crate::vfs::Vfs;
 use forebay_client::{Error, Result};
 use forebay_types::Code;
@@ -255,7 +255,7 @@ impl Draft {
             let Some(slot) = self.queue.writes.lock().slots.front().cloned() else {
                 break;
             };
-            let written = write_at(&self.content(), slot.header.offset, slot.bytes());
+            let written = write_at(&self.content(), slot.header.offset, slot.bytes(), FOLIO);
             let mut state = self.state.lock();
             let mut writes = self.queue.writes.lock();
             writes.has_failed = written.is_err();
