@@ -8,18 +8,28 @@
 //!
 //! Numbers in keys are big-endian, so the pages of a file follow its row. A page's row is written
 //! after its bytes, in one batch with the file's row if that is missing.
+//!
+//! Small files that are filled at the same time share a write (group commit). A crash loses those
+//! whose rows were deferred, and they are fetched again.
 
 use crate::file::pages::PageSet;
 use forebay_kv::{Batch, Durability, Error, Kv};
 use forebay_types::{ContentVersion, FileId, Ino, MountId, PageIndex};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
 
 const FILE: u8 = b'f';
 const PIN: u8 = b'n';
 
 /// With more pages than this, one range deletion is cheaper than single deletions.
 const POINT_DELETES: u32 = 64;
+
+/// Rows that are deferred at most: those of 64 files.
+const MAX_DEFERRED: usize = 128;
 
 /// The row of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +51,25 @@ pub(crate) enum Row {
 
 pub(crate) struct Index {
     kv: Arc<dyn Kv>,
+    /// Rows that precede the next write. Locked while they are written.
+    deferred: Mutex<Batch>,
+    /// The number of [`Announcement`]s.
+    announced: Arc<AtomicUsize>,
+}
+
+/// Says that the rows of a small file will follow soon.
+pub(crate) struct Announcement(Arc<AtomicUsize>);
+
+impl Drop for Announcement {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Drop for Index {
+    fn drop(&mut self) {
+        self.try_flush();
+    }
 }
 
 fn key(kind: u8, id: FileId) -> Vec<u8> {
@@ -83,7 +112,11 @@ fn parse_row(key: &[u8], value: &[u8]) -> Option<Row> {
 
 impl Index {
     pub(crate) fn new(kv: Arc<dyn Kv>) -> Index {
-        Index { kv }
+        Index {
+            kv,
+            deferred: Mutex::default(),
+            announced: Arc::default(),
+        }
     }
 
     /// The key of a file's row.
@@ -101,7 +134,46 @@ impl Index {
         if batch.is_empty() {
             return Ok(());
         }
+        self.flush()?;
         self.kv.write(batch, Durability::Logged)
+    }
+
+    pub(crate) fn announce(&self) -> Announcement {
+        self.announced.fetch_add(1, Relaxed);
+        Announcement(Arc::clone(&self.announced))
+    }
+
+    /// The same as [`Index::write`], but leaves the write to another announced file if there is one.
+    pub(crate) fn write_announced(&self, mut batch: Batch, own: Announcement) -> Result<(), Error> {
+        let mut deferred = self.deferred.lock();
+        drop(own);
+        let earlier = deferred.ops.len();
+        deferred.ops.append(&mut batch.ops);
+        if self.announced.load(Relaxed) > 0 && deferred.ops.len() < MAX_DEFERRED {
+            return Ok(());
+        }
+        let written = self.kv.write(&deferred, Durability::Logged);
+        deferred
+            .ops
+            .truncate(if written.is_ok() { 0 } else { earlier });
+        written
+    }
+
+    /// Writes the deferred rows. If that fails, they stay for the next write.
+    fn flush(&self) -> Result<(), Error> {
+        let mut deferred = self.deferred.lock();
+        if !deferred.is_empty() {
+            self.kv.write(&deferred, Durability::Logged)?;
+            deferred.ops.clear();
+        }
+        Ok(())
+    }
+
+    /// The same for a caller that can go on without them.
+    pub(crate) fn try_flush(&self) {
+        if let Err(error) = self.flush() {
+            tracing::debug!(%error, "rows of cached files are still missing from the page index");
+        }
     }
 
     pub(crate) fn put_file(batch: &mut Batch, id: FileId, row: FileRow) {
@@ -145,6 +217,7 @@ impl Index {
 
     /// The checksum of a page.
     pub(crate) fn page(&self, id: FileId, page: PageIndex) -> Result<Option<u32>, Error> {
+        self.try_flush();
         let value = self.kv.get(&page_key(id, page))?;
         Ok(value.and_then(|bytes| Some(u32::from_be_bytes(bytes.try_into().ok()?))))
     }

@@ -1,4 +1,9 @@
-use crate::{CachedFile, Error, Lease, Store, index::Index, tenant::Reservation, tier::Tier};
+use crate::{
+    CachedFile, Error, Lease, Store,
+    index::{Announcement, Index},
+    tenant::Reservation,
+    tier::Tier,
+};
 use forebay_kv::Batch;
 use forebay_types::{PAGE_SIZE, PageIndex, page};
 use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
@@ -25,6 +30,8 @@ pub struct PageWriter {
     reserved: u64,
     /// The same within the limit of the tenant.
     share: Reservation,
+    /// For a file of one page, until that is written.
+    announcement: Option<Announcement>,
     lease: Lease,
 }
 
@@ -39,7 +46,9 @@ impl PageWriter {
         reserved: u64,
         share: Reservation,
     ) -> PageWriter {
+        let is_small = lease.file().size() <= PAGE_SIZE;
         PageWriter {
+            announcement: is_small.then(|| store.index().announce()),
             store,
             tier,
             disk,
@@ -128,7 +137,7 @@ impl PageWriter {
         if std::mem::take(&mut self.skip) {
             return Ok(());
         }
-        let file = self.file();
+        let file = self.lease.file();
         let (id, size) = (file.id(), file.size());
         let recorded = {
             let state = file.state.lock();
@@ -140,7 +149,10 @@ impl PageWriter {
             Index::put_file(&mut batch, id, file.row(&self.tier));
         }
         Index::put_page(&mut batch, id, page, self.crc);
-        self.store.index().write(&batch)?;
+        match self.announcement.take() {
+            Some(own) => self.store.index().write_announced(batch, own)?,
+            None => self.store.index().write(&batch)?,
+        }
         let weight = {
             let mut state = file.state.lock();
             state.check(id)?;

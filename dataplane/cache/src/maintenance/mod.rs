@@ -37,6 +37,8 @@ impl Store {
     pub fn maintain(&self) -> Vec<FileId> {
         let _one = self.maintenance.lock();
         self.signal.lower();
+        // The fill that would have written them may be slow, or have failed.
+        self.index().try_flush();
         self.clean_up_released();
         self.probe();
         self.drop_empty();
