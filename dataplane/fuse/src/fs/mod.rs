@@ -61,7 +61,7 @@ use write_back::Pending;
 use writing::name_of;
 
 /// Idle inodes that keep their backing: each pins an open file of the worker's tiers.
-const IDLE_BACKINGS: usize = 16_384;
+const IDLE_BACKINGS: usize = 32_768;
 
 /// The file system. `B` is what keeps a backing file registered with the kernel.
 pub struct Fs<B> {
