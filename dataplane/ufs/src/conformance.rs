@@ -314,6 +314,23 @@ async fn large_directory(store: &dyn UnderStore, put: &Put) {
     assert_eq!((objects.len(), prefixes.len()), (FILES, 1));
     let (objects, _) = listed(store, "large/", Depth::Recursive).await;
     assert_eq!(objects.len(), FILES + 1);
+    ranges(store).await;
+}
+
+/// A page that starts in the middle has exactly the objects of its range, if the store offers one.
+async fn ranges(store: &dyn UnderStore) {
+    let (all, _) = listed(store, "", Depth::Recursive).await;
+    for after in ["", "dir", "dir/sub", "large/03000", "späce", "~~"] {
+        let range = store.page_after(after.as_bytes()).await;
+        let Some(range) = range.expect("it can be asked for") else {
+            continue;
+        };
+        let within = all.iter().filter(|object| {
+            let is_before_end = range.last.as_ref().is_none_or(|last| object.key <= last);
+            object.key > after && is_before_end
+        });
+        assert!(range.objects.iter().eq(within), "the page after '{after}'");
+    }
 }
 
 /// Checks after [`run`] that a large directory is listed in pieces: some emulators ignore how much is asked for.

@@ -32,5 +32,5 @@ pub use directory::{MAX_RENAMED, copy_object, delete_object, rename_directory};
 pub use error::{Error, Result};
 pub use open::{UnderStores, open, sync_timeout};
 pub use transfer::transfer;
-pub use under_store::{Body, Depth, ListPage, Object, Requests, UnderStore};
+pub use under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore};
 pub use writer::{PART_SIZE, Part, Precondition, StoreWriter, Upload};

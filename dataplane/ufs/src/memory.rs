@@ -6,7 +6,7 @@
 use crate::{
     counter::Counter,
     error::{Error, Result},
-    under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
     writer::{Part, Precondition, StoreWriter, Upload},
 };
 use async_trait::async_trait;
@@ -27,6 +27,8 @@ const PAGE: usize = 1000;
 pub enum Operation {
     /// [`UnderStore::list`].
     List,
+    /// [`UnderStore::page_after`]. A stalled call has seen the objects already.
+    PageAfter,
     /// [`UnderStore::stat`].
     Stat,
     /// [`UnderStore::read`].
@@ -271,6 +273,22 @@ impl UnderStore for MemStore {
             (pages.len() <= most)
                 .then(|| pages.into_iter().flat_map(|page| page.objects).collect()),
         )
+    }
+
+    async fn page_after(&self, after: &[u8]) -> Result<Option<KeyRange>> {
+        let objects: Vec<_> = {
+            let state = self.state.lock();
+            let later = state.objects.iter().filter(|(key, _)| key[..] > *after);
+            let page = later.take(PAGE).map(|(key, stored)| stored.object(key));
+            page.collect()
+        };
+        self.counter.list();
+        self.pass(Operation::PageAfter).await?;
+        Ok(Some(KeyRange {
+            after: Bytes::copy_from_slice(after),
+            last: objects.get(PAGE - 1).map(|last| last.key.clone()),
+            objects,
+        }))
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {

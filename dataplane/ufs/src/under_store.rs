@@ -36,6 +36,25 @@ impl ListPage {
     }
 }
 
+/// All objects of a range of keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyRange {
+    /// The range starts after this key …
+    pub after: Bytes,
+    /// … and includes this one. `None`: it has no end.
+    pub last: Option<Bytes>,
+    /// In the order of their keys.
+    pub objects: Vec<Object>,
+}
+
+impl KeyRange {
+    /// Whether all keys that begin with `prefix` lie in the range.
+    pub fn covers(&self, prefix: &[u8]) -> bool {
+        let is_before = |last: &Bytes| *prefix < **last && !last.starts_with(prefix);
+        (self.after.is_empty() || *prefix > *self.after) && self.last.as_ref().is_none_or(is_before)
+    }
+}
+
 /// How far a listing reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
@@ -69,6 +88,12 @@ pub trait UnderStore: Send + Sync + 'static {
     /// All objects below `prefix` (as in [`UnderStore::list`]), if they fit in this number of pages of a listing.
     /// `None` if there are more, or if the store gains nothing by listing them together.
     async fn tree(&self, _prefix: &[u8], _pages: usize) -> Result<Option<Vec<Object>>> {
+        Ok(None)
+    }
+
+    /// The objects whose keys follow `after`, as many as fit in one page of a recursive listing. `None` if the store
+    /// cannot start there, or gains nothing by listing them together.
+    async fn page_after(&self, _after: &[u8]) -> Result<Option<KeyRange>> {
         Ok(None)
     }
 
@@ -135,4 +160,27 @@ pub struct Requests {
     pub retried: u64,
     /// Body bytes received.
     pub bytes: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_covers_the_prefixes_that_neither_of_its_ends_cuts() {
+        let covered = |after: &'static str, last: Option<&'static str>| {
+            let range = KeyRange {
+                after: after.into(),
+                last: last.map(Bytes::from),
+                objects: Vec::new(),
+            };
+            let prefixes = ["", "a/", "a/b/", "a/c/", "b/", "b/c/", "b/d/", "c/"].into_iter();
+            let covered = prefixes.filter(|prefix| range.covers(prefix.as_bytes()));
+            covered.collect::<Vec<_>>()
+        };
+        assert_eq!(covered("a/c", Some("b/d/x")), ["a/c/", "b/c/"]);
+        assert_eq!(covered("b/", None), ["b/c/", "b/d/", "c/"]);
+        assert_eq!(covered("", Some("a/c/")), ["a/b/"]);
+        assert_eq!(covered("", None).len(), 8);
+    }
 }

@@ -170,3 +170,21 @@ fn a_tree_in_random_order_costs_only_the_bytes_that_are_read() {
     }
     assert_eq!(world.server.stats().bytes, 200 * 100);
 }
+
+#[test]
+fn the_next_epoch_does_not_wait_for_the_store_in_each_directory() {
+    for options in [&[], WRITABLE] {
+        let world = World::new();
+        let mut contents: Vec<_> = (0..1_200).map(|n| world.put(&nested(n), n, 100)).collect();
+        let _local = world.local("1GiB", &[options, &["--option", "sync=3s"]].concat());
+        world.fs(&["load"], "");
+        contents[700] = world.put(&nested(700), 1, 200);
+        thread::sleep(Duration::from_secs(3));
+        let before = world.server.stats();
+        for (n, content) in (0..).zip(&contents) {
+            assert_same(&world.at(&nested(n)), content);
+        }
+        let asked = world.server.stats() - before;
+        assert!(asked.requests() < 500, "{asked:?} for 501 directories");
+    }
+}

@@ -50,7 +50,7 @@ impl Join {
 pub(crate) struct Progress(Arc<Mutex<Instant>>);
 
 impl Progress {
-    fn new() -> Progress {
+    pub(crate) fn new() -> Progress {
         Progress(Arc::new(Mutex::new(Instant::now())))
     }
 

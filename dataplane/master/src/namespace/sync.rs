@@ -8,6 +8,7 @@ use self::{
     freshness::{AUTO, Freshness, LEASE_MAX, adapted, freshness, lease, tolerance},
     listings::Listings,
     names::Names,
+    refresh_ahead::RefreshAhead,
     renames::Renaming,
     walks::Walks,
 };
@@ -44,6 +45,7 @@ mod freshness;
 mod listings;
 mod names;
 mod naming;
+mod refresh_ahead;
 pub(super) mod renames;
 mod trees;
 mod walks;
@@ -71,6 +73,7 @@ pub(crate) struct Sync {
     listings: Listings,
     names: Names,
     walks: Walks,
+    refresh_ahead: RefreshAhead,
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     outages: Arc<Outages>,
@@ -114,11 +117,13 @@ impl Sync {
             shutdown,
         );
         let walks = Walks::new(context.clone(), listings.clone(), shutdown);
+        let refresh_ahead = RefreshAhead::new(context.clone(), listings.clone(), shutdown);
         Sync {
             context,
             listings,
             names,
             walks,
+            refresh_ahead,
             comparisons,
             failures,
             outages,
@@ -153,6 +158,7 @@ impl Sync {
             }
             Freshness::Due => {
                 let listed = async {
+                    self.refresh_ahead.waited(dir, &state);
                     let listing = self.listings.list(dir, self.recent(dir, &state));
                     listing
                         .result_within(self.context.sync_timeout(&state))
@@ -489,6 +495,9 @@ impl Sync {
         let window = self.policy(dir, state).map(tolerance);
         let window = window.unwrap_or_default();
         let mut turn = self.comparisons.turn(dir, window, Instant::now());
+        if turn.is_first() && state.synced_ns.is_some() {
+            self.refresh_ahead.waited(dir, state);
+        }
         if let Some(length) = turn.worth_listing()
             && self.failures.recent(dir).is_none()
             && self.is_shorter(dir, length).await?

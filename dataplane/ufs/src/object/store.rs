@@ -15,7 +15,7 @@ use crate::{
     location::Location,
     options::Options,
     retry::{Attempts, Failure, Retry},
-    under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -193,6 +193,35 @@ impl UnderStore for ObjectStore {
         }
         let what = self.bucket.uri(&prefix);
         Ok(Some(relative(&self.bucket.base, &what, page)?.objects))
+    }
+
+    async fn page_after(&self, after: &[u8]) -> Result<Option<KeyRange>> {
+        if self.list_parallel < 2 {
+            // Its listings never start in the middle.
+            return Ok(None);
+        }
+        let (base, start) = (&self.bucket.base, self.bucket.absolute(after));
+        let query = ListQuery {
+            prefix: base,
+            start_after: Some(&*start).filter(|_| !after.is_empty()),
+            ..ListQuery::default()
+        };
+        let page = self.bucket.page(&query).await.map_err(into_unavailable)?;
+        // Some stores ignore the start, and some list in any order.
+        let keys = page.keys().map(|key| &key[..]);
+        if !query.start_after.into_iter().chain(keys).is_sorted() || !page.prefixes.is_empty() {
+            return Ok(None);
+        }
+        let last = match (&page.next, page.objects.last()) {
+            (None, _) => None,
+            (Some(_), Some(last)) => Some(last.key.clone()),
+            (Some(_), None) => return Ok(None),
+        };
+        Ok(Some(KeyRange {
+            objects: relative(base, &self.bucket.uri(base), page)?.objects,
+            after: start.slice(base.len()..),
+            last: last.map(|last| last.slice(base.len()..)),
+        }))
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {

@@ -1,4 +1,5 @@
-//! Rows of the first touch: nothing is known and nothing is cached, and the store is far away.
+//! Rows of the first touch: nothing is known and nothing is cached, or what is known is due for a comparison. The store is far
+//! away.
 
 use super::{
     Row, Scale,
@@ -8,10 +9,12 @@ use super::{
     table::Unit,
 };
 use anyhow::ensure;
+use forebay_testkit::s3::Stats;
 use rand::{SeedableRng as _, rngs::SmallRng, seq::SliceRandom as _};
 use std::{
     fs::File,
     io::Read,
+    path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
 };
@@ -68,6 +71,8 @@ pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>>
         ));
         rows.extend(measure(scale, latency, names)?);
     }
+    say("the next epoch, after the sync interval");
+    rows.extend(next_epoch(scale)?);
     Ok(rows)
 }
 
@@ -127,11 +132,60 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 5]) -> anyhow
     let what = at("the same in random order, 16 readers; bare: 16 GETs at a time");
     let mut random = Row::ratio(names[3], &what, Unit::FilesPerS, 0.9);
     let together = bare.small("random/", files, READERS, None)?;
-    let mut shuffled = op::paths(&mount.join("random"), files);
-    shuffled.shuffle(&mut SmallRng::seed_from_u64(files));
+    let paths = op::paths(&mount.join("random"), files);
+    random.round(together, read_shuffled(paths)?);
+    rows.push(random);
+
+    let what = at(&format!(
+        "a tree with {FAN} such files to a directory, read by one walker; bare: one GET after the other"
+    ));
+    let mut tree = Row::ratio(names[4], &what, Unit::FilesPerS, 1.0);
+    tree.round(alone, read_tree(&mount.join("tree"), files)?);
+    rows.push(tree);
+    stage.finish()?;
+    Ok(rows)
+}
+
+/// Reads a cached tree when all its directories are due.
+fn next_epoch(scale: &Scale) -> anyhow::Result<Vec<Row>> {
+    const INTERVAL: Duration = Duration::from_secs(5);
+    const LATENCY: Duration = Duration::from_millis(20);
+    let files = scale.files.min(5_000);
+    let mut stage = Stage::new(room(scale, 0, 1))?;
+    stage.server.fill(BUCKET, "tree/", files, FAN, SIZE)?;
+    let sync = format!("sync={}s", INTERVAL.as_secs());
+    stage.mount_with(room(scale, 0, 1), None, &[&sync])?;
+    stage.load(Path::new("tree"))?;
+    let tree = stage.mount_point().join("tree");
+    let path = |file: u64| tree.join(format!("{:05}/{file:08}", file / FAN));
+    stage.server.delay(LATENCY)?;
+    let mut row = |name, how: &str, read: &dyn Fn() -> anyhow::Result<f64>| {
+        thread::sleep(INTERVAL);
+        let before = stage.server.stats()?;
+        let rate = read()?;
+        let Stats { list, head, .. } = stage.server.stats()? - before;
+        let what = format!(
+            "a cached tree after the sync interval, {how}, with {list} LIST and {head} HEAD; the store answers after {LATENCY:?}"
+        );
+        anyhow::Ok(Row::figure(name, &what, Unit::FilesPerS, rate))
+    };
+    let rows = vec![
+        row("due-tree", "one walker", &|| read_tree(&tree, files))?,
+        row("due-random", "16 readers in random order", &|| {
+            read_shuffled((0..files).map(path).collect())
+        })?,
+    ];
+    stage.finish()?;
+    Ok(rows)
+}
+
+/// Files per second of reading them in random order, by several readers.
+fn read_shuffled(mut paths: Vec<PathBuf>) -> anyhow::Result<f64> {
+    let files = paths.len();
+    paths.shuffle(&mut SmallRng::seed_from_u64(files as u64));
     let begun = Instant::now();
     thread::scope(|scope| {
-        let parts = shuffled.chunks(shuffled.len().div_ceil(READERS));
+        let parts = paths.chunks(files.div_ceil(READERS));
         let readers = parts.map(|part| scope.spawn(|| op::read_files(part, SIZE, Duration::ZERO)));
         let readers: Vec<_> = readers.collect();
         readers.into_iter().try_for_each(|reader| {
@@ -139,23 +193,18 @@ fn measure(scale: &Scale, latency: Duration, names: [&'static str; 5]) -> anyhow
             read.map(drop)
         })
     })?;
-    random.round(together, files as f64 / begun.elapsed().as_secs_f64());
-    rows.push(random);
+    Ok(files as f64 / begun.elapsed().as_secs_f64())
+}
 
-    let what = at(&format!(
-        "a tree with {FAN} such files to a directory, read by one walker; bare: one GET after the other"
-    ));
-    let mut tree = Row::ratio(names[4], &what, Unit::FilesPerS, 1.0);
+/// Files per second of walking a tree and reading its `files`.
+fn read_tree(tree: &Path, files: u64) -> anyhow::Result<f64> {
     let (begun, mut bytes) = (Instant::now(), 0);
-    for entry in walkdir::WalkDir::new(mount.join("tree")) {
+    for entry in walkdir::WalkDir::new(tree) {
         let entry = entry?;
         if entry.file_type().is_file() {
             bytes += std::fs::read(entry.path())?.len() as u64;
         }
     }
     ensure!(bytes == files * SIZE, "a walk misses bytes");
-    tree.round(alone, files as f64 / begun.elapsed().as_secs_f64());
-    rows.push(tree);
-    stage.finish()?;
-    Ok(rows)
+    Ok(files as f64 / begun.elapsed().as_secs_f64())
 }

@@ -64,6 +64,11 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
+    /// Whether no other name of the directory was compared within the window.
+    pub(crate) fn is_first(&self) -> bool {
+        self.count == 1
+    }
+
     /// The number of names up to which a listing is now cheaper: as many pages as names were compared. Only now and then,
     /// because the names must be counted.
     pub(crate) fn worth_listing(&self) -> Option<usize> {

@@ -188,25 +188,17 @@ impl Listings {
         let result = loop {
             let begun = match listed.take() {
                 Some(begun) => begun,
-                None => Begun {
-                    moment: self.context.begin_in(dir)?.0,
-                    started_ns: now_ns(),
-                    pages: None,
-                },
+                None => Begun::now(self.context.begin_in(dir)?.0),
             };
             let moment = begun.moment.clone();
-            match self.synchronize(dir, begun, progress).await {
+            match self.synchronize(dir, begun, !is_first, progress).await {
                 Err(_) if check(moment.as_ref()).is_err() => sleep(VOID_PAUSE).await,
                 result => break result,
             }
         };
         drop(alone);
         match &result {
-            Ok(changes) => {
-                self.failures.clear(dir);
-                self.comparisons.listed(dir);
-                self.context.metrics.listed(changes, begun.elapsed());
-            }
+            Ok(changes) => self.record_success(dir, changes, begun),
             Err(error) => {
                 self.context.metrics.listing_failures.inc();
                 tracing::warn!(inode = dir.0, %error, "cannot list a directory");
@@ -216,10 +208,18 @@ impl Listings {
         result
     }
 
+    fn record_success(&self, dir: Ino, changes: &EntryChanges, begun: Instant) {
+        self.failures.clear(dir);
+        self.comparisons.listed(dir);
+        self.context.metrics.listed(changes, begun.elapsed());
+    }
+
+    /// `is_locked`: the caller has the write lock of the directory.
     async fn synchronize(
         &self,
         dir: Ino,
         begun: Begun,
+        is_locked: bool,
         progress: &Progress,
     ) -> Result<EntryChanges> {
         let state = self.context.dir_state(dir)?;
@@ -265,7 +265,9 @@ impl Listings {
         if state.synced_ns.is_none() {
             if !listing.empty {
                 let lock = self.locks.of(dir);
-                let _alone = progress.while_waiting_for(lock.write()).await;
+                // An unmount makes a directory unlisted again, also after the caller has locked it.
+                let alone = (!is_locked).then(|| progress.while_waiting_for(lock.write()));
+                let _alone = OptionFuture::from(alone).await;
                 self.remove_missing(&listing, &diffs, &mut pipeline).await?;
             }
         } else {
@@ -422,6 +424,16 @@ struct Begun {
     started_ns: i64,
     /// All of it, if the under store has already sent it.
     pages: Option<Vec<ListPage>>,
+}
+
+impl Begun {
+    fn now(moment: Option<Moment>) -> Begun {
+        Begun {
+            moment,
+            started_ns: now_ns(),
+            pages: None,
+        }
+    }
 }
 
 struct Listing<'a> {

@@ -1,19 +1,25 @@
-//! Loads many directories from one recursive listing.
+//! Loads or compares many directories with one recursive listing.
 
 use super::{Begun, Listings};
 use crate::{
-    error::{Error, Result},
+    error::Result,
     namespace::{
         single_flight::{Join, Progress},
         sync::trees::Tree,
     },
-    raft::proposer::now_ns,
 };
 use bytes::Bytes;
 use forebay_types::{FileKind, Ino, Name};
 use forebay_ufs::ListPage;
-use futures::{FutureExt, TryStreamExt, future::BoxFuture, stream::FuturesUnordered};
-use std::sync::Arc;
+use futures::{
+    FutureExt, TryFutureExt, TryStreamExt,
+    future::{BoxFuture, OptionFuture},
+    stream::FuturesUnordered,
+};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Directories that are applied at once.
 const APPLIED: usize = 32;
@@ -53,11 +59,7 @@ impl Listings {
         else {
             return Ok(None);
         };
-        let begun = Arc::new(Begun {
-            moment,
-            started_ns: now_ns(),
-            pages: None,
-        });
+        let begun = Arc::new(Begun::now(moment));
         match self
             .context
             .mounts
@@ -78,27 +80,85 @@ impl Listings {
         let Some((tree, begun)) = self.fetch_tree(dir, pages).await? else {
             return Ok(false);
         };
-        let begun = &*begun;
-        let apply = |dir, tree: Tree| async move {
-            let (page, below) = tree.split();
-            self.finish(dir, begun.part(page)).result().await?;
-            Ok::<_, Error>((dir, below))
+        let load = |dir, _, page| {
+            let listed = self.finish(dir, begun.part(page));
+            listed.result().map_ok(|_| true)
         };
-        let (mut waiting, mut running) = (vec![(dir, tree)], FuturesUnordered::new());
+        self.visit(dir, tree, &begun, load).await?;
+        Ok(true)
+    }
+
+    /// Compares `dir` and the directories that follow it with one page of a recursive listing, as far as that covers them
+    /// and they were last listed more than `age` ago. Returns how many listed directories it covers.
+    pub(crate) async fn refresh_from(&self, dir: Ino, age: Duration) -> Result<usize> {
+        let (moment, state) = self.context.begin_in(dir)?;
+        let Some(mount) = state.mount else {
+            return Ok(0);
+        };
+        let begun = Begun::now(moment);
+        let after = state.prefix.strip_suffix(b"/").unwrap_or_default();
+        let store = self.context.mounts.store(mount)?;
+        let Some(mut range) = store.page_after(after).await? else {
+            return Ok(0);
+        };
+        let mut top = (dir, state);
+        while let Some(above) = self.context.meta.attr_within(top.0)?.and_then(|at| at.dir)
+            && above.1.mount == Some(mount)
+        {
+            top = above;
+        }
+        let tree = Tree::new(&top.1.prefix, std::mem::take(&mut range.objects));
+        let refresh = |dir, prefix: Bytes, page| {
+            let part = range.covers(&prefix).then(|| begun.part(page));
+            OptionFuture::from(part.map(|part| self.refresh(dir, part, age)))
+                .map(|refreshed| refreshed.unwrap_or(Ok(false)))
+        };
+        self.visit(top.0, tree, &begun, refresh).await
+    }
+
+    /// Compares a directory with its part of a recursive listing, unless it was listed within `age` before that. Returns
+    /// whether it was ever listed.
+    async fn refresh(&self, dir: Ino, part: Begun, age: Duration) -> Result<bool> {
+        let (lock, begun) = (self.locks.of(dir), Instant::now());
+        let _alone = lock.write().await;
+        let state = self.context.dir_state(dir)?;
+        let Some(synced_ns) = state.synced_ns else {
+            return Ok(false);
+        };
+        let unlisted = u64::try_from(part.started_ns.saturating_sub(synced_ns)).unwrap_or(0);
+        // The directory was not locked while the store listed it. What was found since then must not be undone.
+        if Duration::from_nanos(unlisted) > age && state.changed_ns < part.started_ns {
+            let changes = self.synchronize(dir, part, true, &Progress::new()).await?;
+            self.record_success(dir, &changes, begun);
+        }
+        Ok(true)
+    }
+
+    /// Calls `apply` with each directory of a tree that the metadata has, its prefix and its listing, parents first.
+    /// Returns how often that returned `true`.
+    async fn visit<F: Future<Output = Result<bool>>>(
+        &self,
+        top: Ino,
+        tree: Tree,
+        begun: &Begun,
+        apply: impl Fn(Ino, Bytes, ListPage) -> F,
+    ) -> Result<usize> {
+        let mut waiting = vec![(top, self.context.dir_state(top)?.prefix, tree)];
+        let (mut running, mut count) = (FuturesUnordered::new(), 0);
         loop {
             while running.len() < APPLIED
-                && let Some((dir, tree)) = waiting.pop()
+                && let Some((dir, prefix, tree)) = waiting.pop()
             {
-                running.push(apply(dir, tree));
+                let (page, below) = tree.split();
+                running.push(apply(dir, prefix, page).map_ok(move |counts| (dir, below, counts)));
             }
-            let Some((dir, below)) = running.try_next().await? else {
-                return Ok(true);
+            let Some((dir, below, counts)) = running.try_next().await? else {
+                return Ok(count);
             };
+            count += usize::from(counts);
             for (prefix, tree) in below.into_iter().rev() {
-                waiting.extend(
-                    self.subdirectory(dir, &prefix, begun)?
-                        .map(|child| (child, tree)),
-                );
+                let child = self.subdirectory(dir, &prefix, begun)?;
+                waiting.extend(child.map(|child| (child, prefix, tree)));
             }
         }
     }
@@ -136,6 +196,10 @@ impl Listings {
     /// The subdirectory with a key prefix, unless a client has put it there after the listing began.
     fn subdirectory(&self, dir: Ino, prefix: &Bytes, begun: &Begun) -> Result<Option<Ino>> {
         let above = self.context.dir_state(dir)?;
+        if !prefix.starts_with(&above.prefix) || prefix.len() == above.prefix.len() {
+            // The directory was renamed meanwhile.
+            return Ok(None);
+        }
         let Ok(name) = Name::new(prefix.slice(above.prefix.len()..prefix.len() - 1)) else {
             return Ok(None);
         };

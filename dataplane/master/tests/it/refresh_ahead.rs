@@ -1,0 +1,103 @@
+//! Many directories that are due at the same time.
+
+use crate::fixture::{Cluster, eventually};
+use forebay_proto::v1;
+use forebay_ufs::memory::{MemStore, Operation};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Files of each directory. A page ends in the middle of one.
+const FAN: usize = 7;
+
+/// A store with the directories `000`, `001` …, and a master for which they are all due. Also returns their inodes.
+async fn due(directories: usize) -> (MemStore, Cluster, Vec<u64>) {
+    let store = MemStore::new();
+    for n in 0..directories * FAN {
+        store.put(format!("tree/{:03}/{}", n / FAN, n % FAN), "old");
+    }
+    let cluster = Cluster::start(vec![("/data", "2s", Arc::new(store.clone()))]).await;
+    let tree = cluster.resolve("/data/tree").await.unwrap().ino;
+    let request = v1::ReadDirRequest {
+        ino: tree,
+        ..v1::ReadDirRequest::default()
+    };
+    let mut batches = cluster.metadata().read_dir(request).await.unwrap();
+    let mut inos = Vec::new();
+    while let Some(batch) = batches.get_mut().message().await.unwrap() {
+        inos.extend(batch.entries.iter().map(|entry| entry.attr.unwrap().ino));
+    }
+    for dir in &inos {
+        assert_eq!(size(&cluster, *dir, "0").await, Some(3));
+    }
+    tokio::time::sleep(INTERVAL).await;
+    (store, cluster, inos)
+}
+
+async fn size(cluster: &Cluster, dir: u64, name: &str) -> Option<u64> {
+    let found = cluster.lookup(dir, name).await.unwrap();
+    found.attr.map(|attr| attr.size)
+}
+
+/// Whether the master can answer for all of a directory without the store.
+async fn is_fresh(cluster: &Cluster, parent: u64) -> bool {
+    let request = v1::LookupRequest {
+        parent,
+        name: "0".into(),
+        whole: true,
+    };
+    let found = cluster.calls().lookup(request).await.unwrap();
+    found.directory.is_some()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_few_directories_cost_only_their_own_requests() {
+    let (store, cluster, dirs) = due(50).await;
+    let before = store.requests().list;
+    for dir in &dirs[..7] {
+        assert_eq!(size(&cluster, *dir, "0").await, Some(3));
+    }
+    cluster.stop().await;
+    assert_eq!(store.requests().list, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_show_all_changes_and_remove_nothing_beyond_their_ends() {
+    let (store, cluster, dirs) = due(400).await;
+    store.put("tree/050/new", "new");
+    store.put("tree/051/0", "replaced");
+    store.delete("tree/052/0");
+    // Directories that a page cuts would count as listed, with a part of their files.
+    for dir in dirs.iter().step_by(10) {
+        size(&cluster, *dir, "1").await;
+    }
+    for (n, dir) in dirs.iter().enumerate() {
+        let mut expected: BTreeSet<_> = (0..FAN).map(|file| file.to_string()).collect();
+        match n {
+            50 => drop(expected.insert("new".to_owned())),
+            51 => assert_eq!(size(&cluster, *dir, "0").await, Some(8)),
+            52 => drop(expected.remove("0")),
+            _ => {}
+        }
+        let names = cluster.names(&format!("/data/tree/{n:03}")).await;
+        assert!(names.iter().eq(&expected), "{n}: {names:?}");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_compares_other_directories_but_does_not_undo_what_was_found_after_it() {
+    let (store, cluster, dirs) = due(100).await;
+    store.stall(Operation::PageAfter);
+    let before = store.requests().list;
+    // Only the last one causes a page, which covers the first two.
+    for n in [99, 20, 0, 1, 2, 3, 4, 5] {
+        size(&cluster, dirs[n], "0").await;
+    }
+    eventually("the page", || async { store.requests().list > before }).await;
+    store.put("tree/020/1", "replaced");
+    assert_eq!(size(&cluster, dirs[20], "1").await, Some(8));
+    store.resume();
+    eventually("the comparison", || is_fresh(&cluster, dirs[99])).await;
+    assert_eq!(size(&cluster, dirs[20], "1").await, Some(8));
+    cluster.stop().await;
+}
