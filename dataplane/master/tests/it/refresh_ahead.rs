@@ -61,11 +61,15 @@ async fn a_few_directories_cost_only_their_own_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_show_all_changes_and_remove_nothing_beyond_their_ends() {
+async fn all_changes_show_also_in_directories_that_a_page_cuts() {
     let (store, cluster, dirs) = due(400).await;
     store.put("tree/050/new", "new");
     store.put("tree/051/0", "replaced");
     store.delete("tree/052/0");
+    for n in 100..400 {
+        store.put(format!("tree/{n:03}/!first"), "new");
+        store.put(format!("tree/{n:03}/last"), "new");
+    }
     // Directories that a page cuts would count as listed, with a part of their files.
     for dir in dirs.iter().step_by(10) {
         size(&cluster, *dir, "1").await;
@@ -76,6 +80,7 @@ async fn pages_show_all_changes_and_remove_nothing_beyond_their_ends() {
             50 => drop(expected.insert("new".to_owned())),
             51 => assert_eq!(size(&cluster, *dir, "0").await, Some(8)),
             52 => drop(expected.remove("0")),
+            100.. => expected.extend(["!first", "last"].map(str::to_owned)),
             _ => {}
         }
         let names = cluster.names(&format!("/data/tree/{n:03}")).await;
@@ -85,8 +90,10 @@ async fn pages_show_all_changes_and_remove_nothing_beyond_their_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_compares_other_directories_but_does_not_undo_what_was_found_after_it() {
+async fn a_page_compares_other_directories_but_neither_undoes_nor_removes_anything() {
     let (store, cluster, dirs) = due(100).await;
+    // As in a store whose recursive listing lacks something.
+    store.delete("tree/030/1");
     store.stall(Operation::PageAfter);
     let before = store.requests().list;
     // Only the last one causes a page, which covers the first two.
@@ -94,10 +101,12 @@ async fn a_page_compares_other_directories_but_does_not_undo_what_was_found_afte
         size(&cluster, dirs[n], "0").await;
     }
     eventually("the page", || async { store.requests().list > before }).await;
+    store.put("tree/030/1", "again");
     store.put("tree/020/1", "replaced");
     assert_eq!(size(&cluster, dirs[20], "1").await, Some(8));
     store.resume();
     eventually("the comparison", || is_fresh(&cluster, dirs[99])).await;
     assert_eq!(size(&cluster, dirs[20], "1").await, Some(8));
+    assert_eq!(size(&cluster, dirs[30], "1").await, Some(5));
     cluster.stop().await;
 }

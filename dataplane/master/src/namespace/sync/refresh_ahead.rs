@@ -2,7 +2,7 @@
 //!
 //! The next epoch over a tree of small directories would wait for several requests in each. But one page of a recursive
 //! listing covers all directories with the next thousand keys. So each directory that a client waits for pays for the page
-//! that starts there, and a wrong guess costs one request.
+//! that starts there. A wrong guess costs that request, and a command of the journal for each directory in it.
 
 use super::{context::Context, freshness::tolerance, listings::Listings};
 use forebay_meta::DirState;
@@ -10,7 +10,7 @@ use forebay_service::Shutdown;
 use forebay_types::{Ino, MountId};
 use parking_lot::Mutex;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -19,6 +19,8 @@ use std::{
 const RECOGNIZED: u32 = 8;
 /// Without a further one for this long, the count starts again.
 const OVER: Duration = Duration::from_secs(10);
+/// The latest directories, which do not count again: many clients may wait for one, or poll it.
+const REMEMBERED: usize = 64;
 /// Pages of a mount at a time.
 const AT_ONCE: u32 = 8;
 /// Fewest known directories for which a page pays.
@@ -36,6 +38,7 @@ pub(super) struct RefreshAhead {
 struct Demand {
     last: Instant,
     waits: u32,
+    recent: VecDeque<Ino>,
     /// Pages under way.
     running: u32,
 }
@@ -45,6 +48,7 @@ impl Demand {
         Demand {
             last: now,
             waits: 0,
+            recent: VecDeque::new(),
             running: 0,
         }
     }
@@ -54,7 +58,12 @@ impl Demand {
     }
 
     /// Counts a wait. Returns whether to request a page.
-    fn waited(&mut self, now: Instant) -> bool {
+    fn waited(&mut self, dir: Ino, now: Instant) -> bool {
+        if self.recent.contains(&dir) {
+            return false;
+        }
+        self.recent.push_front(dir);
+        self.recent.truncate(REMEMBERED);
         self.last = now;
         // With a reserve for one useless page.
         self.waits = (self.waits + 1).min(2 * RECOGNIZED);
@@ -92,7 +101,7 @@ impl RefreshAhead {
             let (mut demands, now) = (self.demands.lock(), Instant::now());
             demands.retain(|_, demand| !demand.is_over(now));
             let demand = demands.entry(mount).or_insert_with(|| Demand::new(now));
-            if !demand.waited(now) {
+            if !demand.waited(dir, now) {
                 return;
             }
         }
@@ -117,7 +126,8 @@ mod tests {
     /// The pages that so many waits cause, if each covers this number of directories.
     fn pages(demand: &mut Demand, waits: u32, covered: usize) -> usize {
         let paid = (0..waits).filter(|_| {
-            let pays = demand.waited(demand.last);
+            let next = Ino(demand.recent.front().map_or(0, |dir| dir.0 + 1));
+            let pays = demand.waited(next, demand.last);
             if pays {
                 demand.answered(covered);
             }
@@ -136,11 +146,17 @@ mod tests {
     }
 
     #[test]
+    fn directories_that_are_polled_pay_for_nothing() {
+        let mut demand = Demand::new(Instant::now());
+        assert!(!(0..100).any(|n| demand.waited(Ino(n % 5), demand.last)));
+    }
+
+    #[test]
     fn pages_under_way_are_limited_and_remembered() {
         let now = Instant::now();
         let mut demand = Demand::new(now);
         assert!(!demand.is_over(now) && demand.is_over(now + OVER));
-        let started = (0..100).filter(|_| demand.waited(now)).count();
+        let started = (0..100).filter(|dir| demand.waited(Ino(*dir), now)).count();
         assert_eq!(started, AT_ONCE as usize);
         assert!(!demand.is_over(now + OVER));
     }

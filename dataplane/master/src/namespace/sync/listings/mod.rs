@@ -252,6 +252,7 @@ impl Listings {
             progress,
         };
         let mut pipeline = Pipeline::new(self.context.proposer.clone(), moment);
+        let is_excerpt = pages.is_some();
         let pages = match pages {
             Some(pages) => stream::iter(pages.into_iter().map(Ok)).boxed(),
             None => store.list(&state.prefix, Depth::Directory),
@@ -272,6 +273,12 @@ impl Listings {
             }
         } else {
             let loss = self.loss(dir, &diffs).await?;
+            if is_excerpt && loss.gone > 0 {
+                // Some stores show empty directories only in the listing of their parent.
+                pipeline.drain().await?;
+                let text = "only a listing of the directory itself may remove names";
+                return Err(Error::new(Code::Stale, text));
+            }
             if loss.is_doubtful() {
                 let shown = String::from_utf8_lossy(&path);
                 tracing::warn!(directory = %shown, names = loss.names, gone = loss.gone, "most of a directory is missing from the under store: listing it again to be sure");

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use forebay_types::{FileKind, Ino, Name};
 use forebay_ufs::ListPage;
 use futures::{
-    FutureExt, TryFutureExt, TryStreamExt,
+    FutureExt, StreamExt, TryFutureExt,
     future::{BoxFuture, OptionFuture},
     stream::FuturesUnordered,
 };
@@ -121,15 +121,17 @@ impl Listings {
     async fn refresh(&self, dir: Ino, part: Begun, age: Duration) -> Result<bool> {
         let (lock, begun) = (self.locks.of(dir), Instant::now());
         let _alone = lock.write().await;
-        let state = self.context.dir_state(dir)?;
-        let Some(synced_ns) = state.synced_ns else {
+        let synced_ns = self.context.dir_state(dir)?.synced_ns;
+        let Some((synced_ns, attr)) = synced_ns.zip(self.context.meta.attr(dir)?) else {
             return Ok(false);
         };
         let unlisted = u64::try_from(part.started_ns.saturating_sub(synced_ns)).unwrap_or(0);
         // The directory was not locked while the store listed it. What was found since then must not be undone.
-        if Duration::from_nanos(unlisted) > age && state.changed_ns < part.started_ns {
-            let changes = self.synchronize(dir, part, true, &Progress::new()).await?;
-            self.record_success(dir, &changes, begun);
+        if Duration::from_nanos(unlisted) > age && attr.ctime_ns < part.started_ns {
+            match self.synchronize(dir, part, true, &Progress::new()).await {
+                Ok(changes) => self.record_success(dir, &changes, begun),
+                Err(error) => tracing::debug!(%dir, %error, "a directory stays due"),
+            }
         }
         Ok(true)
     }
@@ -144,22 +146,28 @@ impl Listings {
         apply: impl Fn(Ino, Bytes, ListPage) -> F,
     ) -> Result<usize> {
         let mut waiting = vec![(top, self.context.dir_state(top)?.prefix, tree)];
-        let (mut running, mut count) = (FuturesUnordered::new(), 0);
+        let (mut running, mut count, mut failure) = (FuturesUnordered::new(), 0, None);
         loop {
-            while running.len() < APPLIED
+            while failure.is_none()
+                && running.len() < APPLIED
                 && let Some((dir, prefix, tree)) = waiting.pop()
             {
                 let (page, below) = tree.split();
                 running.push(apply(dir, prefix, page).map_ok(move |counts| (dir, below, counts)));
             }
-            let Some((dir, below, counts)) = running.try_next().await? else {
-                return Ok(count);
+            // Also after a failure, because a directory must stay locked until its commands are applied.
+            let Some(applied) = running.next().await else {
+                return failure.map_or(Ok(count), Err);
             };
-            count += usize::from(counts);
-            for (prefix, tree) in below.into_iter().rev() {
-                let child = self.subdirectory(dir, &prefix, begun)?;
-                waiting.extend(child.map(|child| (child, prefix, tree)));
-            }
+            let descended = applied.and_then(|(dir, below, counts)| {
+                count += usize::from(counts);
+                for (prefix, tree) in below.into_iter().rev() {
+                    let child = self.subdirectory(dir, &prefix, begun)?;
+                    waiting.extend(child.map(|child| (child, prefix, tree)));
+                }
+                Ok(())
+            });
+            failure = failure.or(descended.err());
         }
     }
 
