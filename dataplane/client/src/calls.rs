@@ -14,7 +14,10 @@ use forebay_proto::{
 };
 use forebay_rpc::MAX_MESSAGE;
 use forebay_types::Code;
-use futures::{Stream, StreamExt as _, stream::BoxStream};
+use futures::{
+    Stream, StreamExt as _,
+    stream::{self, BoxStream},
+};
 use parking_lot::Mutex;
 use std::{
     fmt,
@@ -174,16 +177,23 @@ impl Calls {
 
     async fn call(&self, what: CallKind) -> Answered {
         let _room = self.shared.room.acquire_many(cost(Some(&what))).await;
-        let (waiter, answer) = oneshot::channel();
+        let is_query = !matches!(what, CallKind::Operation(_));
         let call = v1::Call {
             id: 0,
             what: Some(what),
         };
-        self.send(call, waiter);
-        match answer.await {
-            Ok(Ok(AnswerKind::Refusal(refusal))) => Err(refusal.into()),
-            Ok(answered) => answered,
-            Err(_) => Err(broken("the call stream has ended")),
+        let answer = match &self.shared.route {
+            // An operation has to continue when its caller gives up.
+            Route::Local(master) if is_query => ask_alone(&**master, call).await,
+            _ => {
+                let (waiter, answer) = oneshot::channel();
+                self.send(call, waiter);
+                answer.await.unwrap_or_else(|_| Err(ended()))
+            }
+        };
+        match answer? {
+            AnswerKind::Refusal(refusal) => Err(refusal.into()),
+            answer => Ok(answer),
         }
     }
 
@@ -309,6 +319,15 @@ async fn run(route: Route, stream: Arc<CallStream>) {
     stream.close(&transient(why));
 }
 
+/// Sends a call on a stream of its own. The caller polls that, so an answer from memory needs no other thread.
+async fn ask_alone(master: &dyn LocalMaster, call: v1::Call) -> Answered {
+    let calls = stream::iter([v1::CallBatch { calls: vec![call] }]);
+    let mut answers = master.calls(calls.boxed()).await.map_err(transient)?;
+    let batch = answers.next().await.ok_or_else(ended)?.map_err(transient)?;
+    let answer = batch.answers.into_iter().next();
+    answer.and_then(|answer| answer.what).ok_or_else(garbled)
+}
+
 /// The error of a call whose stream broke: transient, unless the master refused the stream.
 fn transient(why: Status) -> Status {
     match code_of(&why) {
@@ -319,6 +338,10 @@ fn transient(why: Status) -> Status {
 
 fn broken(why: &str) -> Status {
     status(Code::Unavailable, why)
+}
+
+fn ended() -> Status {
+    broken("the call stream has ended")
 }
 
 fn garbled() -> Status {

@@ -77,16 +77,18 @@ fn writes(process: u32, ino: Ino, serial: Ino) -> bool {
     })
 }
 
-/// The descriptors in `/proc/PID/fd` other than those of sockets, pipes and the like, whose links are no paths. To read
+/// The descriptors in `/proc/PID/fd` other than those of terminals, sockets, pipes and the like. To read
 /// a link takes a quarter of the time for `fdinfo`.
 fn descriptors_of_files(mut links: Dir) -> impl Iterator<Item = u32> {
     iter::from_fn(move || {
         loop {
             let entry = links.read()?.ok()?;
-            let mut start = [0];
+            let mut start = [0; 10];
             let read = readlinkat_raw(links.fd().ok()?, entry.file_name(), &mut start);
+            let is_file =
+                start[0] == b'/' && start != *b"/dev/null\0" && !start.starts_with(b"/dev/pts/");
             // A path may be too long for a link.
-            if (read.is_err() || start == *b"/")
+            if (read.is_err() || is_file)
                 && let Ok(number) = entry.file_name().to_string_lossy().parse()
             {
                 return Some(number);
@@ -142,6 +144,7 @@ mod tests {
         assert!(!stays_open(own, own, Ino(0), ino), "another file system");
         drop(file);
         assert!(!stays_open(own, own, ino, ino));
-        assert!(stays_open(own + 1, own, ino, ino), "it was inherited");
+        let parent = std::os::unix::process::parent_id();
+        assert!(stays_open(parent, own, ino, ino), "it was inherited");
     }
 }

@@ -43,7 +43,7 @@ pub(crate) fn start(
 
 /// Gives this thread the policy `SCHED_BATCH`, unless the user has chosen one. It keeps its share of the processor, but
 /// no longer preempts a program when it wakes. The program is about to wait anyway, or has only closed a file, and that
-/// request can be answered together with the next one.
+/// request can be answered together with the next one. Threads for blocking calls inherit the policy if this one starts them.
 #[expect(unsafe_code, reason = "rustix has no scheduling policies")]
 fn stop_preempting() {
     // SAFETY: zeros are valid parameters, and both calls use only the given variables. Failures change nothing.

@@ -85,9 +85,15 @@ impl Engine {
         }
         let store = self.store.clone();
         let created = self.disk.run(move || store.create_draft()).await;
+        if !mounted.spec().is_scratch() {
+            self.prepare_draft();
+        }
+        created.map_err(|error| Error::new(error.code(), chain(&error)))
+    }
+
+    fn prepare_draft(&self) {
         let store = self.store.clone();
         self.disk.start(move || store.prepare_draft());
-        created.map_err(|error| Error::new(error.code(), chain(&error)))
     }
 
     /// Waits until eviction has freed `bytes` on the disk of a draft.
@@ -132,7 +138,10 @@ impl Engine {
     async fn try_upload(&self, content: &Arc<File>, to: Upload) -> Result<Fingerprint> {
         let mounted = self.written(to.mount).await?;
         if mounted.spec().is_scratch() {
-            return self.keep_scratch(content, &to).await;
+            let kept = self.keep_scratch(content, &to).await;
+            // Now, because the writer is about to wait for a commit and needs no core.
+            self.prepare_draft();
+            return kept;
         }
         let store = &*mounted.store().await?;
         let conflict = match self.replace(store, content, &to).await {
