@@ -17,6 +17,8 @@ const LATENCY: Duration = Duration::from_millis(20);
 const WRITERS: u64 = 16;
 /// Small files that the cache keeps until the store has them: fewer than the most that it would.
 const FILES: u64 = 800;
+/// Large files for each round of the other rows. One takes a fraction of a second, and that varies by a factor of five.
+const LARGE_ROUNDS: usize = 3;
 const SCRATCH: &str = "scratch:";
 
 pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
@@ -87,28 +89,33 @@ fn on_disk(
             row.round(native?, ours?);
         }
     }
+    say(&format!("{mode}, a large file"));
+    for _ in 0..LARGE_ROUNDS * scale.rounds {
+        await_deletions(&stage, scale)?;
+        let [alone, ours] = sides.map(|side| {
+            free_memory(&native, scale.large)?;
+            let rate = op::write_large(&side.join("large"), scale.large)?;
+            fs::remove_file(side.join("large"))?;
+            anyhow::Ok(rate)
+        });
+        large.round(alone?, ours?);
+    }
     for round in 1..=scale.rounds {
         say(&format!("{mode}, round {round} of {}", scale.rounds));
         await_deletions(&stage, scale)?;
-        let mut figures = [[0.0; 3]; 2];
+        let mut figures = [[0.0; 2]; 2];
         for (side, figures) in sides.into_iter().zip(&mut figures) {
             let file = side.join("large");
-            free_memory(&native, scale.large)?;
-            figures[0] = op::write_large(&file, scale.large)?;
-            if *side == native {
-                // As Forebay writes its own. On ext4, larger pieces make each later write slower.
-                fs::remove_file(&file)?;
-                op::write_in_pieces(&file, scale.large, 256 << 10)?;
-            }
+            // As Forebay writes its own. On ext4, larger pieces make each later write slower.
+            op::write_in_pieces(&file, scale.large, 256 << 10)?;
             // First, because it could join the passthrough of the other if the kernel reported that close late.
-            figures[2] = op::random_writes(&file, true, scale.random)?;
-            figures[1] = op::random_writes(&file, false, scale.random)?;
+            figures[1] = op::random_writes(&file, true, scale.random)?;
+            figures[0] = op::random_writes(&file, false, scale.random)?;
             fs::remove_file(&file)?;
         }
         let [native, ours] = figures;
-        large.round(native[0], ours[0]);
-        random[0].round(native[1], ours[1]);
-        random[1].round(native[2], ours[2]);
+        random[0].round(native[0], ours[0]);
+        random[1].round(native[1], ours[1]);
     }
     stage.finish()?;
     let small = small.into_iter().map(|(_, row)| row);
