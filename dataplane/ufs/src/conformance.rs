@@ -12,7 +12,10 @@ use crate::{
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Stores an object; returns when it is there.
 pub type Put = Arc<dyn Fn(&str, Bytes) -> BoxFuture<'static, ()> + Send + Sync>;
@@ -317,7 +320,7 @@ async fn large_directory(store: &dyn UnderStore, put: &Put) {
     ranges(store).await;
 }
 
-/// A page that starts in the middle has exactly the objects of its range, if the store offers one.
+/// A page that starts in the middle has all objects of the directories that it shows and covers, if the store offers one.
 async fn ranges(store: &dyn UnderStore) {
     let (all, _) = listed(store, "", Depth::Recursive).await;
     for after in ["", "dir", "dir/sub", "large/03000", "späce", "~~"] {
@@ -325,11 +328,18 @@ async fn ranges(store: &dyn UnderStore) {
         let Some(range) = range.expect("it can be asked for") else {
             continue;
         };
-        let within = all.iter().filter(|object| {
-            let is_before_end = range.last.as_ref().is_none_or(|last| object.key <= last);
-            object.key > after && is_before_end
+        let directories = range.objects.iter().flat_map(|Object { key, .. }| {
+            let ends = (0..=key.len()).filter(|end| *end == 0 || key[end - 1] == b'/');
+            ends.map(|end| key.slice(..end))
         });
-        assert!(range.objects.iter().eq(within), "the page after '{after}'");
+        let covered: BTreeSet<_> = directories.filter(|prefix| range.covers(prefix)).collect();
+        for prefix in covered {
+            let [page, store] = [&range.objects, &all].map(|objects| {
+                let below = objects.iter().filter(|o| o.key.starts_with(&prefix));
+                below.collect::<Vec<_>>()
+            });
+            assert_eq!(page, store, "{prefix:?} in the page after '{after}'");
+        }
     }
 }
 

@@ -36,7 +36,8 @@ impl ListPage {
     }
 }
 
-/// All objects of a range of keys.
+/// The objects of a range of keys. A directory that the range covers is complete, or missing altogether: SeaweedFS skips the
+/// one that it is told to start after.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     /// The range starts after this key …
