@@ -7,6 +7,7 @@ mod conformance;
 mod crash;
 mod fault;
 mod fixture;
+mod group_commit;
 mod model;
 mod readers;
 mod speed;
