@@ -37,7 +37,7 @@ impl ListPage {
 }
 
 /// The objects of a range of keys. A directory that the range covers is complete, or missing altogether: SeaweedFS skips the
-/// one that it is told to start after.
+/// directory that is named by `after`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     /// The range starts after this key …
@@ -49,7 +49,7 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
-    /// Whether all keys that begin with `prefix` lie in the range.
+    /// Whether all keys that start with `prefix` lie in the range.
     pub fn covers(&self, prefix: &[u8]) -> bool {
         let is_before = |last: &Bytes| *prefix < **last && !last.starts_with(prefix);
         (self.after.is_empty() || *prefix > *self.after) && self.last.as_ref().is_none_or(is_before)

@@ -123,7 +123,7 @@ impl RefreshAhead {
 mod tests {
     use super::*;
 
-    /// The pages that so many waits cause, if each covers this number of directories.
+    /// The pages that `waits` cause, if each covers this number of directories.
     fn pages(demand: &mut Demand, waits: u32, covered: usize) -> usize {
         let paid = (0..waits).filter(|_| {
             let next = Ino(demand.recent.front().map_or(0, |dir| dir.0 + 1));
