@@ -32,6 +32,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // Every call and answer is moved several times, and would be as large as these.
         .boxed(".forebay.v1.Call.what.operation")
         .boxed(".forebay.v1.Answer.what.applied")
+        .boxed(".forebay.v1.Answer.what.open_file")
+        .boxed(".forebay.v1.Answer.what.resolve")
         .boxed(".forebay.v1.LookupResponse.directory")
         .compile_fds(descriptors)?;
     Ok(())

@@ -107,12 +107,13 @@ struct Queue {
     closed: Option<Status>,
 }
 
+/// A `*` after the type of the answer unboxes it.
 macro_rules! queries {
-    ($($(#[$doc:meta])* $name:ident, $what:ident: $request:ty => $answer:ty;)*) => {
+    ($($(#[$doc:meta])* $name:ident, $what:ident: $request:ty => $answer:ty $(, $unbox:tt)?;)*) => {
         $($(#[$doc])*
         pub async fn $name(&self, request: $request) -> Result<$answer, Status> {
             match self.call(CallKind::$what(request)).await? {
-                AnswerKind::$what(answer) => Ok(answer),
+                AnswerKind::$what(answer) => Ok($($unbox)? answer),
                 _ => Err(garbled()),
             }
         })*
@@ -151,9 +152,9 @@ impl Calls {
         /// Reads the attributes of an inode.
         get_attr, GetAttr: v1::GetAttrRequest => v1::GetAttrResponse;
         /// Resolves an absolute path.
-        resolve, Resolve: v1::ResolveRequest => v1::ResolveResponse;
+        resolve, Resolve: v1::ResolveRequest => v1::ResolveResponse, *;
         /// Returns what a worker needs to fetch a file.
-        open_file, OpenFile: v1::OpenFileRequest => v1::FileRef;
+        open_file, OpenFile: v1::OpenFileRequest => v1::FileRef, *;
     }
 
     /// Applies an operation, or repeats its first answer.

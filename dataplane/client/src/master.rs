@@ -80,7 +80,7 @@ struct Members {
 #[derive(Debug)]
 struct Member {
     address: Address,
-    channel: Channel,
+    channel: Arc<Channel>,
     calls: Calls,
     /// For queries that any voter may answer.
     questions: Calls,
@@ -99,7 +99,7 @@ impl Member {
             calls,
             questions: Calls::to_any_voter(channel.clone()),
             liveness: LivenessProbe::new(channel.clone()),
-            channel,
+            channel: Arc::new(channel),
         })
     }
 
@@ -148,7 +148,11 @@ impl Master {
     pub fn local(dialer: &Dialer, addresses: &Addresses, local: Arc<dyn LocalMaster>) -> Master {
         let master = Master::new(dialer, addresses);
         if let Some(first) = master.group.members.write().known.first_mut() {
-            *first = Member::with_calls(&first.address, Calls::local(local), first.channel.clone());
+            *first = Member::with_calls(
+                &first.address,
+                Calls::local(local),
+                Channel::clone(&first.channel),
+            );
         }
         master
     }
@@ -241,7 +245,7 @@ impl Master {
     }
 
     fn channel(&self) -> Channel {
-        self.group.current().channel.clone()
+        Channel::clone(&self.group.current().channel)
     }
 
     /// The rest of the namespace service: sessions, listings, invalidations.

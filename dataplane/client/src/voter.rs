@@ -7,7 +7,10 @@ use forebay_proto::{
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_types::Address;
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tonic::{Request, Status, Streaming, transport::Channel};
 
 /// How long the leader answers after another voter failed.
@@ -17,7 +20,8 @@ const REST: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct Voter {
     pub(crate) calls: Calls,
-    pub(crate) channel: Channel,
+    /// Shared, because every query has a `Voter`, and cloning a channel is slow.
+    pub(crate) channel: Arc<Channel>,
     pub(crate) any: bool,
 }
 
@@ -28,7 +32,7 @@ impl Voter {
         let channel = dialer.channel(address);
         Voter {
             calls: Calls::to_any_voter(channel.clone()),
-            channel,
+            channel: Arc::new(channel),
             any: true,
         }
     }
@@ -43,7 +47,7 @@ impl Voter {
         &self,
         request: v1::ReadDirRequest,
     ) -> Result<Streaming<v1::ReadDirResponse>, Status> {
-        let channel = self.channel.clone();
+        let channel = Channel::clone(&self.channel);
         let mut client = MetadataClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
         let request = if self.any {
             to_any_voter(request)

@@ -282,7 +282,10 @@ impl FakeMaster {
         match what {
             call::What::Lookup(asked) => self.lookup(asked).await.map(answer::What::Lookup),
             call::What::GetAttr(asked) => self.get_attr(asked).map(answer::What::GetAttr),
-            call::What::OpenFile(asked) => self.open_file(&asked).map(answer::What::OpenFile),
+            call::What::OpenFile(asked) => self
+                .open_file(&asked)
+                .map(Box::new)
+                .map(answer::What::OpenFile),
             _ => Err(status(Code::Unsupported, "not needed")),
         }
     }

@@ -346,7 +346,7 @@ fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Response>> {
             } else {
                 namespace.new_file(ino, &Name::new(asked.new_name.clone())?)?
             };
-            Some(Response::OpenFile(file.into()))
+            Some(Response::OpenFile(Box::new(file.into())))
         }
         Request::Renames(asked) => {
             namespace.require_renamed(Ino(asked.ino))?;
@@ -373,11 +373,11 @@ async fn later(namespace: &Namespace, what: Request) -> Result<Response> {
                 0 => namespace.resolve(&resolve.path).await?,
                 ino => namespace.resolve_inode(Ino(ino))?,
             };
-            Ok(Response::Resolve(v1::ResolveResponse {
+            Ok(Response::Resolve(Box::new(v1::ResolveResponse {
                 attr: Some(attr.into()),
                 parent: parent.0,
                 name: name.map(Name::into_bytes).unwrap_or_default(),
-            }))
+            })))
         }
         _ => Err(Error::new(Code::Internal, "a read that never waits")),
     }
