@@ -10,6 +10,10 @@ use rocksdb::{
 /// of the memtable; some tens of them and it is flushed, which files them away.
 pub(crate) const CHANGED_AFTER_OPEN: &[(&str, &str)] = &[("memtable_max_range_deletions", "64")];
 
+/// The write buffer remembers the last position in each table, which is the first byte of a key. Most rows are written
+/// close to the one before.
+const INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=fixed:1";
+
 /// Open table files: the process shares its descriptors with the cache of file data.
 const OPEN_FILES: i32 = 512;
 
@@ -71,5 +75,6 @@ pub(crate) fn options(wanted: &Options) -> rocksdb::Options {
     options.set_max_log_file_size(1 << 20);
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
-    options
+    let hinted = options.get_options_from_string(INSERT_HINTS);
+    hinted.expect("the setting is valid")
 }
