@@ -25,10 +25,10 @@ pub(super) fn begin(
     is_switched: bool,
 ) -> Result<Reply, Fault> {
     let (source, target) = (stored(txn, from.0)?, stored(txn, to.0)?);
-    let Some(moved) = check(txn, from, to, false)? else {
+    let Some(checked) = check(txn, from, to, false)? else {
         return Ok(Reply::Done);
     };
-    if moved.kind != FileKind::Directory {
+    if checked.moved.kind != FileKind::Directory {
         not_a_directory(from.1)?;
     }
     let rename = BackgroundRename {
@@ -51,8 +51,8 @@ pub(super) fn begin(
             format!("an earlier rename at '{}' has not ended", from.1),
         );
     }
-    move_inode(txn, moved, from, to)?;
-    put(txn, moved.ino, rename);
+    move_inode(txn, checked, from, to)?;
+    put(txn, checked.moved.ino, rename);
     Ok(Reply::Done)
 }
 

@@ -23,6 +23,14 @@ use forebay_types::{Code, Details, FileKind, Fingerprint, Ino, Name};
 /// A directory and a name in it.
 pub(super) type Entry<'a> = (Ino, &'a Name);
 
+/// A rename that is allowed.
+#[derive(Clone, Copy)]
+pub(super) struct Checked {
+    pub(super) moved: Edge,
+    /// What has the new name so far.
+    replaced: Option<Edge>,
+}
+
 /// What had the new name before loses it.
 pub(super) fn rename(
     txn: &mut Txn,
@@ -30,7 +38,7 @@ pub(super) fn rename(
     to: Entry,
     no_replace: bool,
 ) -> Result<Reply, Fault> {
-    let Some(moved) = check(txn, from, to, no_replace)? else {
+    let Some(checked) = check(txn, from, to, no_replace)? else {
         return Ok(Reply::Done);
     };
     if !writable(txn, from.0)?.is_scratch() {
@@ -38,17 +46,17 @@ pub(super) fn rename(
         let reason = format!("the under store cannot rename '{}'", from.1);
         return refused(Code::CrossMount, reason);
     }
-    move_inode(txn, moved, from, to)?;
+    move_inode(txn, checked, from, to)?;
     Ok(Reply::Done)
 }
 
-/// Checks a rename, and returns what it moves. `None`: both names lead to the same inode, so nothing happens.
+/// Checks a rename. `None`: both names lead to the same inode, so nothing happens.
 pub(super) fn check(
     txn: &Txn,
     from: Entry,
     to: Entry,
     no_replace: bool,
-) -> Result<Option<Edge>, Fault> {
+) -> Result<Option<Checked>, Fault> {
     let moved = source(txn, from, to)?;
     let replaced = txn.edge(to.0, to.1)?;
     if no_replace && replaced.is_some() {
@@ -67,7 +75,7 @@ pub(super) fn check(
             (FileKind::File, FileKind::Directory) => a_directory(to.1)?,
         }
     }
-    Ok(Some(moved))
+    Ok(Some(Checked { moved, replaced }))
 }
 
 /// What has the name `from`, if it may move to the directory of `to`.
@@ -102,14 +110,14 @@ fn is_below(txn: &Txn, dir: Ino, top: Ino) -> Result<bool> {
     Ok(true)
 }
 
-/// Makes a rename that was checked. The inode stays.
-pub(super) fn move_inode(txn: &mut Txn, moved: Edge, from: Entry, to: Entry) -> Result<()> {
-    if let Some(replaced) = txn.edge(to.0, to.1)? {
+/// Makes a rename. The inode stays.
+pub(super) fn move_inode(txn: &mut Txn, checked: Checked, from: Entry, to: Entry) -> Result<()> {
+    if let Some(replaced) = checked.replaced {
         link::remove(txn, to, replaced)?;
         txn.count_name(to.0, replaced.kind, -1)?;
     }
     txn.delete_edge(from.0, from.1);
-    arrive(txn, moved, from, to)
+    arrive(txn, checked.moved, from, to)
 }
 
 /// Lets the name `to` lead to an inode that `from` led to.

@@ -12,6 +12,7 @@ use crate::{
     error::Result,
     table::{
         edge::{Edge, Origin},
+        extension::Extension,
         inode::{InodeRow, Owner, Place},
         schema,
     },
@@ -182,7 +183,8 @@ impl Txn<'_> {
     /// Updates the time of a directory whose names have changed, and invalidates it.
     pub(crate) fn touch(&mut self, dir: Ino) -> Result<()> {
         let row = self.known_inode(dir)?;
-        if row.mtime.0 != self.now_ns() || row.extension.is_some() {
+        let has_ctime = |extension: &Extension| extension.details.ctime_ns.is_some();
+        if row.mtime.0 != self.now_ns() || row.extension.as_deref().is_some_and(has_ctime) {
             self.put_inode(dir, row.modified_at(self.now_ns()));
         }
         self.invalidate_inode(dir);

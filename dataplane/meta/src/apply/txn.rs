@@ -250,6 +250,7 @@ impl<'a> Txn<'a> {
                 Some(row) if slot.changed && row.as_directory().is_some() => {
                     self.cache.renew(ino, row);
                 }
+                Some(row) if slot.changed => self.cache.replace(ino, row),
                 _ => self.cache.forget(ino),
             }
         }

@@ -453,6 +453,13 @@ impl InodeCache {
     pub(crate) fn renew(&self, ino: Ino, row: Arc<InodeRow>) {
         self.rows.insert(ino, row);
     }
+
+    /// Like [`InodeCache::renew`], but only if the old row is cached: new files must not push out those in use.
+    pub(crate) fn replace(&self, ino: Ino, row: Arc<InodeRow>) {
+        if self.rows.replace(ino, row, true).is_err() {
+            self.forget(ino);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -538,6 +545,23 @@ mod tests {
             Some(&row(1))
         );
         assert_eq!(cache.load(&kv, Ino(6000)).unwrap(), None);
+    }
+
+    #[test]
+    fn a_changed_row_is_cached_only_in_place_of_its_old_one() {
+        let (kv, cache) = (store(1..3), InodeCache::new(100_000));
+        cache.load(&kv, Ino(1)).unwrap();
+        let GuardResult::Guard(late_reader) = cache.rows.get_value_or_guard(&Ino(3), None) else {
+            panic!("the row is not cached");
+        };
+        for ino in 1..=3 {
+            cache.replace(Ino(ino), Arc::new(row(9)));
+        }
+        let _ = late_reader.insert(Arc::new(row(3)));
+        let cached = |ino| cache.rows.get(&Ino(ino));
+        assert_eq!(cached(1).as_deref(), Some(&row(9)));
+        assert_eq!(cached(2), None);
+        assert_ne!(cached(3).as_deref(), Some(&row(3)));
     }
 
     #[test]
