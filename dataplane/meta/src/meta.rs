@@ -54,10 +54,13 @@ pub struct Meta {
     pub(crate) renames: RwLock<Arc<Renames>>,
     /// … and whether there is one.
     pub(crate) has_renames: AtomicBool,
+    /// Counts the beginnings and ends of commits, so it is odd while cached rows may be of two states.
+    pub(crate) commits: AtomicU64,
     applied: AtomicU64,
     pub(crate) root: AtomicU64,
     pub(crate) inodes: AtomicU64,
     pub(crate) pins: AtomicU64,
+    pub(crate) problems: AtomicU64,
 }
 
 /// What apply keeps in memory between batches.
@@ -115,10 +118,12 @@ impl Meta {
                 state: state.clone(),
                 sessions,
             }),
+            commits: AtomicU64::new(0),
             applied: AtomicU64::new(0),
             root: AtomicU64::new(0),
             inodes: AtomicU64::new(0),
             pins: AtomicU64::new(0),
+            problems: AtomicU64::new(0),
         };
         meta.publish(&state);
         Ok(meta)
@@ -180,8 +185,10 @@ impl Meta {
         let state = applying.state.clone();
         let mut txn = Txn::new(&*self.kv, &self.cache, &self.usages, state, sessions);
         work(&mut txn)?;
-        (applying.state, applying.sessions) = txn.commit()?;
-        self.publish(&applying.state);
+        self.commits.fetch_add(1, Ordering::SeqCst);
+        let committed = txn.commit().inspect(|(state, _)| self.publish(state));
+        self.commits.fetch_add(1, Ordering::SeqCst);
+        (applying.state, applying.sessions) = committed?;
         Ok(())
     }
 
@@ -221,6 +228,8 @@ impl Meta {
         self.root.store(state.counters.root.0, Ordering::Release);
         self.inodes.store(state.counters.inodes, Ordering::Release);
         self.pins.store(state.counters.pins, Ordering::Release);
+        self.problems
+            .store(problem::count(&state.problems), Ordering::Release);
         self.applied
             .store(state.counters.applied, Ordering::Release);
     }

@@ -185,12 +185,11 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::ReportResponse>, Status> {
         self.metrics.call("Report");
         let term = self.leadership.confirmed_term().await?;
-        let meta = term.namespace.meta().clone();
-        let counts = blocking(move || Ok((meta.inode_count()?, meta.problems(0)?.1))).await?;
-        let (inodes, problems) = counts.map_err(|e: forebay_meta::Error| Error::from(e))?;
+        let meta = term.namespace.meta();
+        let inodes = meta.inode_count().map_err(Error::from)?;
+        let problems = meta.problem_count();
         let (now, rows) = (Instant::now(), term.mounts.rows());
         let mut reported = term.workers().usage(now);
-        let meta = term.namespace.meta();
         let mut at_file_limit: BTreeSet<_> = rows.iter().map(|(_, m)| m.spec.tenant()).collect();
         at_file_limit.retain(|tenant| meta.file_limit(tenant, 0).is_some());
         let renames = meta.renames();

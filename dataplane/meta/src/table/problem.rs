@@ -60,13 +60,13 @@ pub(crate) fn list(reader: &dyn Read, limit: usize) -> Result<(Vec<(MountId, Pro
             ));
         }
     }
-    Ok((
-        problems,
-        totals
-            .values()
-            .map(|totals| totals.recorded + totals.beyond)
-            .sum(),
-    ))
+    Ok((problems, count(&totals)))
+}
+
+/// The problems of all mounts.
+pub(crate) fn count(totals: &BTreeMap<MountId, Totals>) -> u64 {
+    let mounts = totals.values();
+    mounts.map(|totals| totals.recorded + totals.beyond).sum()
 }
 
 pub(crate) fn in_directory(reader: &dyn Read, dir: Ino) -> Result<Vec<(Bytes, ProblemRow)>> {

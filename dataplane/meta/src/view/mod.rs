@@ -496,6 +496,11 @@ impl Meta {
         problem::list(&*self.kv.snapshot(), limit)
     }
 
+    /// That total alone, from memory.
+    pub fn problem_count(&self) -> u64 {
+        self.problems.load(Ordering::Acquire)
+    }
+
     pub fn warmups(&self) -> Result<Vec<(String, Warmup)>> {
         let rows = schema::warmups();
         let rows = self.kv.scan(rows.start.as_slice()..rows.end.as_slice());
@@ -525,24 +530,39 @@ impl Meta {
 
     /// Parents and names from an inode up to the root; `None` if it is not in the tree.
     pub fn ancestors(&self, ino: Ino) -> Result<Option<Vec<(Ino, Name)>>> {
+        // Cached rows show one state if no commit overlaps with reading them.
+        let before = self.commits.load(Ordering::SeqCst);
+        let is_quiet = || before.is_multiple_of(2) && self.commits.load(Ordering::SeqCst) == before;
+        let cached = |at| if is_quiet() { self.row(at) } else { Ok(None) };
+        let way = climb(ino, self.inner(Ino::ROOT), cached)?;
+        if is_quiet() {
+            return Ok(way);
+        }
         let now = self.kv.snapshot();
-        let counters = Counters::load(&*now)?;
-        let mut way = Vec::new();
-        let mut at = counters.inner(ino);
-        loop {
-            let Some(row) = inode::get(&*now, at)? else {
-                return Ok(None);
-            };
-            match row.place {
-                None if at == counters.root => return Ok(Some(way)),
-                Some(place) if !place.gone => {
-                    way.push((counters.outer(place.parent), place.name));
-                    at = place.parent;
-                }
-                _ => return Ok(None),
+        let stored = |at| Ok(inode::get(&*now, at)?.map(Arc::new));
+        climb(ino, inner_at(&*now, Ino::ROOT)?, stored)
+    }
+}
+
+/// [`Meta::ancestors`] in the state that `row` reads, whose tables keep the root as `root`.
+fn climb(
+    ino: Ino,
+    root: Ino,
+    row: impl Fn(Ino) -> Result<Option<Arc<InodeRow>>>,
+) -> Result<Option<Vec<(Ino, Name)>>> {
+    let mut way = Vec::new();
+    let mut at = if ino == Ino::ROOT { root } else { ino };
+    while let Some(row) = row(at)? {
+        match &row.place {
+            None if at == root => return Ok(Some(way)),
+            Some(place) if !place.gone => {
+                at = place.parent;
+                way.push((if at == root { Ino::ROOT } else { at }, place.name.clone()));
             }
+            _ => break,
         }
     }
+    Ok(None)
 }
 
 /// The number under which the tables of `now` keep the inode that others call `ino`.

@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use forebay_meta::{Command, Meta, Proposal, Reply, UfsEntry};
-use forebay_types::Ino;
+use forebay_types::{Access, Ino, Op};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Applies `commands` on one thread while another looks with `look`, at least once.
@@ -95,5 +95,49 @@ fn a_nested_mount_is_always_there_while_the_root_changes_under_it() {
         assert_eq!(meta.path(nested).unwrap(), Some(b"/way/nested".to_vec()));
         assert_eq!(meta.read_dir(Ino::ROOT, None, 9).unwrap().len(), 1);
         assert!(meta.attr(Ino::ROOT).unwrap().is_some());
+    });
+}
+
+#[test]
+fn a_path_never_mixes_names_of_different_moments() {
+    let mut world = World::scratch();
+    let mut way = vec![world.ino("/s")];
+    // Deep, so that there is time for renames between reading the two ends.
+    for _ in 0..500 {
+        let mkdir = Op::Mkdir {
+            parent: way[way.len() - 1],
+            name: name("a"),
+            access: Access {
+                mode: 0o755,
+                uid: 0,
+                gid: 0,
+            },
+        };
+        let Reply::Attr(made) = world.apply(Command::Op(mkdir)).reply else {
+            panic!("no directory was made");
+        };
+        way.push(made.ino);
+    }
+    let (top, bottom, last) = (way[0], way[499], way[500]);
+    let rename = |(parent, old, new)| {
+        Command::Op(Op::Rename {
+            parent,
+            name: name(old),
+            new_parent: parent,
+            new_name: name(new),
+            no_replace: true,
+        })
+    };
+    // The first name is `b` only while the last one is.
+    let round = [
+        (bottom, "a", "b"),
+        (top, "a", "b"),
+        (top, "b", "a"),
+        (bottom, "b", "a"),
+    ];
+    let commands = round.into_iter().cycle().take(8_000).map(rename);
+    while_applying(&world, commands, |meta| {
+        let path = meta.path(last).unwrap().unwrap();
+        assert!(path.starts_with(b"/s/a/") || path.ends_with(b"/b"));
     });
 }

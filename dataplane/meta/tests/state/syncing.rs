@@ -373,6 +373,7 @@ fn problems_are_kept_by_directory_and_counted_beyond_the_bound() {
     );
     let (list, total) = world.meta.problems(usize::MAX).unwrap();
     assert_eq!((list.len(), total), (10_000, 15_001));
+    assert_eq!(world.meta.problem_count(), total);
     let before = rows(&*world.kv).len();
     record(
         &mut world,
@@ -397,6 +398,7 @@ fn problems_are_kept_by_directory_and_counted_beyond_the_bound() {
     );
     world.apply(Command::Unmount { mount });
     assert_eq!(world.meta.problems(9).unwrap(), (vec![], 0));
+    assert_eq!(world.meta.problem_count(), 0);
     world.reap_all();
     assert_eq!(rows(&*world.kv).len(), 3, "format, counters, root");
 }

@@ -303,7 +303,7 @@ impl Listings {
             .metrics
             .problem_keys
             .inc_by(problems.len() as u64 + more);
-        if !problems.is_empty() || self.context.meta.problems(0)?.1 > 0 {
+        if !problems.is_empty() || self.context.meta.problem_count() > 0 {
             let prefix = state.prefix;
             pipeline
                 .push(Command::RecordProblems {
