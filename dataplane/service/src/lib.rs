@@ -8,6 +8,7 @@ pub mod http;
 pub mod limits;
 pub mod mount_table;
 pub mod panic;
+pub mod scheduling;
 pub mod shutdown;
 pub mod telemetry;
 

@@ -7,6 +7,7 @@ use super::{
         request::{self, WRITE_HEAD},
     },
 };
+use forebay_service::scheduling::stop_preempting;
 use forebay_vfs::WriteBuffer;
 use std::{
     fs::File,
@@ -32,6 +33,7 @@ pub(crate) fn start(
         let (shared, thread) = (shared.clone(), thread::Builder::new());
         thread.name(format!("fuse-{number}")).spawn(move || {
             let (adapter, device, _ended) = &*shared;
+            // The program is about to wait anyway, or has only closed a file, which can be answered with the next request.
             stop_preempting();
             if let Err(error) = serve(device, adapter) {
                 tracing::warn!(%error, "the FUSE session broke");
@@ -39,21 +41,6 @@ pub(crate) fn start(
         })?;
     }
     Ok(())
-}
-
-/// Gives this thread the policy `SCHED_BATCH`, unless the user has chosen one. It keeps its share of the processor, but
-/// no longer preempts a program when it wakes. The program is about to wait anyway, or has only closed a file, and that
-/// request can be answered together with the next one. Threads for blocking calls inherit the policy if this one starts them.
-#[expect(unsafe_code, reason = "rustix has no scheduling policies")]
-fn stop_preempting() {
-    // SAFETY: zeros are valid parameters, and both calls use only the given variables. Failures change nothing.
-    unsafe {
-        let (own, mut policy, mut parameters) = (libc::pthread_self(), -1, std::mem::zeroed());
-        libc::pthread_getschedparam(own, &raw mut policy, &raw mut parameters);
-        if policy == libc::SCHED_OTHER {
-            libc::pthread_setschedparam(own, libc::SCHED_BATCH, &raw const parameters);
-        }
-    }
 }
 
 fn serve(device: &Arc<File>, adapter: &Adapter) -> io::Result<()> {
