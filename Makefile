@@ -15,7 +15,7 @@ CARGO := cargo
 # One profile for everything: a second one would build every dependency a second time.
 PROFILE := --release --locked
 
-.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick scale fleet operator-scale chaos soak field fuzz fsx pjdfstest model outages programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
+.PHONY: help demo test unit-tests integration-tests manifests e2e e2e-upgrade build image sbom reproducible bench bench-quick compare-masters scale fleet operator-scale chaos soak field fuzz fsx pjdfstest model outages programs simulate test-stores csi-sanity links fmt lint deny advisories fix deps
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -88,6 +88,10 @@ bench: build
 
 bench-quick: build
 	$(BIN)/forebay-bench --quick
+
+# Metadata operations of this build against another one: make compare-masters OTHER=/path/to/forebay.
+compare-masters: build
+	scripts/compare-masters $(OTHER) $(BIN)/forebay
 
 # The metadata of very many files: make scale FILES=100000000 (a quarter to half an hour; wants 25 GB free, ends with 5).
 FILES ?= 1000000
