@@ -16,7 +16,10 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use tokio::{runtime::Handle, time::timeout};
+use tokio::{
+    runtime::Handle,
+    time::{sleep, timeout},
+};
 
 /// Until all are together again, on a machine that runs everything else, too.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -184,7 +187,13 @@ impl Cluster {
             async move { admin.transfer(TransferRequest { id }).await }
         };
         all.retrying("transfer", ask).await?;
-        Ok(&self.process(id).direct)
+        // A new leader tells the others before its own services learn of it.
+        let (direct, end) = (&self.process(id).direct, Instant::now() + ANSWER);
+        let leads = QuorumRequest { of_leader: true };
+        while direct.admin().quorum(leads).await.is_err() && Instant::now() < end {
+            sleep(LOOK).await;
+        }
+        Ok(direct)
     }
 }
 
