@@ -89,7 +89,7 @@ bench: build
 bench-quick: build
 	$(BIN)/forebay-bench --quick
 
-# Metadata operations of this build against another one: make compare-masters OTHER=/path/to/forebay.
+# Metadata operations of this build against another one: make compare-masters OTHER=/path/to/forebay. Needs Python.
 compare-masters: build
 	scripts/compare-masters $(OTHER) $(BIN)/forebay
 
