@@ -15,7 +15,7 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 use forebay_types::Code;
-use http::{Request, response::Parts};
+use http::{HeaderValue, Request, response::Parts};
 use http_body_util::Full;
 use hyper::{
     body::{Body as _, Incoming},
@@ -44,6 +44,7 @@ const IDLE: Duration = Duration::from_secs(20);
 /// A client of one host.
 pub(crate) struct Client {
     connector: Connector,
+    host: HeaderValue,
     limits: Limits,
     #[expect(
         clippy::vec_box,
@@ -61,7 +62,13 @@ pub(crate) struct Response {
 
 impl Client {
     pub(crate) fn new(endpoint: Endpoint, network: &Network) -> Result<Client, Error> {
+        let authority = endpoint.authority();
+        let host = HeaderValue::try_from(&authority).map_err(|e| {
+            let text = format!("invalid host '{authority}'");
+            Error::caused(Code::InvalidArgument, text, e)
+        })?;
         Ok(Client {
+            host,
             connector: Connector::new(endpoint, network)?,
             limits: network.limits,
             idle: Mutex::default(),
@@ -72,6 +79,11 @@ impl Client {
     /// The host.
     pub(crate) fn endpoint(&self) -> &Endpoint {
         self.connector.endpoint()
+    }
+
+    /// Its Host header.
+    pub(crate) fn host(&self) -> &HeaderValue {
+        &self.host
     }
 
     /// Sends `request` (origin form, with its Host header) and waits for the head of the response,

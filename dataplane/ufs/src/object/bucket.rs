@@ -98,7 +98,9 @@ impl Bucket {
             error,
         })?;
         let patience = request.patience;
-        let request = request.finish(endpoint).map_err(Failure::permanent)?;
+        let request = request
+            .finish(route.client.host())
+            .map_err(Failure::permanent)?;
         route.client.send(request, patience).await
     }
 
@@ -348,11 +350,10 @@ impl Bucket {
         self.check_origin(&route, "stat", key, headers)?;
         let size = text(headers, CONTENT_LENGTH).and_then(|length| length.parse().ok());
         let size = size.ok_or_else(|| self.unexpected("stat", key, "no Content-Length"))?;
-        let (fingerprint, mtime_ns) = identity(headers, size);
         let object = Object {
             key: key.slice(self.base.len()..),
-            fingerprint,
-            mtime_ns,
+            fingerprint: fingerprint(headers, size),
+            mtime_ns: modified_ns(headers),
         };
         Ok((object, response.head.headers))
     }
@@ -407,7 +408,7 @@ impl Bucket {
                 return Err(failure);
             }
         };
-        let (seen, _) = identity(headers, total.unwrap_or(expected.size));
+        let seen = fingerprint(headers, total.unwrap_or(expected.size));
         if seen.etag.is_empty() != expected.etag.is_empty() {
             return Err(self.unexpected("read", key, "the store does not always send an etag"));
         }
@@ -467,24 +468,26 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 
-/// Fingerprint and modification time of an object, from the headers of a response.
-pub(crate) fn identity(headers: &HeaderMap, size: u64) -> (Fingerprint, i64) {
+/// The fingerprint of an object, from the headers of a response.
+pub(crate) fn fingerprint(headers: &HeaderMap, size: u64) -> Fingerprint {
     let etag = xml::etag(text(headers, ETAG).unwrap_or_default());
-    let time = text(headers, LAST_MODIFIED).and_then(|time| {
-        jiff::fmt::rfc2822::DateTimeParser::new()
-            .parse_timestamp(time)
-            .ok()
-    });
-    let time = time.map_or(0, xml::nanoseconds);
-    let mtime_ns = if etag.is_empty() { time } else { 0 };
-    (
-        Fingerprint {
-            size,
-            mtime_ns,
-            etag,
-        },
-        time,
-    )
+    let mtime_ns = if etag.is_empty() {
+        modified_ns(headers)
+    } else {
+        0
+    };
+    Fingerprint {
+        size,
+        mtime_ns,
+        etag,
+    }
+}
+
+/// Its modification time in nanoseconds since the Unix epoch; 0 if there is none.
+fn modified_ns(headers: &HeaderMap) -> i64 {
+    let parser = jiff::fmt::rfc2822::DateTimeParser::new();
+    let time = text(headers, LAST_MODIFIED).and_then(|time| parser.parse_timestamp(time).ok());
+    time.map_or(0, xml::nanoseconds)
 }
 
 /// `bytes 0-9/100` as the range and, unless it is `*`, the size.
@@ -526,13 +529,13 @@ mod tests {
             LAST_MODIFIED,
             "Wed, 21 Oct 2015 07:28:00 GMT".parse().unwrap(),
         );
-        let (print, time) = identity(&headers, 5);
+        let (print, time) = (fingerprint(&headers, 5), modified_ns(&headers));
         assert_eq!(
             (print.mtime_ns, time),
             (1_445_412_480_000_000_000, 1_445_412_480_000_000_000)
         );
         headers.insert(ETAG, "\"e\"".parse().unwrap());
-        let (print, time) = identity(&headers, 5);
+        let (print, time) = (fingerprint(&headers, 5), modified_ns(&headers));
         assert_eq!((print.mtime_ns, print.etag.as_str()), (0, "\"e\""));
         assert!(time > 0);
     }
@@ -548,7 +551,7 @@ mod tests {
             let mut headers = HeaderMap::new();
             headers.insert(LAST_MODIFIED, value.clone());
             headers.insert(ETAG, value);
-            drop(identity(&headers, 5));
+            drop((fingerprint(&headers, 5), modified_ns(&headers)));
         });
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     writer::Precondition,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use forebay_types::Code;
 use http::{
     HeaderMap, HeaderValue, Method, Request, Uri,
@@ -17,7 +17,7 @@ use http::{
 };
 use http_body_util::Full;
 use md5::{Digest as _, Md5};
-use std::ops::Range;
+use std::{fmt::Write as _, ops::Range};
 
 pub(crate) const CONTENT_MD5: HeaderName = HeaderName::from_static("content-md5");
 
@@ -84,9 +84,10 @@ impl Draft {
 
     /// Requests the bytes `range` if the object still has `etag`. An empty one is no condition.
     pub(crate) fn part(mut self, range: &Range<u64>, etag: &str) -> Result<Draft> {
-        let text = format!("bytes={}-{}", range.start, range.end - 1);
-        self.headers
-            .insert(RANGE, HeaderValue::try_from(text).expect("digits"));
+        let mut text = BytesMut::with_capacity(48);
+        write!(text, "bytes={}-{}", range.start, range.end - 1).expect("a buffer has room");
+        let value = HeaderValue::from_maybe_shared(text.freeze());
+        self.headers.insert(RANGE, value.expect("digits"));
         // A weak tag never matches here (RFC 9110, 13.1.1): only the tag of the response can be compared.
         if !etag.is_empty() && !etag.starts_with("W/") {
             let value = HeaderValue::try_from(etag).map_err(|_| {
@@ -142,13 +143,8 @@ impl Draft {
     }
 
     /// The request as it is sent.
-    pub(crate) fn finish(mut self, endpoint: &Endpoint) -> Result<Request<Full<Bytes>>> {
-        let authority = endpoint.authority();
-        let host = HeaderValue::try_from(&authority).map_err(|e| {
-            let text = format!("invalid host '{authority}'");
-            Error::caused(Code::InvalidArgument, text, e)
-        })?;
-        self.headers.insert(HOST, host);
+    pub(crate) fn finish(mut self, host: &HeaderValue) -> Result<Request<Full<Bytes>>> {
+        self.headers.insert(HOST, host.clone());
         self.headers.insert(
             USER_AGENT,
             HeaderValue::from_static(concat!("forebay/", env!("CARGO_PKG_VERSION"))),
@@ -184,6 +180,10 @@ mod tests {
     use crate::http::endpoint::parse;
     use forebay_types::Fingerprint;
 
+    fn host() -> HeaderValue {
+        HeaderValue::from_static("h:1")
+    }
+
     #[test]
     fn keys_are_sent_as_they_are() {
         let endpoint = parse("http://h:1").unwrap().bucket("buck", true);
@@ -195,12 +195,12 @@ mod tests {
             ("a%2F+ ?#", "/buck/a%252F%2B%20%3F%23"),
         ] {
             let draft = Draft::object(Method::HEAD, &endpoint, key.as_bytes());
-            let request = draft.finish(&endpoint).unwrap();
+            let request = draft.finish(&host()).unwrap();
             assert_eq!(request.uri().to_string(), path);
             assert_eq!(request.headers()[HOST], "h:1");
         }
         let listing = Draft::bucket(&endpoint, "a=b".to_owned());
-        assert_eq!(listing.finish(&endpoint).unwrap().uri(), "/buck?a=b");
+        assert_eq!(listing.finish(&host()).unwrap().uri(), "/buck?a=b");
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
             draft
                 .with_precondition(condition)
                 .unwrap()
-                .finish(&endpoint)
+                .finish(&host())
                 .unwrap()
         };
         let new = put(&Precondition::Absent);

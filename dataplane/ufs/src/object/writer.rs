@@ -5,7 +5,7 @@
 //! has the requests of a service, and says whether versions are compared by the store or here.
 
 use super::{
-    bucket::{Bucket, MAX_ERROR_DOCUMENT, identity},
+    bucket::{Bucket, MAX_ERROR_DOCUMENT, fingerprint},
     change::{Change, Expected, Purpose},
     conditions::MAX_SMALL,
     refusal::Operation,
@@ -356,7 +356,7 @@ impl StoreWriter for ObjectStore {
         };
         match self.upload(Purpose::Replace, &key, condition, put).await {
             Ok(Some(written)) if written.headers.contains_key(ETAG) => {
-                Ok(identity(&written.headers, content.len() as u64).0)
+                Ok(fingerprint(&written.headers, content.len() as u64))
             }
             Ok(_) => Err(self.incomplete(&key, "the response has no etag")),
             Err(refused) => self.made_before(&key, &mark, refused).await,

@@ -13,7 +13,9 @@ use reqsign_aws_v4::Credential;
 use ring::{digest, hmac};
 use std::sync::Arc;
 
-const EMPTY_HASH: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+const EMPTY_HASH: HeaderValue =
+    HeaderValue::from_static("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
+const UNSIGNED: HeaderValue = HeaderValue::from_static("UNSIGNED-PAYLOAD");
 const CONTENT_HASH: HeaderName = HeaderName::from_static("x-amz-content-sha256");
 const DATE: HeaderName = HeaderName::from_static("x-amz-date");
 const TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
@@ -37,8 +39,8 @@ struct Derived {
     /// `YYYYMMDDTHHMMSSZ`.
     date: HeaderValue,
     token: Option<HeaderValue>,
-    /// First three lines of the string to sign.
-    to_sign: String,
+    /// The signature after the first three lines of the string to sign.
+    to_sign: hmac::Context,
     /// The Authorization header up to the names of the signed headers.
     authorization: String,
 }
@@ -76,16 +78,15 @@ impl Signer {
         now: Timestamp,
     ) -> Result<(), BadCredential> {
         let derived = self.derived(credential, now)?;
-        let mut hash = String::with_capacity(64);
-        if body.is_empty() {
-            hash.push_str(EMPTY_HASH);
+        let hash = if body.is_empty() {
+            EMPTY_HASH
         } else if headers.contains_key(CONTENT_MD5) {
-            hash.push_str("UNSIGNED-PAYLOAD");
+            UNSIGNED
         } else {
-            push_hex(&mut hash, digest::digest(&digest::SHA256, body).as_ref());
-        }
-        let value = HeaderValue::try_from(&hash).map_err(|_| BadCredential)?;
-        headers.insert(CONTENT_HASH, value);
+            let hash = hex(digest::digest(&digest::SHA256, body).as_ref());
+            HeaderValue::from_bytes(&hash).map_err(|_| BadCredential)?
+        };
+        headers.insert(CONTENT_HASH, hash.clone());
         headers.insert(DATE, derived.date.clone());
         if let Some(token) = &derived.token {
             headers.insert(TOKEN, token.clone());
@@ -98,19 +99,23 @@ impl Signer {
             canonical.push_str(part);
         }
         let names = push_signed_headers(&mut canonical, &self.host, headers)?;
-        for part in ["\n", &names, "\n", &hash] {
-            canonical.push_str(part);
-        }
-        let hash = digest::digest(&digest::SHA256, canonical.as_bytes());
-        let mut to_sign = String::with_capacity(derived.to_sign.len() + 64);
-        to_sign.push_str(&derived.to_sign);
-        push_hex(&mut to_sign, hash.as_ref());
-        let signature = hmac::sign(&derived.key, to_sign.as_bytes());
-        let mut authorization = String::with_capacity(derived.authorization.len() + 256);
-        for part in [&derived.authorization, &names, ", Signature="] {
-            authorization.push_str(part);
-        }
-        push_hex(&mut authorization, signature.as_ref());
+        canonical.extend([
+            "\n",
+            &names,
+            "\n",
+            hash.to_str().map_err(|_| BadCredential)?,
+        ]);
+        let mut signature = derived.to_sign.clone();
+        signature.update(&hex(
+            digest::digest(&digest::SHA256, canonical.as_bytes()).as_ref()
+        ));
+        let authorization = [
+            derived.authorization.as_bytes(),
+            names.as_bytes(),
+            b", Signature=",
+            &hex(signature.sign().as_ref()),
+        ]
+        .concat();
         let mut authorization = HeaderValue::try_from(authorization).map_err(|_| BadCredential)?;
         authorization.set_sensitive(true);
         headers.insert(AUTHORIZATION, authorization);
@@ -160,11 +165,13 @@ impl Signer {
             value.set_sensitive(true);
             token = Some(value);
         }
+        let mut to_sign = hmac::Context::with_key(&key);
+        to_sign.update(format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n").as_bytes());
         Ok(Derived {
             credential: credential.clone(),
             second: now.as_second(),
             key,
-            to_sign: format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n"),
+            to_sign,
             authorization: format!(
                 "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders=",
                 credential.access_key_id
@@ -190,7 +197,7 @@ fn push_signed_headers(
         }
     }
     signed.sort_unstable();
-    let mut names = String::new();
+    let mut names = String::with_capacity(128);
     for (name, value) in signed {
         canonical.extend([name, ":", value.trim(), "\n"]);
         names.extend([name, ";"]);
@@ -210,12 +217,14 @@ fn day_key(secret: &str, day: &str, region: &str) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, key.as_ref())
 }
 
-fn push_hex(target: &mut String, bytes: &[u8]) {
+/// The digits of a SHA-256 hash.
+fn hex(hash: &[u8]) -> [u8; 64] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    for byte in bytes {
-        target.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        target.push(char::from(DIGITS[usize::from(byte & 15)]));
+    let mut digits = [0; 64];
+    for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(hash) {
+        *pair = [byte >> 4, byte & 15].map(|digit| DIGITS[usize::from(digit)]);
     }
+    digits
 }
 
 #[cfg(test)]
