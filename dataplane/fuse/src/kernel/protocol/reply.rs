@@ -9,6 +9,10 @@ use std::{
 };
 use zerocopy::{Immutable, IntoBytes};
 
+/// Messages of up to this many bytes, such as the answer to a lookup, are sent in one part. The kernel pins the memory of each
+/// part, which takes longer than the copy.
+const SHORT: usize = 192;
+
 /// The reply that a request is owed. If it is dropped, the request fails with `EIO`.
 #[derive(Debug)]
 pub(crate) struct Reply {
@@ -74,6 +78,13 @@ pub(super) fn header(unique: u64, error: i32, body: &[u8]) -> OutHeader {
 /// Writes one message. The kernel takes all of it or nothing.
 pub(super) fn write(mut device: &File, unique: u64, error: i32, body: &[u8]) -> io::Result<()> {
     let header = header(unique, error, body);
+    let mut short = [0; SHORT];
+    if let Some(message) = short.get_mut(..header.len as usize) {
+        let (head, rest) = message.split_at_mut(size_of::<OutHeader>());
+        head.copy_from_slice(header.as_bytes());
+        rest.copy_from_slice(body);
+        return device.write(message).map(drop);
+    }
     let parts = [header.as_bytes(), body].map(IoSlice::new);
     device.write_vectored(&parts).map(drop)
 }
@@ -129,5 +140,24 @@ impl Dirents {
 
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::{fd::OwnedFd, unix::net::UnixDatagram};
+
+    #[test]
+    fn a_reply_of_any_length_is_one_message() {
+        let (device, kernel) = UnixDatagram::pair().unwrap();
+        let device = File::from(OwnedFd::from(device));
+        for length in 0..=u8::MAX {
+            let (body, mut message): (Vec<_>, _) = ((0..length).collect(), [0; 512]);
+            write(&device, 7, 0, &body).unwrap();
+            let received = kernel.recv(&mut message).unwrap();
+            let expected = [header(7, 0, &body).as_bytes(), &body].concat();
+            assert_eq!(message[..received], expected);
+        }
     }
 }
