@@ -311,7 +311,9 @@ pub(crate) fn sequence_of(key: &[u8]) -> Result<u64> {
 }
 
 pub(crate) fn encode<T: Serialize>(row: &T) -> Vec<u8> {
-    postcard::to_allocvec(row).expect("rows hold nothing that postcard cannot write")
+    // Enough for most rows.
+    let encoded = postcard::to_extend(row, Vec::with_capacity(96));
+    encoded.expect("rows hold nothing that postcard cannot write")
 }
 
 /// `what` names the row in errors.

@@ -158,6 +158,13 @@ impl Meta {
         Ok(inode::get(&*now, edge.ino)?.map(|row| self.shown(edge.ino, &row)))
     }
 
+    /// The number of a directory in `parent`. Cheaper than [`Meta::lookup`] for a name that is asked for once.
+    pub fn subdirectory(&self, parent: Ino, name: &Name) -> Result<Option<Ino>> {
+        let edge = edge::get(&*self.kv, self.inner(parent), name)?;
+        let edge = edge.filter(|edge| edge.kind == FileKind::Directory);
+        Ok(edge.map(|edge| edge.ino))
+    }
+
     /// The entries of a directory with at most `limit` names, each file with what a worker needs to fetch it. `None` if
     /// there are more, or if they are just being changed.
     pub fn small_dir(&self, dir: Ino, limit: usize) -> Result<Option<Vec<DirEntry>>> {

@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use forebay_types::{FileKind, Ino, Name};
+use forebay_types::{Ino, Name};
 use forebay_ufs::ListPage;
 use futures::{
     FutureExt, StreamExt, TryFutureExt,
@@ -211,8 +211,7 @@ impl Listings {
         let Ok(name) = Name::new(prefix.slice(above.prefix.len()..prefix.len() - 1)) else {
             return Ok(None);
         };
-        let found = self.context.meta.lookup(dir, &name)?;
-        let Some(child) = found.filter(|attr| attr.kind == FileKind::Directory) else {
+        let Some(child) = self.context.meta.subdirectory(dir, &name)? else {
             return Ok(None);
         };
         if let Some(moment) = &begun.moment
@@ -223,9 +222,9 @@ impl Listings {
         {
             return Ok(None);
         }
-        let state = self.context.dir_state(child.ino)?;
+        let state = self.context.dir_state(child)?;
         // Another mount may be there.
         let same = state.mount == above.mount && state.prefix == *prefix;
-        Ok(same.then_some(child.ino))
+        Ok(same.then_some(child))
     }
 }
