@@ -14,10 +14,8 @@ const MAX_FILES: usize = 256;
 const PORTION: usize = 128;
 /// A walk ends when it has read this many entries, so that a tree without files costs little.
 const MAX_ENTRIES: usize = 4_096;
-/// Most directories that are listed ahead of a walk.
+/// Most directories of each level that are listed ahead of a walk.
 const MAX_AHEAD: usize = 32;
-/// On each level, at least one part in this many of them is listed ahead.
-const OUTER_SHARE: usize = 4;
 /// Most listings that one request causes.
 const MAX_LISTINGS: usize = 64;
 
@@ -205,26 +203,27 @@ impl Cursor {
         Ok(())
     }
 
-    /// Starts the first listings of directories among the next `names` names, so that the walk need not wait for
-    /// one after the other. Each outer level gets a share even if it is further away, because the subdirectories of its
-    /// next directories can only be listed afterwards.
-    fn list_ahead(&mut self, mut names: usize) -> Result<()> {
-        let share = names / OUTER_SHARE;
+    /// Starts the first listings of directories among the next `names` names of each level, so that the walk need not wait
+    /// for one after the other. They start only once one of them is in the nearer half: listings that run together share
+    /// their commits.
+    fn list_ahead(&mut self, names: usize) -> Result<()> {
+        if names == 0 {
+            return Ok(());
+        }
         for level in (0..self.levels.len()).rev() {
-            let here = names.max(share);
-            if here == 0 {
-                break;
-            }
-            self.refill(level, here)?;
-            for DirEntry { attr, .. } in self.levels[level].entries.iter().take(here) {
-                if attr.kind == FileKind::Directory
-                    && self.is_listed(attr.ino)? == Some(false)
-                    && self.started.len() < MAX_LISTINGS
-                    && self.started.insert(attr.ino)
-                {
-                    drop(self.namespace.sync().list_ahead(attr.ino));
+            self.refill(level, names)?;
+            let mut is_due = false;
+            let entries = self.levels[level].entries.iter().take(names);
+            for (distance, DirEntry { attr, .. }) in entries.enumerate() {
+                if !is_due && distance > names / 2 {
+                    break;
                 }
-                names = names.saturating_sub(1);
+                if attr.kind == FileKind::Directory && self.is_listed(attr.ino)? == Some(false) {
+                    is_due = true;
+                    if self.started.len() < MAX_LISTINGS && self.started.insert(attr.ino) {
+                        drop(self.namespace.sync().list_ahead(attr.ino));
+                    }
+                }
             }
         }
         Ok(())

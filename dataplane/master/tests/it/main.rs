@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "what a test does not expect fails it")]
 
 mod fixture;
+mod following;
 mod jobs;
 mod lookup;
 mod quorum;
