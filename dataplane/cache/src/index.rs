@@ -177,8 +177,8 @@ impl Index {
     }
 
     pub(crate) fn put_file(batch: &mut Batch, id: FileId, row: FileRow) {
-        let value = postcard::to_stdvec(&row).expect("plain numbers serialise");
-        batch.put(key(FILE, id), value);
+        let value = postcard::to_extend(&row, Vec::with_capacity(32));
+        batch.put(key(FILE, id), value.expect("plain numbers serialise"));
     }
 
     pub(crate) fn put_page(batch: &mut Batch, id: FileId, page: PageIndex, crc: u32) {

@@ -12,11 +12,12 @@ use crate::{
 use forebay_types::{ContentVersion, FileId, Ino, PAGE_SIZE};
 use parking_lot::Mutex;
 use rustix::{
-    fs::{self, AtFlags, FlockOperation, Mode, OFlags, ResolveFlags},
+    fs::{self, AtFlags, FlockOperation, IFlags, Mode, OFlags, ResolveFlags},
     io::Errno,
     path::Arg,
 };
 use std::{
+    fmt::Write as _,
     fs::File,
     io::{self, Read, Write},
     os::fd::{AsFd, AsRawFd, OwnedFd},
@@ -70,7 +71,9 @@ pub(crate) fn classify(error: &io::Error) -> Fault {
 }
 
 fn name(id: FileId) -> String {
-    format!("{:02x}/{}.{}", id.ino.0 & 0xff, id.ino, id.version)
+    let mut name = String::with_capacity(48);
+    write!(name, "{:02x}/{}.{}", id.ino.0 & 0xff, id.ino, id.version).expect("a string has room");
+    name
 }
 
 fn parse_name(name: &str) -> Option<FileId> {
@@ -92,6 +95,11 @@ pub(crate) fn make_dir(dir: &Path, recursive: bool) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
         other => other,
     }
+}
+
+/// Keeps reads from changing the inodes of all that is created below a directory from now on (`chattr +A`).
+fn omit_access_times(dir: &OwnedFd) -> Result<(), Errno> {
+    fs::ioctl_setflags(dir, fs::ioctl_getflags(dir)? | IFlags::NOATIME)
 }
 
 pub(crate) fn random() -> io::Result<u64> {
@@ -129,6 +137,13 @@ impl Device {
         let known = read_identity(&mut lock)?;
         make_dir(&files_dir, false)?;
         make_dir(&dir.join(PENDING), false)?;
+        let files = fs::open(
+            &files_dir,
+            OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?;
+        // Not every file system can.
+        let _ = omit_access_times(&files);
         for shard in 0..=255 {
             make_dir(&files_dir.join(format!("{shard:02x}")), false)?;
         }
@@ -142,11 +157,6 @@ impl Device {
             lock.write_all(format!("forebay tier {identity:016x}\n").as_bytes())?;
             identity
         };
-        let files = fs::open(
-            &files_dir,
-            OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?;
         let meta = std::fs::metadata(dir)?;
         Ok(Device {
             dir: dir.to_owned(),
@@ -460,7 +470,7 @@ mod tests {
     use super::*;
     use crate::policy::tests::id;
     use rustix::mount::{OpenTreeFlags, open_tree};
-    use std::os::unix::fs::FileExt;
+    use std::{fs::FileTimes, os::unix::fs::FileExt, time::UNIX_EPOCH};
 
     #[test]
     fn names_read_back_and_strangers_are_left_alone() {
@@ -540,6 +550,22 @@ mod tests {
         device.create_unnamed().unwrap().set_len(5).unwrap();
         device.list(|id| seen.push(id)).unwrap();
         assert!(seen.is_empty());
+    }
+
+    #[test]
+    fn a_read_does_not_change_the_inode_of_a_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let device = Device::open(&dir.path().join("tier")).unwrap();
+        let top = File::open(dir.path()).unwrap().into();
+        if omit_access_times(&top).is_err() {
+            return eprintln!("not tested: the file system has no such flag");
+        }
+        let file = device.create(id(1), 1).unwrap();
+        file.write_all_at(b"x", 0).unwrap();
+        file.set_times(FileTimes::new().set_accessed(UNIX_EPOCH))
+            .unwrap();
+        file.read_exact_at(&mut [0], 0).unwrap();
+        assert_eq!(file.metadata().unwrap().atime(), 0);
     }
 
     #[test]
