@@ -223,6 +223,22 @@ impl Store {
         first: PageIndex,
         bytes: u64,
     ) -> Result<PageWriter, Error> {
+        self.reserve(file, first, bytes, false)
+    }
+
+    /// The same for a whole file, but without a call to the disk: the first write opens the file. It fails with `Busy` if
+    /// another writer has created the file on another tier by then.
+    pub fn lazy_writer(self: &Arc<Self>, file: &Arc<CachedFile>) -> Result<PageWriter, Error> {
+        self.reserve(file, 0, file.size(), true)
+    }
+
+    fn reserve(
+        self: &Arc<Self>,
+        file: &Arc<CachedFile>,
+        first: PageIndex,
+        bytes: u64,
+        is_lazy: bool,
+    ) -> Result<PageWriter, Error> {
         let (id, size) = (file.id(), file.size());
         let bytes = bytes.min(size.saturating_sub(u64::from(first) * PAGE_SIZE));
         let share = self.admit_bytes(file.mount(), bytes)?;
@@ -241,12 +257,7 @@ impl Store {
                 state.tier = elsewhere.ok_or(Error::NoSpace(bytes))?;
             }
             let tier = Arc::clone(&state.tier);
-            let disk = if state.created {
-                let opened = tier.device().open_write(id);
-                opened.map_err(|error| tier.fail_open(id, error))
-            } else {
-                state.create(id, size)
-            };
+            let disk = (!is_lazy).then(|| state.open_write(id, size)).transpose();
             let disk = disk.inspect_err(|_| tier.unreserve(bytes))?;
             // The writer's own lease, taken under this lock so that the file cannot be evicted in
             // between.

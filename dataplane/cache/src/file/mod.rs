@@ -250,6 +250,15 @@ impl FileState {
         Ok(file)
     }
 
+    /// Opens the sparse file for writing, and creates it if necessary.
+    pub(crate) fn open_write(&mut self, id: FileId, size: u64) -> Result<File, Error> {
+        if !self.created {
+            return self.create(id, size);
+        }
+        let opened = self.tier.device().open_write(id);
+        opened.map_err(|error| self.tier.fail_open(id, error))
+    }
+
     /// Adds a page. Returns `false` if it was present.
     pub(crate) fn add_page(&mut self, file: &CachedFile, page: PageIndex, verified: bool) -> bool {
         let came = self.pages.insert(page, verified);

@@ -15,7 +15,8 @@ use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
 pub struct PageWriter {
     store: Arc<Store>,
     tier: Arc<Tier>,
-    disk: File,
+    /// `None` until the first write of a [`Store::lazy_writer`].
+    disk: Option<File>,
     /// The offset of the next byte.
     position: u64,
     /// CRC32C of the current page so far.
@@ -41,7 +42,7 @@ impl PageWriter {
         store: Arc<Store>,
         tier: Arc<Tier>,
         lease: Lease,
-        disk: File,
+        disk: Option<File>,
         first: PageIndex,
         reserved: u64,
         share: Reservation,
@@ -88,10 +89,10 @@ impl PageWriter {
             let here = bytes.len().min((end - self.position) as usize);
             let (now, later) = bytes.split_at(here);
             if !self.skip {
+                let disk = self.disk.take().map_or_else(|| self.open(), Ok)?;
                 self.dirty = true;
-                self.disk
-                    .write_all_at(now, self.position)
-                    .map_err(|error| self.tier.fail(error, page::page_len(size, page)))?;
+                let written = self.disk.insert(disk).write_all_at(now, self.position);
+                written.map_err(|error| self.tier.fail(error, page::page_len(size, page)))?;
                 self.crc = crc32c::crc32c_append(self.crc, now);
             }
             if self.position + here as u64 == end {
@@ -110,6 +111,16 @@ impl PageWriter {
 
     fn file(&self) -> &Arc<CachedFile> {
         self.lease.file()
+    }
+
+    fn open(&self) -> Result<File, Error> {
+        let file = self.file();
+        let mut state = file.state.lock();
+        state.check(file.id())?;
+        if !Arc::ptr_eq(&state.tier, &self.tier) {
+            return Err(Error::Busy(file.id()));
+        }
+        state.open_write(file.id(), file.size())
     }
 
     /// Called before the first byte of a page of `len` bytes.

@@ -8,6 +8,7 @@ mod crash;
 mod fault;
 mod fixture;
 mod group_commit;
+mod lazy;
 mod model;
 mod readers;
 mod speed;

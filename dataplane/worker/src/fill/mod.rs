@@ -250,7 +250,8 @@ impl Filler {
     }
 
     /// Space is reserved only once the request may be sent, and the request is sent only if there is space.
-    /// A small file is created while its request is under way.
+    /// A small file that a reader waits for is created while its request is under way; others when their bytes are there,
+    /// which costs less.
     async fn begin(
         &self,
         fetch: &mut Fetch,
@@ -262,6 +263,11 @@ impl Filler {
         let (mount, size) = (file_fill.file.mount(), file_fill.file.size());
         if size > PAGE_SIZE || !self.store.has_room(mount, size) {
             return writer.await;
+        }
+        if !fill.urgency.is_urgent()
+            && let Ok(lazy) = self.store.lazy_writer(&file_fill.file)
+        {
+            return Ok(lazy);
         }
         let ((), writer) = try_join(fetch.open().map_err(FillError::Source), writer).await?;
         Ok(writer)

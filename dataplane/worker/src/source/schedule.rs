@@ -41,7 +41,7 @@ impl Urgency {
         !self.0.swap(true, Ordering::AcqRel)
     }
 
-    fn is_urgent(&self) -> bool {
+    pub fn is_urgent(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
 }
