@@ -1,6 +1,7 @@
 //! The operations of a worker, independent of the transport.
 
 use crate::{
+    ahead::Ahead,
     bandwidth::BandwidthLimiter,
     disk::Disk,
     fill::{Access, FillHandle, Filler, OnStale, Pattern, prefetch::MAX_PIECE},
@@ -34,8 +35,6 @@ const VERIFY_AT_OPEN: u64 = 64 << 20;
 const VERIFY_STEP: u32 = 64;
 /// Files queued for background verification at most.
 const MAX_VERIFYING: usize = 256;
-/// Files loaded ahead of readers at most.
-const MAX_AHEAD: usize = 1024;
 /// Attempts to open a file that is being dropped concurrently.
 const MAX_ATTEMPTS: u32 = 3;
 /// Most copies that share the cached file of their original, at about 80 bytes each.
@@ -62,8 +61,7 @@ pub struct Engine {
     aliases: Cache<FileId, FileId>,
     verifying: Mutex<HashSet<FileId>>,
     verify_turn: tokio::sync::Semaphore,
-    /// Files that may be loaded ahead of readers at the same time.
-    ahead: Arc<tokio::sync::Semaphore>,
+    pub(crate) ahead: Ahead,
     /// The only FUSE host is in this process. After a restart, it resumes the dirty files of this node itself.
     pub(crate) is_embedded: bool,
     /// The dirty files.
@@ -124,7 +122,7 @@ impl Engine {
             aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
-            ahead: Arc::new(tokio::sync::Semaphore::new(MAX_AHEAD)),
+            ahead: Ahead::new(),
             is_embedded,
             pending: Arc::default(),
             takeover: tokio::sync::RwLock::default(),
@@ -151,7 +149,11 @@ impl Engine {
         let file_ref = original.as_ref().unwrap_or(file_ref);
         let is_new = is_single_page(file_ref) && !self.store.contains(file_ref.id);
         let requested = if is_new {
-            self.request(file_ref.clone(), true).await
+            let joined = self.join_page(file_ref.clone()).await;
+            joined.map(|(lease, mut fill)| {
+                fill.request();
+                (lease, fill)
+            })
         } else {
             None
         };
@@ -212,7 +214,7 @@ impl Engine {
     }
 
     /// The original of a copy, if it is completely cached. Pages that it loses are fetched from the copy's object.
-    fn cached_original(&self, copy: &FileRef) -> Option<FileRef> {
+    pub(crate) fn cached_original(&self, copy: &FileRef) -> Option<FileRef> {
         let original = FileRef {
             id: self.aliases.get(&copy.id)?,
             ..copy.clone()
@@ -323,11 +325,10 @@ impl Engine {
         Ok(self.store.lease(&file))
     }
 
-    /// Starts to fetch a file of one page. `None`: the cache cannot take it.
-    async fn request(&self, file_ref: FileRef, urgent: bool) -> Option<(Lease, FillHandle)> {
+    /// Joins the fill of a file of one page, which needs no descriptor. `None`: the cache cannot take it.
+    pub(crate) async fn join_page(&self, file_ref: FileRef) -> Option<(Lease, FillHandle)> {
         let lease = self.lease(&file_ref).await.ok()?;
-        let mut fill = self.filler.join(lease.file(), &Arc::new(file_ref));
-        fill.request(urgent);
+        let fill = self.filler.join(lease.file(), &Arc::new(file_ref));
         Some((lease, fill))
     }
 
@@ -375,38 +376,6 @@ impl Engine {
         let (lease, descriptor) = self.descriptor(file_ref).await?;
         let fill = self.filler.join(lease.file(), file_ref);
         Ok((lease, descriptor, fill))
-    }
-
-    /// Caches files that will probably be read soon. What readers wait for goes first, and files beyond
-    /// the limit are left out.
-    pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>) {
-        let files = files.into_iter().filter(|file| {
-            self.cached_original(file).is_none() && self.own_scratch(file).is_none()
-        });
-        let admitted =
-            files.map_while(|file| Some((file, self.ahead.clone().try_acquire_owned().ok()?)));
-        let (small, large): (Vec<_>, Vec<_>) = admitted.partition(|(file, _)| is_single_page(file));
-        let (_runtime, engine) = (self.disk.enter(), self.clone());
-        self.shutdown.spawn(async move {
-            let mut requests = Vec::with_capacity(small.len());
-            for (file, permit) in small {
-                requests.extend(engine.request(file, false).await.zip(Some(permit)));
-            }
-            // Backwards, so that this task is not woken for every file.
-            while let Some(((_lease, fill), _permit)) = requests.pop() {
-                fill.answered().await;
-            }
-        });
-        for (file, permit) in large {
-            let engine = self.clone();
-            self.shutdown.spawn(async move {
-                let _permit = permit;
-                let id = file.id;
-                if let Err(error) = engine.load(file, &BandwidthLimiter::default(), 0).await {
-                    tracing::debug!(file = %id, %error, "cannot load a file ahead");
-                }
-            });
-        }
     }
 
     /// Caches a file completely. All loads that share `limiter` together fetch at most `bandwidth`
@@ -493,7 +462,7 @@ impl Engine {
 }
 
 /// Whether a file can be fetched, and any read needs all of it.
-fn is_single_page(file: &FileRef) -> bool {
+pub(crate) fn is_single_page(file: &FileRef) -> bool {
     file.is_located() && (1..=PAGE_SIZE).contains(&file.size())
 }
 

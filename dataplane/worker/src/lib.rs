@@ -51,6 +51,7 @@ use std::{
 };
 use tonic::service::Routes;
 
+mod ahead;
 pub mod api;
 pub mod bandwidth;
 pub mod config;

@@ -25,30 +25,40 @@ enum WaitOutcome {
     OthersFailed,
 }
 
+/// The page fills of a read.
+#[derive(Default)]
+struct Plan {
+    /// Those to wait for, and whether this reader has caused them.
+    awaited: Vec<(Arc<PageFill>, bool)>,
+    /// Those that have yet to be run.
+    new: Vec<RunningFill>,
+}
+
 impl FillHandle {
     pub fn file(&self) -> &Arc<CachedFile> {
         &self.file_fill().file
     }
 
     /// Starts to fetch a file of one page, unless it is there or on its way.
-    pub(crate) fn request(&mut self, urgent: bool) {
-        let access = Access {
-            urgent,
-            ..Access::LOCAL
-        };
+    pub(crate) fn request(&mut self) {
         // An error shows when the bytes are needed.
         let fills = self
-            .plan(&(0..self.file().size()), access)
+            .start(&(0..self.file().size()), Access::LOCAL)
             .unwrap_or_default();
         self.requested = fills
             .into_iter()
             .find_map(|(fill, own)| own.then_some(fill));
     }
 
-    /// Waits until the fetch of [`FillHandle::request`] has succeeded or failed.
-    pub(crate) async fn answered(&self) {
-        if let Some(fill) = &self.requested {
-            fill.reached(u64::MAX).await;
+    /// The same before a reader needs it. The fetch gets no task of its own, and ends with this future.
+    pub(crate) async fn fetch_ahead(&self) {
+        let access = Access {
+            urgent: false,
+            ..Access::LOCAL
+        };
+        let plan = self.plan(&(0..self.file().size()), access);
+        if let Some(fill) = plan.unwrap_or_default().new.pop() {
+            fill.run(access.reach).await;
         }
     }
 
@@ -80,7 +90,7 @@ impl FillHandle {
     }
 
     async fn wait(&self, range: &Range<u64>, access: Access) -> WaitOutcome {
-        let fills = match self.plan(range, access) {
+        let fills = match self.start(range, access) {
             Ok(fills) => fills,
             Err(error) => return WaitOutcome::Failed(error),
         };
@@ -119,8 +129,23 @@ impl FillHandle {
             .is_ok()
     }
 
-    /// The page fills to wait for, and whether this reader started them.
-    fn plan(&self, range: &Range<u64>, access: Access) -> Result<Vec<(Arc<PageFill>, bool)>> {
+    /// Starts the page fills that a read needs. Returns [`Plan::awaited`].
+    fn start(&self, range: &Range<u64>, access: Access) -> Result<Vec<(Arc<PageFill>, bool)>> {
+        let plan = self.plan(range, access)?;
+        for fill in plan.new {
+            // The caller may poll outside of the runtime.
+            let _runtime = self.filler.disk.enter();
+            let mut running = Box::pin(fill.run(access.reach));
+            // The first poll sends the request: a reader of a small file need not wait for another thread.
+            let is_hurried = access.urgent && self.file().size() <= PAGE_SIZE;
+            if !is_hurried || (&mut running).now_or_never().is_none() {
+                self.filler.shutdown.spawn(running);
+            }
+        }
+        Ok(plan.awaited)
+    }
+
+    fn plan(&self, range: &Range<u64>, access: Access) -> Result<Plan> {
         let file_fill = self.file_fill();
         let size = file_fill.file.size();
         let wanted = pages_of(range.clone(), size);
@@ -131,14 +156,14 @@ impl FillHandle {
         };
         let missing = file_fill.file.missing(wanted.clone());
         if missing.is_empty() && advice.ahead.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Plan::default());
         }
         if state
             .stale_until
             .is_some_and(|until| Instant::now() < until)
         {
             if missing.is_empty() {
-                return Ok(Vec::new());
+                return Ok(Plan::default());
             }
             return Err(Error::new(
                 Code::Stale,
@@ -180,26 +205,13 @@ impl FillHandle {
         if access.urgent && awaited.iter().filter(|(f, _)| f.urgency.raise()).count() > 0 {
             self.filler.sources.reprioritize();
         }
-        for fill in started {
-            self.start(fill, access);
-        }
-        Ok(awaited)
-    }
-
-    fn start(&self, fill: Arc<PageFill>, access: Access) {
-        let running = RunningFill {
+        let running = |fill| RunningFill {
             handle: self.clone(),
             fill,
             outcome: None,
         };
-        // The caller may poll outside of the runtime.
-        let _runtime = self.filler.disk.enter();
-        let mut running = Box::pin(running.run(access.reach));
-        // The first poll sends the request: a reader of a small file need not wait for another thread.
-        let is_hurried = access.urgent && self.file().size() <= PAGE_SIZE;
-        if !is_hurried || (&mut running).now_or_never().is_none() {
-            self.filler.shutdown.spawn(running);
-        }
+        let new = started.into_iter().map(running).collect();
+        Ok(Plan { awaited, new })
     }
 }
 
