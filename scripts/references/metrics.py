@@ -1,0 +1,269 @@
+"""docs/metrics.md, from what the daemons serve.
+
+A daemon serves no metric with labels before its first sample, and those of TLS only with
+certificates. Therefore the registrations in the sources are read too, and must agree with what is
+served.
+"""
+
+import re
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from http.client import HTTPConnection
+from pathlib import Path
+
+from markup import code, escape, table
+from sources import ENVIRONMENT, TIMEOUT_SECONDS, GenerationError, rust_files
+
+INTRODUCTION = """\
+# Metrics
+
+This page lists the metrics that the daemons serve at `/metrics`, in the OpenMetrics text format.
+The address is the [key `http`](configuration.md), or `--http` of the operator and of
+`forebay local`, which serves the metrics of master, worker and FUSE host together. The same address
+serves `/healthz` and `/readyz`. On Kubernetes, `monitoring.enabled` of the chart sets up scraping
+and alerts.
+
+A metric with labels appears with its first sample. A histogram has the series `_bucket`, `_sum` and
+`_count`."""
+
+
+@dataclass(frozen=True)
+class Metric:
+    type: str
+    labels: tuple[str, ...]
+    help: str
+
+
+@dataclass
+class Section:
+    title: str
+    note: str
+    # The command that is scraped, if these metrics are always served.
+    command: str | None
+    # The files that register the metrics or declare their types.
+    files: list[str]
+
+
+SECTIONS = [
+    Section(
+        "Master",
+        "Served by `forebay master`.",
+        "forebay master",
+        ["dataplane/master/src/metrics.rs"],
+    ),
+    Section(
+        "Worker",
+        "Served by `forebay worker`.",
+        "forebay worker",
+        ["dataplane/worker/src/metrics/mod.rs", "dataplane/worker/src/metrics/dirty.rs"],
+    ),
+    Section(
+        "TLS",
+        "Served by masters and workers that have [certificates](configuration.md#tls).",
+        None,
+        ["dataplane/rpc/src/transport.rs", "dataplane/rpc/src/identity.rs"],
+    ),
+    Section(
+        "FUSE host",
+        "Served by `forebay fuse`, and by `forebay node` for all volumes of its node together.",
+        # Both register the same metrics, and this one starts without a mount.
+        "forebay node",
+        ["dataplane/fuse/src/metrics.rs"],
+    ),
+    Section("CSI driver", "Served by `forebay-csi`.", "forebay-csi", ["csi/src/metrics.rs"]),
+    Section(
+        "Operator", "Served by `forebay-operator`.", "forebay-operator", ["operator/src/metrics.rs"]
+    ),
+]
+
+# The file of each daemon. That of the operator is a kubeconfig.
+CONFIGS = {
+    "forebay master": """
+        http = "{http}"
+        data_dir = "{dir}/master"
+        listen = "unix:{dir}/master.sock"
+    """,
+    "forebay worker": """
+        http = "{http}"
+        data_dir = "{dir}/worker"
+        listen = "unix:{dir}/worker.sock"
+        master = "unix:{dir}/master.sock"
+        tiers = [{{ medium = "SSD", dir = "{dir}/tier", size = "64MiB" }}]
+    """,
+    "forebay node": """
+        http = "{http}"
+        socket = "{dir}/node.sock"
+        keep_cores_awake = false
+    """,
+    "forebay-csi": """
+        http = "{http}"
+        node_name = "node"
+        endpoint = "{dir}/csi.sock"
+        registration_dir = "{dir}"
+        host_socket = "{dir}/node.sock"
+        sockets_dir = "{dir}"
+        state_dir = "{dir}/csi"
+    """,
+    "forebay-operator": """
+        current-context: silent
+        contexts: [{{name: silent, context: {{cluster: silent}}}}]
+        clusters: [{{name: silent, cluster: {{server: "http://{api_server}"}}}}]
+    """,
+}
+
+# The start of a call that adds a metric. Other methods named `register` take no text.
+CALL = re.compile(
+    r'\.(?:register(?=\(\s*(?:"|format!|[^,()]+,\s*(?:"|help\b)))|register_with_unit'
+    r"|encode_descriptor)\(\s*"
+)
+NAMED = re.compile(
+    r'"(?P<name>\w+)",\s*(?:"(?P<help>[^"\\]*)"|help),\s*(?:Unit::(?P<unit>\w+),\s*)?'
+    r"(?:\w+\.)?(?P<variable>\w+)(?:\.clone\(\))?,?\s*\)"
+)
+# In a loop or a closure. These metrics are known from the scrape alone.
+COMPUTED = re.compile(r'(?:&?name|format!\("\w+\{name\}"\)),\s*help,')
+DECLARATION = re.compile(
+    r"(\w+)(?::| =)\s+(?:Family(?:::)?<(\w+), )?(Counter|Gauge|Histogram)(?=[,>])"
+)
+
+
+def registered(section: Section, files: dict[str, str]) -> dict[str, Metric]:
+    """The metrics that the sources register under a literal name."""
+    text = "\n".join(files.get(path, "") for path in section.files)
+
+    def error(what: str) -> GenerationError:
+        return GenerationError(f"{', '.join(section.files)}: {what}")
+
+    declared = {name: (labels, kind) for name, labels, kind in DECLARATION.findall(text)}
+    families = {name for name, (labels, _) in declared.items() if labels}
+    metrics = {}
+    for call in CALL.finditer(text):
+        if section.command and COMPUTED.match(text, call.end()):
+            continue
+        before = text[: call.start()]
+        found = NAMED.match(text, call.end())
+        helps = re.findall(r'let help =\s*"(.*)";', before)
+        if not found or found["variable"] not in declared or not (found["help"] or helps):
+            raise error(f"cannot parse the registration of {text[call.end() :].split(',')[0]}")
+        struct, kind = declared[found["variable"]]
+        families.discard(found["variable"])
+        fields = re.search(rf"struct {struct} \{{([^}}]*)\}}", text)
+        if struct and not fields:
+            raise error(f"cannot find the labels {struct}")
+        labels = re.findall(r"^ +(?:pub\S* )?(\w+):", fields[1], re.MULTILINE) if fields else []
+        prefix = re.findall(r'sub_registry_with_prefix\("(\w+)"\)', before)[-1:]
+        unit = [found["unit"].lower()] if found["unit"] else []
+        description = (found["help"] or helps[-1]).rstrip(".")
+        name = "_".join([*prefix, found["name"], *unit])
+        metrics[name] = Metric(kind.lower(), tuple(labels), description)
+    if families:
+        raise error(f"cannot find where {min(families)} is registered under a literal name")
+    if not metrics:
+        raise error("no metric is registered here")
+    return metrics
+
+
+def parse(exposition: str) -> dict[str, Metric]:
+    metrics = {}
+    for block in exposition.split("# HELP ")[1:]:
+        found = re.match(r"(\w+) (.*)\n# TYPE \1 (\w+)\n", block)
+        if not found:
+            raise GenerationError(f"cannot parse the metric {block.split()[0]}")
+        labels = dict.fromkeys(re.findall(r'[{,](\w+)="', block))
+        labels.pop("le", None)
+        metrics[found[1]] = Metric(found[3], tuple(labels), found[2].rstrip("."))
+    return metrics
+
+
+def scrape(programs: Path) -> dict[str, dict[str, Metric]]:
+    """Starts the daemons on loopback, and returns the metrics of each."""
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        # Never responds. The operator serves its metrics while it waits.
+        api_server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        served = {}
+        for command, template in CONFIGS.items():
+            with socket.create_server(("127.0.0.1", 0)) as free:
+                http = address(free)
+            config, log = directory / f"{command}.config", directory / f"{command}.log"
+            config.write_text(
+                template.format(dir=directory, http=http, api_server=address(api_server))
+            )
+            program, *arguments = command.split()
+            environment = {**ENVIRONMENT, "HOME": str(directory)}
+            if program == "forebay-operator":
+                environment["KUBECONFIG"] = str(config)
+                arguments += ["--image=none", "--identity=none", f"--http={http}"]
+                arguments += ["--certificates=127.0.0.1:0", "--webhook=127.0.0.1:0"]
+            else:
+                arguments += ["--config", str(config)]
+            output = stack.enter_context(log.open("w"))
+            daemon = subprocess.Popen(
+                [programs / program, *arguments], env=environment, stdout=output, stderr=output
+            )
+            stack.enter_context(daemon)
+            # It has no mount and no data to save.
+            stack.callback(daemon.kill)
+            exposition = wait_for_metrics(daemon, http)
+            if exposition is None:
+                last_line = log.read_text("utf-8").strip().rpartition("\n")[2]
+                raise GenerationError(f"`{command}` serves no metrics: {last_line}")
+            served[command] = parse(exposition)
+        return served
+
+
+def address(listener: socket.socket) -> str:
+    return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def wait_for_metrics(daemon: subprocess.Popen[bytes], http: str) -> str | None:
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while daemon.poll() is None and time.monotonic() < deadline:
+        connection = HTTPConnection(http, timeout=TIMEOUT_SECONDS)
+        try:
+            connection.request("GET", "/metrics")
+            response = connection.getresponse()
+            return response.read().decode() if response.status == 200 else None
+        except ConnectionError:
+            time.sleep(0.05)
+        finally:
+            connection.close()
+    return None
+
+
+def page(programs: Path) -> Iterator[str]:
+    files = rust_files()
+    known = {path for section in SECTIONS for path in section.files}
+    for path, text in files.items():
+        if path not in known and CALL.search(text):
+            raise GenerationError(f"{path} registers metrics: add it to SECTIONS in {__file__}")
+    scrapes = scrape(programs)
+    yield INTRODUCTION
+    for section in SECTIONS:
+        metrics = registered(section, files)
+        if section.command:
+            served = scrapes[section.command]
+            for name, metric in metrics.items():
+                if served.get(name, metric if metric.labels else None) != metric:
+                    raise GenerationError(
+                        f"the sources register {name} as {metric}, but `{section.command}` serves "
+                        f"{served.get(name, 'no such metric')}: rebuild it"
+                    )
+            metrics |= served
+        rows = [
+            (
+                f"`{name}{'_total' if metric.type == 'counter' else ''}`",
+                metric.type,
+                code(metric.labels),
+                escape(metric.help),
+            )
+            for name, metric in sorted(metrics.items())
+        ]
+        yield f"## {section.title}"
+        yield section.note
+        yield table(["Metric", "Type", "Labels", "Description"], rows)
