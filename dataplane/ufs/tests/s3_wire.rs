@@ -155,6 +155,34 @@ async fn one_connection_serves_one_request_after_the_other() {
 }
 
 #[tokio::test]
+async fn a_request_does_not_wait_on_a_connection_that_the_server_has_closed() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    let options = [
+        ("endpoint", &*endpoint),
+        ("anonymous", "true"),
+        ("request_timeout", "10m"),
+    ];
+    let options = options.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let store = forebay_ufs::open("s3://bucket/base", &options.into()).unwrap();
+    for _ in 0..3 {
+        let answer_once = async {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            assert!(socket.read(&mut [0; 4096]).await.unwrap() > 0);
+            socket.write_all(&part(0..5, 5, "\"e\"")).await.unwrap();
+            socket
+        };
+        let exchange = async { tokio::join!(read(&*store, 5), answer_once) };
+        let in_time = tokio::time::timeout(Duration::from_secs(10), exchange).await;
+        let (bytes, socket) = in_time.expect("the request waits on the closed connection");
+        assert_eq!(bytes.unwrap(), 5);
+        drop(socket);
+        // Lets the runtime poll its sockets, as it would during a pause between requests.
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
 async fn a_connection_that_was_closed_while_idle_costs_no_budget() {
     // Every second request finds the server gone.
     let (server, store) = serve_with(

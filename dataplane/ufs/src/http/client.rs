@@ -204,8 +204,7 @@ impl Client {
             .map_err(io::Error::other)?;
         Ok(Link {
             sender,
-            driver,
-            closed: false,
+            driver: Some(driver),
             since: Instant::now(),
         })
     }
@@ -225,8 +224,8 @@ impl Client {
 /// A connection, driven by whoever holds it.
 struct Link {
     sender: http1::SendRequest<Full<Bytes>>,
-    driver: http1::Connection<TokioIo<Socket>, Full<Bytes>>,
-    closed: bool,
+    /// Dropped once the connection is closed: only that fails the requests that wait for it.
+    driver: Option<http1::Connection<TokioIo<Socket>, Full<Bytes>>>,
     /// When it became idle.
     since: Instant,
 }
@@ -234,8 +233,10 @@ struct Link {
 impl Link {
     /// Moves bytes between socket and buffers.
     fn drive(&mut self, cx: &mut Context<'_>) {
-        if !self.closed && Pin::new(&mut self.driver).poll(cx).is_ready() {
-            self.closed = true;
+        if let Some(driver) = &mut self.driver
+            && Pin::new(driver).poll(cx).is_ready()
+        {
+            self.driver = None;
         }
     }
 
@@ -381,7 +382,7 @@ impl Body {
             return;
         };
         link.drive(cx);
-        if !link.closed && link.sender.is_ready() {
+        if link.driver.is_some() && link.sender.is_ready() {
             link.since = Instant::now();
             self.client.idle.lock().push(link);
         }
