@@ -269,11 +269,9 @@ pub struct RollingUpdate {
 }
 
 fn count_or_percent(_: &mut SchemaGenerator) -> Schema {
-    schema::int_or_string(
-        4,
-        "string(self).matches('^([1-9][0-9]{0,3}|([1-9][0-9]?|100)%)$')",
-        "must be a number of workers such as 2, or a percentage such as \"10%\"",
-    )
+    let mut schema = schema::positive_int_or_string(4, "^([1-9][0-9]{0,3}|([1-9][0-9]?|100)%)$");
+    schema.insert("maximum".to_owned(), 9999.into());
+    schema
 }
 
 /// An eviction policy.

@@ -118,10 +118,10 @@ impl JsonSchema for Quantity {
 
 /// Cores, as in a pod: `2`, `1.5`, `500m`.
 pub(crate) fn cores(_: &mut SchemaGenerator) -> Schema {
-    schema::int_or_string(
+    // Not zero, and at most three decimals.
+    schema::positive_int_or_string(
         16,
-        r"string(self).matches('^([1-9][0-9]*m|[0-9]+([.][0-9]{1,3})?)$') && quantity(string(self)).compareTo(quantity('0')) > 0",
-        "must be a number of CPU cores such as 2, 1.5 or 500m",
+        "^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$",
     )
 }
 

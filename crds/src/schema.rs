@@ -13,13 +13,17 @@ pub(crate) fn text(max_length: u32, rule: &str, message: &str) -> Schema {
     })
 }
 
-/// A number, or a text of at most `max_length` bytes.
-pub(crate) fn int_or_string(max_length: u32, rule: &str, message: &str) -> Schema {
+/// A number from 1 on, or a text of at most `max_length` bytes that matches `pattern`.
+///
+/// Not a CEL rule: before 1.34, API servers ignore `maxLength` when they estimate its cost for such a
+/// field, and refuse the whole definition.
+pub(crate) fn positive_int_or_string(max_length: u32, pattern: &str) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
+        "minimum": 1,
         "maxLength": max_length,
+        "pattern": pattern,
         "x-kubernetes-int-or-string": true,
-        "x-kubernetes-validations": [Rule::new(rule).message(message)],
     })
 }
 

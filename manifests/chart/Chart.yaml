@@ -4,5 +4,5 @@ description: Distributed cache for object stores on the disks of Kubernetes node
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-# The validation rules of the CustomResourceDefinitions compare quantities.
-kubeVersion: ">=1.29.0-0"
+# The first version with ValidatingAdmissionPolicies in admissionregistration.k8s.io/v1.
+kubeVersion: ">=1.30.0-0"

@@ -18,7 +18,7 @@ rules:
   resources: [datasets, warmuppolicies]
   verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 ---
-# Not aggregated: workers use disks of nodes, and run as root.
+# Not aggregated: workers use disks of nodes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

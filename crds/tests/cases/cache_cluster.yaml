@@ -109,8 +109,20 @@ spec: {workers: [{name: a, watermarks: {high: 90}, tiers: [{medium: MEM, quota: 
 refused: "spec.workers[0].resources: requests.memory must not exceed limits.memory"
 spec: {workers: [{name: a, resources: {requests: {memory: 2Gi}, limits: {memory: 2G}}, tiers: [{medium: MEM, quota: 1Gi}]}]}
 ---
-refused: "spec.masters.resources.limits.cpu: must be a number of CPU cores such as 2, 1.5 or 500m"
-spec: {masters: {resources: {limits: {cpu: 2 cores}}}}
+refused: 'spec.masters.resources.limits.cpu: "2 cores" does not match "^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$"'
+spec: {masters: {resources: {limits: {cpu: "2 cores"}}}}
+---
+refused: 'spec.masters.resources.limits.cpu: "0.000" does not match "^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$"'
+spec: {masters: {resources: {limits: {cpu: "0.000"}}}}
+---
+refused: 'spec.masters.resources.limits.cpu: "0m" does not match "^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$"'
+spec: {masters: {resources: {limits: {cpu: "0m"}}}}
+---
+refused: 'spec.masters.resources.limits.cpu: 0 is less than the minimum of 1.0'
+spec: {masters: {resources: {limits: {cpu: 0}}}}
+---
+accepted: fractions of a core
+spec: {masters: {resources: {requests: {cpu: "0.001"}, limits: {cpu: "0.50"}}}}
 ---
 accepted: resources and places as in a pod
 spec:
@@ -158,8 +170,14 @@ spec: {workers: [{name: a, updateStrategy: {rollingUpdate: {maxUnavailable: 20%}
 accepted: an update of two workers at a time, which is paused
 spec: {workers: [{name: a, updateStrategy: {type: OnDelete, rollingUpdate: {maxUnavailable: 2}}, tiers: [{medium: MEM, quota: 1Gi}]}]}
 ---
-refused: 'spec.workers[0].updateStrategy.rollingUpdate.maxUnavailable: must be a number of workers such as 2, or a percentage such as "10%"'
+refused: 'spec.workers.0.updateStrategy.rollingUpdate.maxUnavailable: 0 is less than the minimum of 1.0'
 spec: {workers: [{name: a, updateStrategy: {rollingUpdate: {maxUnavailable: 0}}, tiers: [{medium: MEM, quota: 1Gi}]}]}
+---
+refused: 'spec.workers.0.updateStrategy.rollingUpdate.maxUnavailable: 10000 is greater than the maximum of 9999.0'
+spec: {workers: [{name: a, updateStrategy: {rollingUpdate: {maxUnavailable: 10000}}, tiers: [{medium: MEM, quota: 1Gi}]}]}
+---
+refused: 'spec.workers.0.updateStrategy.rollingUpdate.maxUnavailable: "101%" does not match "^([1-9][0-9]{0,3}|([1-9][0-9]?|100)%)$"'
+spec: {workers: [{name: a, updateStrategy: {rollingUpdate: {maxUnavailable: 101%}}, tiers: [{medium: MEM, quota: 1Gi}]}]}
 ---
 refused: "spec.workers.0.tiers.0.minFreePercent: 95 is greater than the maximum of 90.0"
 spec: {workers: [{name: a, tiers: [{medium: SSD, quota: 1Gi, emptyDir: {}, minFreePercent: 95}]}]}

@@ -17,6 +17,12 @@ fn whatever_users_write_is_bounded() {
         if bound.is_some_and(|bound| schema.get(bound).is_none()) {
             unbounded.push(path.to_owned());
         }
+        // Before 1.34, nothing bounds the estimate for a field that is a number or a text.
+        if schema["x-kubernetes-int-or-string"] == true
+            && schema.get("x-kubernetes-validations").is_some()
+        {
+            unbounded.push(path.to_owned());
+        }
         for (name, property) in schema["properties"].as_object().into_iter().flatten() {
             walk(property, &format!("{path}.{name}"), unbounded);
         }

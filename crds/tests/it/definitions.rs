@@ -8,7 +8,7 @@ fn the_checked_in_definitions_are_those_of_the_types() {
     let mut drifted = Vec::new();
     for crd in crds() {
         let path = format!("yaml/{}.yaml", crd.spec.names.plural);
-        let head = "# Generated from the types in crds/src: UPDATE_CRDS=1 cargo test -p forebay-crds writes it again.\n";
+        let head = "# Generated from the types in crds/src: make t CRATE=crds UPDATE_CRDS=1 writes it again.\n";
         let text = format!("{head}{}", serde_saphyr::to_string(&crd).unwrap());
         if env::var_os("UPDATE_CRDS").is_some() {
             fs::write(&path, text).unwrap();
@@ -18,7 +18,7 @@ fn the_checked_in_definitions_are_those_of_the_types() {
     }
     assert!(
         drifted.is_empty(),
-        "{drifted:?} differ from the types: run UPDATE_CRDS=1 cargo test -p forebay-crds"
+        "{drifted:?} differ from the types: run make t CRATE=crds UPDATE_CRDS=1"
     );
 }
 

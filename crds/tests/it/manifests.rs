@@ -129,7 +129,7 @@ fn helm(values: &[&str]) -> Objects {
     let mut command = Command::new("helm");
     command.args(["template", "any", CHART, "--include-crds"]);
     // The oldest Kubernetes that the chart is for.
-    command.args(["--kube-version", "1.29.0", "--namespace", "forebay-system"]);
+    command.args(["--kube-version", "1.30.0", "--namespace", "forebay-system"]);
     for value in values {
         command.args(["--set", value]);
     }

@@ -1,4 +1,4 @@
-# Generated from the types in crds/src: UPDATE_CRDS=1 cargo test -p forebay-crds writes it again.
+# Generated from the types in crds/src: make t CRATE=crds UPDATE_CRDS=1 writes it again.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -260,12 +260,10 @@ spec:
                             - {}
                             description: CPU cores, such as `2`, `"1.5"` or `500m`.
                             maxLength: 16
+                            minimum: 1.0
+                            pattern: >-
+                              ^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$
                             x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - message: must be a number of CPU cores such as 2, 1.5 or 500m
-                              rule: >-
-                                string(self).matches('^([1-9][0-9]*m|[0-9]+([.][0-9]{1,3})?)$') &&
-                                quantity(string(self)).compareTo(quantity('0')) > 0
                           memory:
                             description: Memory in bytes, such as `512Mi` or `4Gi`.
                             maxLength: 28
@@ -287,12 +285,10 @@ spec:
                             - {}
                             description: CPU cores, such as `2`, `"1.5"` or `500m`.
                             maxLength: 16
+                            minimum: 1.0
+                            pattern: >-
+                              ^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$
                             x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - message: must be a number of CPU cores such as 2, 1.5 or 500m
-                              rule: >-
-                                string(self).matches('^([1-9][0-9]*m|[0-9]+([.][0-9]{1,3})?)$') &&
-                                quantity(string(self)).compareTo(quantity('0')) > 0
                           memory:
                             description: Memory in bytes, such as `512Mi` or `4Gi`.
                             maxLength: 28
@@ -543,12 +539,10 @@ spec:
                               - {}
                               description: CPU cores, such as `2`, `"1.5"` or `500m`.
                               maxLength: 16
+                              minimum: 1.0
+                              pattern: >-
+                                ^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$
                               x-kubernetes-int-or-string: true
-                              x-kubernetes-validations:
-                              - message: must be a number of CPU cores such as 2, 1.5 or 500m
-                                rule: >-
-                                  string(self).matches('^([1-9][0-9]*m|[0-9]+([.][0-9]{1,3})?)$') &&
-                                  quantity(string(self)).compareTo(quantity('0')) > 0
                             memory:
                               description: Memory in bytes, such as `512Mi` or `4Gi`.
                               maxLength: 28
@@ -570,12 +564,10 @@ spec:
                               - {}
                               description: CPU cores, such as `2`, `"1.5"` or `500m`.
                               maxLength: 16
+                              minimum: 1.0
+                              pattern: >-
+                                ^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$
                               x-kubernetes-int-or-string: true
-                              x-kubernetes-validations:
-                              - message: must be a number of CPU cores such as 2, 1.5 or 500m
-                                rule: >-
-                                  string(self).matches('^([1-9][0-9]*m|[0-9]+([.][0-9]{1,3})?)$') &&
-                                  quantity(string(self)).compareTo(quantity('0')) > 0
                             memory:
                               description: Memory in bytes, such as `512Mi` or `4Gi`.
                               maxLength: 28
@@ -821,10 +813,10 @@ spec:
                                 as `2` or `"10%"`. Workers of failed nodes count. Defaults to 10%, but at least
                                 one.
                               maxLength: 4
+                              maximum: 9999.0
+                              minimum: 1.0
+                              pattern: ^([1-9][0-9]{0,3}|([1-9][0-9]?|100)%)$
                               x-kubernetes-int-or-string: true
-                              x-kubernetes-validations:
-                              - message: must be a number of workers such as 2, or a percentage such as "10%"
-                                rule: string(self).matches('^([1-9][0-9]{0,3}|([1-9][0-9]?|100)%)$')
                           type: object
                         type:
                           description: When pods are replaced.

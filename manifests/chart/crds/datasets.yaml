@@ -1,4 +1,4 @@
-# Generated from the types in crds/src: UPDATE_CRDS=1 cargo test -p forebay-crds writes it again.
+# Generated from the types in crds/src: make t CRATE=crds UPDATE_CRDS=1 writes it again.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
