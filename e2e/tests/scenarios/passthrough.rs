@@ -147,18 +147,18 @@ fn run(program: &str, args: &[&str]) -> Option<String> {
 }
 
 impl BadDisk {
-    /// None without the tools or the right to make one.
-    fn mount(image: PathBuf, at: PathBuf) -> Option<BadDisk> {
+    fn mount(image: PathBuf, at: PathBuf) -> BadDisk {
+        const NEEDS: &str = "this test needs root, e2fsprogs and loop devices";
         // Small enough for one group of blocks: what the file system itself needs lies at its start.
-        File::create(&image).ok()?.set_len(120 << 20).ok()?;
-        let name = image.to_str()?;
+        File::create(&image).unwrap().set_len(120 << 20).unwrap();
+        let name = image.to_str().unwrap();
         let format = ["-q", "-F", "-b", "4096", "-O", "^has_journal", name];
-        run("mkfs.ext4", &format)?;
-        let device = run("losetup", &["--direct-io=on", "-f", "--show", name])?;
-        fs::create_dir_all(&at).ok()?;
-        let mounted = run("mount", &[&device, at.to_str()?]);
+        run("mkfs.ext4", &format).expect(NEEDS);
+        let device = run("losetup", &["--direct-io=on", "-f", "--show", name]).expect(NEEDS);
+        fs::create_dir_all(&at).unwrap();
         let disk = BadDisk { image, device, at };
-        mounted.map(|_| disk)
+        run("mount", &[&disk.device, disk.at.to_str().unwrap()]).expect(NEEDS);
+        disk
     }
 
     /// Nothing can be read from the middle of a file on.
@@ -184,15 +184,11 @@ impl Drop for BadDisk {
     }
 }
 
-/// Needs loop devices; passes over itself without.
 #[test]
 fn a_file_on_a_bad_sector_can_be_opened_again() {
     let dir = tempfile::tempdir().unwrap();
     let tier = dir.path().join("pg/worker-0/cache");
-    let Some(disk) = BadDisk::mount(dir.path().join("image"), tier.clone()) else {
-        eprintln!("passed over: cannot make a file system on a loop device");
-        return;
-    };
+    let disk = BadDisk::mount(dir.path().join("image"), tier.clone());
     let one = One::start(dir, Some(disk), &[8 * MIB]);
     let open = one.passthrough(0);
     let ino = open.metadata().unwrap().ino();

@@ -1,4 +1,4 @@
-//! Writing while the disk of the cache fails. Needs loop devices; the tests say if they are skipped.
+//! Writing while the disk of the cache fails. Needs root and loop devices.
 
 use crate::{
     editing::refusal,
@@ -30,30 +30,30 @@ const MIB: u64 = 1 << 20;
 /// The mount point of an image with ext4.
 pub(crate) struct Disk(PathBuf);
 
-fn run(command: &mut Command) -> Option<()> {
+fn run(command: &mut Command) {
     let is_done = command.status().is_ok_and(|status| status.success());
-    if !is_done {
-        eprintln!("not tested: {command:?} has failed");
-    }
-    is_done.then_some(())
+    assert!(
+        is_done,
+        "{command:?} failed: this test needs root, e2fsprogs and loop devices"
+    );
 }
 
 impl Disk {
-    pub(crate) fn new(image: &Path, size: u64, at: PathBuf) -> Option<Disk> {
+    pub(crate) fn new(image: &Path, size: u64, at: PathBuf) -> Disk {
         File::create(image).unwrap().set_len(size).unwrap();
         run(Command::new("mkfs.ext4")
             .args(["-q", "-b4096", "-m0"])
-            .arg(image))?;
+            .arg(image));
         Disk::mount(image, at)
     }
 
-    pub(crate) fn mount(image: &Path, at: PathBuf) -> Option<Disk> {
+    pub(crate) fn mount(image: &Path, at: PathBuf) -> Disk {
         fs::create_dir_all(&at).unwrap();
         // Only what is synced reaches the image soon.
         run(Command::new("mount")
             .arg("-oloop,commit=300")
-            .args([image, &at]))?;
-        Some(Disk(at))
+            .args([image, &at]));
+        Disk(at)
     }
 }
 
@@ -67,9 +67,7 @@ impl Drop for Disk {
 fn cached_files_give_way_before_a_writer_gets_enospc() {
     for [store, _] in [THROUGH, BACK].map(Store::both) {
         let (world, dir) = (&store.world, store.world.dir.path());
-        let Some(_disk) = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache")) else {
-            return;
-        };
+        let _disk = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache"));
         let cached: Vec<_> = (0..18)
             .map(|n| world.put(&format!("in/{n}"), n, 4 * MIB))
             .collect();
@@ -108,14 +106,12 @@ fn cached_files_give_way_before_a_writer_gets_enospc() {
 fn cached_files_give_way_to_a_write_that_was_queued_before_the_disk_filled() {
     let [store, _] = Store::both(THROUGH);
     let (world, dir) = (&store.world, store.world.dir.path());
-    let Some(disk) = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache")) else {
-        return;
-    };
+    let disk = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache"));
     let cached = world.put("cached", 1, 16 * MIB);
     let local = world.local("90MiB", &store.options);
     assert_same(&world.at("cached"), &cached);
     let mut program = write_behind::writing(&world.mount_point());
-    let immutable = write_behind::Immutable::set(&local.process).unwrap();
+    let immutable = write_behind::Immutable::set(&local.process);
     write_behind::queue(&local.process, &mut program);
     let filled = fs::write(disk.0.join("filler"), vec![1; 128 << 20]);
     assert_eq!(filled.unwrap_err().kind(), ErrorKind::StorageFull);
@@ -146,9 +142,7 @@ fn what_was_synced_survives_a_power_cut() {
     let [store, _] = Store::both(BACK);
     let (world, dir) = (&store.world, store.world.dir.path());
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
-    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("disk")) else {
-        return;
-    };
+    let disk = Disk::new(&image, 512 * MIB, dir.join("disk"));
     for name in ["cache", "state"] {
         fs::create_dir(disk.0.join(name)).unwrap();
         symlink(disk.0.join(name), dir.join(name)).unwrap();
@@ -175,10 +169,10 @@ fn what_was_synced_survives_a_power_cut() {
     fs::write(disk.0.join("witness"), "not synced").unwrap();
     local.process.kill();
     sync_records_as_of_another_boot(&disk.0.join("cache/pending"));
-    run(Command::new("cp").args([&image, &after])).unwrap();
+    run(Command::new("cp").args([&image, &after]));
     drop((open, local, disk));
 
-    let disk = Disk::mount(&after, dir.join("disk")).unwrap();
+    let disk = Disk::mount(&after, dir.join("disk"));
     assert!(
         fs::read(disk.0.join("witness"))
             .unwrap_or_default()
@@ -207,21 +201,19 @@ fn what_a_mapping_has_synced_survives_a_power_cut() {
     let [store, _] = Store::both(BACK);
     let (world, dir) = (&store.world, store.world.dir.path());
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
-    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("cache")) else {
-        return;
-    };
+    let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
     store.put("file", &content(""));
     let mut local = world.local("256MiB", &BACK);
     let mut program = mapping(&world.mount_point());
     // Only one page: the rest of the file must be on the disk already.
     let sync = "m[:2] = b'ab'; m.flush(0, 4096)";
     std::mem::forget(run_without(&local.process, &mut program, sync));
-    run(Command::new("cp").args([&image, &after])).unwrap();
+    run(Command::new("cp").args([&image, &after]));
     local.process.kill();
     program.end();
     drop((local, disk));
 
-    let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
+    let _disk = Disk::mount(&after, dir.join("cache"));
     let _local = world.local("256MiB", &BACK);
     store.assert_has("file", content("ab"));
 }
@@ -231,21 +223,19 @@ fn what_a_mapping_has_synced_in_scratch_survives_a_power_cut() {
     let store = Store::scratch();
     let (world, dir) = (&store.world, store.world.dir.path());
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
-    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("cache")) else {
-        return;
-    };
+    let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
     let mount = || world.local_of_files("256MiB", &[], &["scratch:"]);
     let mut local = mount();
     create(&world.at("file"));
     let mut program = mapping(&world.mount_point());
     let sync = "m[:2] = b'ab'; m.flush(0, 4096)";
     std::mem::forget(run_without(&local.process, &mut program, sync));
-    run(Command::new("cp").args([&image, &after])).unwrap();
+    run(Command::new("cp").args([&image, &after]));
     local.process.kill();
     program.end();
     drop((local, disk));
 
-    let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
+    let _disk = Disk::mount(&after, dir.join("cache"));
     let _local = mount();
     await_closed(&world.at("file"));
     store.assert_has("file", content("ab"));
@@ -258,9 +248,7 @@ fn what_was_synced_in_scratch_survives_a_power_cut() {
     let (world, dir) = (&store.world, store.world.dir.path());
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
     // Only the cache: the journal of the masters would flush their disk with each change.
-    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("cache")) else {
-        return;
-    };
+    let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
     let mount = || world.local_of_files("64MiB", &[], &["scratch:"]);
     let mut local = mount();
     let bytes = noise(1, 1 << 20);
@@ -281,10 +269,10 @@ fn what_was_synced_in_scratch_survives_a_power_cut() {
         .unwrap();
     fs::write(world.at("closed"), &bytes).unwrap();
     local.process.kill();
-    run(Command::new("cp").args([&image, &after])).unwrap();
+    run(Command::new("cp").args([&image, &after]));
     drop((file, local, disk));
 
-    let _disk = Disk::mount(&after, dir.join("cache")).unwrap();
+    let _disk = Disk::mount(&after, dir.join("cache"));
     let _local = mount();
     for name in ["appended", "synced", "synced later"] {
         store.assert_has(name, &bytes);
@@ -300,9 +288,7 @@ fn names_in_scratch_survive_a_power_cut_of_the_masters_with_or_without_fsync() {
     let store = Store::scratch();
     let (world, dir) = (&store.world, store.world.dir.path());
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
-    let Some(disk) = Disk::new(&image, 512 * MIB, dir.join("disk")) else {
-        return;
-    };
+    let disk = Disk::new(&image, 512 * MIB, dir.join("disk"));
     fs::create_dir(disk.0.join("state")).unwrap();
     symlink(disk.0.join("state"), dir.join("state")).unwrap();
     let mount = || world.local_of_files("64MiB", &[], &["scratch:"]);
@@ -320,10 +306,10 @@ fn names_in_scratch_survive_a_power_cut_of_the_masters_with_or_without_fsync() {
         }
     }
     local.process.kill();
-    run(Command::new("cp").args([&image, &after])).unwrap();
+    run(Command::new("cp").args([&image, &after]));
     drop((local, disk));
 
-    let _disk = Disk::mount(&after, dir.join("disk")).unwrap();
+    let _disk = Disk::mount(&after, dir.join("disk"));
     let _local = mount();
     for name in ["synced", "unsynced"] {
         assert_eq!(fs::read_dir(world.at(name)).unwrap().count(), 1);

@@ -486,9 +486,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let device = Device::open(&dir.path().join("tier")).unwrap();
         let clone = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
-        let Ok(mount) = open_tree(fs::CWD, dir.path(), clone) else {
-            return eprintln!("not tested: needs root");
-        };
+        let mount = open_tree(fs::CWD, dir.path(), clone).expect("this test needs root");
         let flags = OFlags::RDWR | OFlags::TMPFILE | OFlags::CLOEXEC;
         let file = fs::openat(mount, ".", flags, Mode::from(0o600)).unwrap();
         let refused = device.link(&file.into(), id(1)).unwrap_err();
@@ -557,9 +555,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let device = Device::open(&dir.path().join("tier")).unwrap();
         let top = File::open(dir.path()).unwrap().into();
-        if omit_access_times(&top).is_err() {
-            return eprintln!("not tested: the file system has no such flag");
-        }
+        omit_access_times(&top)
+            .expect("this test needs TMPDIR on a file system with the flag noatime, such as ext4");
         let file = device.create(id(1), 1).unwrap();
         file.write_all_at(b"x", 0).unwrap();
         file.set_times(FileTimes::new().set_accessed(UNIX_EPOCH))

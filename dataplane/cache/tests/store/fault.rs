@@ -160,11 +160,12 @@ fn one_file_that_vanished_does_not_stop_its_tier() {
 struct SmallDisk<'a>(&'a Path);
 
 impl<'a> SmallDisk<'a> {
-    fn mount(at: &'a Path, bytes: u64) -> Option<SmallDisk<'a>> {
+    fn mount(at: &'a Path, bytes: u64) -> SmallDisk<'a> {
         use rustix::mount::{MountFlags, mount};
         let size = std::ffi::CString::new(format!("size={bytes}")).unwrap();
-        mount("none", at, "tmpfs", MountFlags::empty(), size.as_c_str()).ok()?;
-        Some(SmallDisk(at))
+        mount("none", at, "tmpfs", MountFlags::empty(), size.as_c_str())
+            .expect("this test needs root, to mount a tmpfs");
+        SmallDisk(at)
     }
 }
 
@@ -174,16 +175,12 @@ impl Drop for SmallDisk<'_> {
     }
 }
 
-/// Needs the right to mount; passes over itself without.
 #[test]
 fn a_disk_that_is_full_below_the_quota_evicts_and_admits_less() {
     let fixture = Fixture::new(&disk(), 16 * MIB);
     let at = fixture.dir.path().join("small");
     std::fs::create_dir(&at).unwrap();
-    let Some(_small) = SmallDisk::mount(&at, 16 * MIB) else {
-        eprintln!("passed over: cannot mount a tmpfs");
-        return;
-    };
+    let _small = SmallDisk::mount(&at, 16 * MIB);
     let mut fixture = fixture;
     fixture.config.tiers[0].dir = at.join("tier");
     let store = fixture.open();
@@ -209,16 +206,12 @@ fn a_disk_that_is_full_below_the_quota_evicts_and_admits_less() {
     }
 }
 
-/// Needs the right to mount; passes over itself without.
 #[test]
 fn an_unmounted_disk_leaves_an_empty_mount_point_that_is_not_filled() {
     let fixture = Fixture::new(&disk(), 8 * MIB);
     let at = fixture.dir.path().join("small");
     std::fs::create_dir(&at).unwrap();
-    let Some(small) = SmallDisk::mount(&at, 16 * MIB) else {
-        eprintln!("passed over: cannot mount a tmpfs");
-        return;
-    };
+    let small = SmallDisk::mount(&at, 16 * MIB);
     let mut fixture = fixture;
     fixture.config.tiers[0].dir = at.clone();
     let store = fixture.open();

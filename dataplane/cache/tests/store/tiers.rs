@@ -2,7 +2,6 @@
 
 use crate::fixture::{Fixture, MIB, check, disk, fill, id, put};
 use forebay_types::{Medium, MountId};
-use std::path::PathBuf;
 
 fn two() -> Fixture {
     Fixture::tiered(
@@ -107,10 +106,7 @@ fn files_used_often_are_promoted_into_free_room() {
 
 #[test]
 fn files_move_between_file_systems() {
-    let shm = PathBuf::from("/dev/shm");
-    let Ok(dir) = tempfile::tempdir_in(&shm) else {
-        return;
-    };
+    let dir = tempfile::tempdir_in("/dev/shm").expect("this test needs /dev/shm");
     let mut fixture = two();
     fixture.config.tiers[0].dir = dir.path().join("mem");
     let store = fixture.open();

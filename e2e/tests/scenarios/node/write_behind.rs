@@ -36,20 +36,17 @@ fn descriptors(process: &Running) -> impl Iterator<Item = PathBuf> {
 pub(crate) struct Immutable(File, IFlags);
 
 impl Immutable {
-    /// `None`: that needs root and ext4.
-    pub(crate) fn set(host: &Running) -> Option<Immutable> {
+    pub(crate) fn set(host: &Running) -> Immutable {
         let is_content =
             |path: &PathBuf| fs::metadata(path).is_ok_and(|file| file.len() == START as u64);
         let find = || descriptors(host).find(is_content);
         eventually("the start is applied", PATIENCE, || find().is_some());
         let file = File::open(find().unwrap()).unwrap();
         let is_ext4 = rustix::fs::fstatfs(&file).unwrap().f_type == 0xef53;
-        let flags = ioctl_getflags(&file).ok().filter(|_| is_ext4);
-        let flags = flags.filter(|flags| ioctl_setflags(&file, *flags | IFlags::IMMUTABLE).is_ok());
-        if flags.is_none() {
-            eprintln!("not tested: cannot make a file immutable");
-        }
-        Some(Immutable(file, flags?))
+        assert!(is_ext4, "this test needs TMPDIR on ext4");
+        let flags = ioctl_getflags(&file).unwrap();
+        ioctl_setflags(&file, flags | IFlags::IMMUTABLE).expect("this test needs root");
+        Immutable(file, flags)
     }
 }
 
@@ -102,9 +99,7 @@ fn each_call_sees_the_writes_before_it() {
         for (call, letters) in calls {
             let mut program = writing(&store.world.mount_point());
             // The write stays in the queue, so that the call has to apply it.
-            let Some(immutable) = Immutable::set(&local.process) else {
-                return;
-            };
+            let immutable = Immutable::set(&local.process);
             queue(&local.process, &mut program);
             drop(immutable);
             program.run(call);
@@ -128,9 +123,7 @@ pub(crate) fn queue(host: &Running, program: &mut Program) {
 fn a_write_that_fails_later_is_reported_until_it_succeeds_also_by_the_next_fuse_host() {
     for (mut node, at) in nodes() {
         let mut program = writing(&at);
-        let Some(immutable) = Immutable::set(&node.process) else {
-            return;
-        };
+        let immutable = Immutable::set(&node.process);
         queue(&node.process, &mut program);
         for kill in [true, false, true] {
             for call in [
@@ -157,9 +150,7 @@ fn close_fails_and_stores_nothing_while_a_write_fails() {
     for store in Store::with_scratch().filter(|store| !store.is_directory) {
         let local = store.mount();
         let mut program = writing(&store.world.mount_point());
-        let Some(_immutable) = Immutable::set(&local.process) else {
-            return;
-        };
+        let _immutable = Immutable::set(&local.process);
         program.run("put(b'a')");
         assert_fails(&mut program, "os.close(os.dup(fd))");
         assert_fails(&mut program, "os.close(fd)");
@@ -175,9 +166,7 @@ fn a_removed_file_reports_a_failed_write_until_it_is_emptied() {
     let store = Store::scratch();
     let local = store.mount();
     let mut program = writing(&store.world.mount_point());
-    let Some(immutable) = Immutable::set(&local.process) else {
-        return;
-    };
+    let immutable = Immutable::set(&local.process);
     program.run("put(b'a'); os.remove('file')");
     assert_fails(&mut program, "os.fsync(fd)");
     // This truncation fails, too, so it must not drop the write.
@@ -204,9 +193,7 @@ fn files_that_are_written_side_by_side_bypass_the_queue() {
     let store = Store::scratch();
     let local = store.mount();
     let mut program = writing(&store.world.mount_point());
-    let Some(_immutable) = Immutable::set(&local.process) else {
-        return;
-    };
+    let _immutable = Immutable::set(&local.process);
     program.run("write('other', bytes(3 * MIB))");
     assert_fails(&mut program, "put(b'a')");
 }
@@ -241,9 +228,7 @@ fn an_idle_mount_returns_the_memory_of_its_queue() {
     let queue_memory = descriptors(&local.process).find(is_queue).unwrap();
     let mebibytes = || fs::metadata(&queue_memory).unwrap().blocks() * 512 / MIB as u64;
     let mut program = writing(&store.world.mount_point());
-    let Some(immutable) = Immutable::set(&local.process) else {
-        return;
-    };
+    let immutable = Immutable::set(&local.process);
     queue(&local.process, &mut program);
     let busy = mebibytes();
     drop(immutable);
