@@ -10,6 +10,7 @@
 pub mod reference;
 
 use forebay_types::{Credentials, MountSpec, Sealed};
+use forebay_ufs_spec::service_options;
 use ring::{
     aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
     hmac,
@@ -122,7 +123,7 @@ impl SealKey {
 
 /// Everything that decides where credentials are sent. The first byte is a version, and starts no path.
 fn binding(mount: &MountSpec) -> Vec<u8> {
-    let service: Vec<_> = mount.service_options().collect();
+    let service: Vec<_> = service_options(mount).collect();
     postcard::to_allocvec(&(1_u8, &mount.path, &mount.uri, service)).expect("texts can be encoded")
 }
 

@@ -1,7 +1,6 @@
 //! Credentials of an under store. Neither form shows them when it is printed.
 
 use bytes::Bytes;
-use forebay_ufs_spec::store_of;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
 
@@ -27,15 +26,14 @@ impl Credentials {
         self.get(TOKEN)
     }
 
-    /// Those that the under store at `uri` uses.
+    /// Only those with one of these names.
     #[must_use]
-    pub fn known_to(&self, uri: &str) -> Credentials {
-        let keys = store_of(uri).map_or(&[][..], |store| store.credentials);
-        let known = keys.iter().filter_map(|key| {
-            let value = self.0.get(key.name)?;
-            Some((key.name.to_owned(), value.clone()))
+    pub fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Credentials {
+        let named = names.into_iter().filter_map(|name| {
+            let value = self.0.get(name)?;
+            Some((name.to_owned(), value.clone()))
         });
-        Credentials(known.collect())
+        Credentials(named.collect())
     }
 
     /// The one of that name; an empty one is none.
@@ -81,20 +79,6 @@ impl fmt::Debug for Sealed {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_the_store_does_not_know_is_left_out() {
-        let named = ["AWS_ACCESS_KEY_ID", "AZURE_STORAGE_ACCOUNT_KEY", "password"];
-        let named = named.map(|name| (name.to_owned(), "x".to_owned()));
-        let credentials = Credentials::new(named.into());
-        let known = |uri| format!("{:?}", credentials.known_to(uri));
-        assert_eq!(known("s3://b/p"), r#"{"AWS_ACCESS_KEY_ID"}"#);
-        assert_eq!(known("az://c"), r#"{"AZURE_STORAGE_ACCOUNT_KEY"}"#);
-        assert_eq!(
-            (known("gs://b"), known("file:///d")),
-            ("{}".into(), "{}".into())
-        );
-    }
 
     #[test]
     fn secrets_are_not_printed() {

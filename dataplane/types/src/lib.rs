@@ -12,6 +12,7 @@ pub mod error;
 pub mod file;
 pub mod id;
 pub mod mount;
+pub mod mount_option;
 pub mod name;
 pub mod op;
 pub mod page;

@@ -1,9 +1,12 @@
 //! The mount table's vocabulary.
 
-use crate::{Attr, FileKind, Quotas, Sealed, SealedId, policy::tenant_of};
-use forebay_ufs_spec::{
-    COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, StoreOption, UID, WRITE, WRITE_BACK,
-    WRITE_OFF, parse_mode, store_of,
+use crate::{
+    Attr, FileKind, Quotas, Sealed, SealedId,
+    mount_option::{
+        COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, UID, WRITE, WRITE_BACK, WRITE_OFF,
+        parse_mode,
+    },
+    policy::tenant_of,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
@@ -14,7 +17,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 pub struct MountSpec<C = Sealed> {
     /// Absolute path in the cluster's tree, normalised: `/`, `/models/llama`.
     pub path: String,
-    /// URI of the under store, or [`MountSpec::SCRATCH`].
+    /// URI of the under store, or `scratch:` for a mount without one.
     pub uri: String,
     /// Options of the under store (endpoint, region, path_style, anonymous …).
     #[serde(default)]
@@ -22,8 +25,8 @@ pub struct MountSpec<C = Sealed> {
     /// When the metadata is compared with the under store again.
     #[serde(default)]
     pub sync: SyncPolicy,
-    /// The credentials of the under store, readable with the cluster's key. Absent: those in the environment of the
-    /// process that connects to the store.
+    /// Credentials of the under store, encrypted with the cluster's key. Absent: those in the
+    /// environment of the process that connects to the store.
     pub credentials: Option<C>,
 }
 
@@ -60,30 +63,20 @@ impl<C: PartialEq> MountSpec<C> {
 
     /// Whether clients can change the files of its under store.
     pub fn is_writable(&self) -> bool {
-        let mode = self.options.get(WRITE.key);
+        let mode = self.options.get(WRITE);
         mode.is_some_and(|mode| mode != WRITE_OFF)
     }
 
     /// Whether its under store gets a file after the program has closed it.
     pub fn writes_back(&self) -> bool {
-        let mode = self.options.get(WRITE.key);
+        let mode = self.options.get(WRITE);
         mode.is_some_and(|mode| mode == WRITE_BACK)
     }
 
     /// With `write=back`, the number of workers that keep a file until the under store has it.
     pub fn copies(&self) -> usize {
-        let text = self.options.get(COPIES.key);
+        let text = self.options.get(COPIES);
         text.and_then(|text| text.parse().ok()).unwrap_or(2)
-    }
-
-    /// The options that decide to which service credentials are sent.
-    pub fn service_options(&self) -> impl Iterator<Item = (&String, &String)> {
-        let store = store_of(&self.uri);
-        self.options.iter().filter(move |(key, _)| {
-            store
-                .and_then(|store| store.option(key))
-                .is_some_and(|option| option.selects_service)
-        })
     }
 
     /// The tenant whose limits apply.
@@ -94,20 +87,20 @@ impl<C: PartialEq> MountSpec<C> {
     /// Whether its data and credentials are only for nodes with a ticket.
     pub fn is_isolated(&self) -> bool {
         self.options
-            .get(ISOLATED.key)
+            .get(ISOLATED)
             .is_some_and(|value| value == "true")
     }
 
     /// The quotas that the options set.
     pub fn quotas(&self) -> Quotas {
-        let text = self.options.get(QUOTA.key);
+        let text = self.options.get(QUOTA);
         text.and_then(|text| text.parse().ok()).unwrap_or_default()
     }
 
     /// The permissions and owners that the options set.
     pub fn access(&self) -> MountAccess {
-        let text = |option: StoreOption| self.options.get(option.key).map(String::as_str);
-        let number = |option| text(option).and_then(|number| number.parse().ok());
+        let text = |key: &str| self.options.get(key).map(String::as_str);
+        let number = |key| text(key).and_then(|number| number.parse().ok());
         MountAccess {
             file_mode: text(FILE_MODE).and_then(parse_mode),
             dir_mode: text(DIR_MODE).and_then(parse_mode),
@@ -120,7 +113,7 @@ impl<C: PartialEq> MountSpec<C> {
     pub fn same_store(&self, other: &MountSpec<C>) -> bool {
         // Quotas change with every claim, and are no reason to drop connections.
         let [ours, theirs] =
-            [self, other].map(|spec| spec.options.iter().filter(|(key, _)| *key != QUOTA.key));
+            [self, other].map(|spec| spec.options.iter().filter(|(key, _)| *key != QUOTA));
         self.uri == other.uri && ours.eq(theirs) && self.credentials == other.credentials
     }
 }

@@ -2,8 +2,8 @@
 //! capabilities.
 //!
 //! The rules and descriptions of the Kubernetes API, the help of the command line, error messages
-//! and `docs/options.md` are derived from it. This crate has no dependencies and does no I/O; the
-//! crate `forebay-ufs` opens the stores. `docs/contributing.md` lists the steps to add one.
+//! and `docs/options.md` are derived from it. This crate does no I/O; the crate
+//! `forebay-ufs` opens the stores. `docs/contributing.md` lists the steps to add one.
 
 mod option;
 mod store;
@@ -14,12 +14,14 @@ pub mod hdfs;
 pub mod local;
 pub mod s3;
 
+pub use forebay_types::mount_option::{WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode};
 pub use option::{
     ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, NETWORKS, QUOTA,
-    SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, WRITE_BACK, WRITE_OFF, WRITE_THROUGH,
-    parse_mode,
+    SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
+
+use forebay_types::{Credentials, MountSpec};
 
 /// Every under store, in the order of the documentation.
 pub static STORES: &[&StoreSpec] = &[
@@ -34,6 +36,22 @@ pub static STORES: &[&StoreSpec] = &[
 pub fn store_of(uri: &str) -> Option<&'static StoreSpec> {
     let (scheme, _) = uri.split_once("://")?;
     STORES.iter().copied().find(|store| store.scheme == scheme)
+}
+
+/// The options of a mount that decide to which service credentials are sent.
+pub fn service_options(mount: &MountSpec) -> impl Iterator<Item = (&String, &String)> {
+    let store = store_of(&mount.uri);
+    mount.options.iter().filter(move |(key, _)| {
+        store
+            .and_then(|store| store.option(key))
+            .is_some_and(|option| option.selects_service)
+    })
+}
+
+/// The credentials among `all` that the under store at `uri` uses.
+pub fn credentials_for(uri: &str, all: &Credentials) -> Credentials {
+    let keys = store_of(uri).map_or(&[][..], |store| store.credentials);
+    all.only(keys.iter().map(|key| key.name))
 }
 
 /// Names the alternatives in a sentence: `a, b or c`.
@@ -69,6 +87,20 @@ mod tests {
             let known = types.entry(option.key).or_insert(option.value);
             assert_eq!(*known, option.value, "{}", option.key);
         }
+    }
+
+    #[test]
+    fn what_the_store_does_not_know_is_left_out() {
+        let named = ["AWS_ACCESS_KEY_ID", "AZURE_STORAGE_ACCOUNT_KEY", "password"];
+        let named = named.map(|name| (name.to_owned(), "x".to_owned()));
+        let credentials = Credentials::new(named.into());
+        let known = |uri| format!("{:?}", credentials_for(uri, &credentials));
+        assert_eq!(known("s3://b/p"), r#"{"AWS_ACCESS_KEY_ID"}"#);
+        assert_eq!(known("az://c"), r#"{"AZURE_STORAGE_ACCOUNT_KEY"}"#);
+        assert_eq!(
+            (known("gs://b"), known("file:///d")),
+            ("{}".into(), "{}".into())
+        );
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Options of under stores, and those that several stores share.
 
+use forebay_types::mount_option::{self, WRITE_BACK, WRITE_OFF, WRITE_THROUGH};
+
 /// An option of an under store.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreOption {
@@ -182,7 +184,7 @@ pub(crate) const RETRY_BUDGET: StoreOption = StoreOption::new(
 
 /// Permissions of all files of a mount. The masters read this option and the next three.
 pub const FILE_MODE: StoreOption = StoreOption::new(
-    "file_mode",
+    mount_option::FILE_MODE,
     ValueType::Mode,
     DefaultValue::Value("0644"),
     "Permissions of all files; `0755` lets programs be started",
@@ -190,7 +192,7 @@ pub const FILE_MODE: StoreOption = StoreOption::new(
 
 /// Permissions of all directories of a mount.
 pub const DIR_MODE: StoreOption = StoreOption::new(
-    "dir_mode",
+    mount_option::DIR_MODE,
     ValueType::Mode,
     DefaultValue::Value("0755"),
     "Permissions of all directories",
@@ -198,7 +200,7 @@ pub const DIR_MODE: StoreOption = StoreOption::new(
 
 /// Owner of everything in a mount.
 pub const UID: StoreOption = StoreOption::new(
-    "uid",
+    mount_option::UID,
     ValueType::Number(0, u32::MAX),
     DefaultValue::Described("the user of `forebay local`; in pods root"),
     "Number of the user who owns all files and directories",
@@ -206,24 +208,15 @@ pub const UID: StoreOption = StoreOption::new(
 
 /// Group of everything in a mount.
 pub const GID: StoreOption = StoreOption::new(
-    "gid",
+    mount_option::GID,
     ValueType::Number(0, u32::MAX),
     DefaultValue::Described("the group of `forebay local`; in pods root"),
     "Number of the group of all files and directories",
 );
 
-/// The value of [`WRITE`] with which programs can only read.
-pub const WRITE_OFF: &str = "off";
-
-/// The value of [`WRITE`] with which the store has a file when `close` returns.
-pub const WRITE_THROUGH: &str = "through";
-
-/// The value of [`WRITE`] with which the store gets a file after `close` has returned.
-pub const WRITE_BACK: &str = "back";
-
 /// Whether programs can change files. Masters and workers read it.
 pub const WRITE: StoreOption = StoreOption::new(
-    "write",
+    mount_option::WRITE,
     ValueType::OneOf(&[WRITE_OFF, WRITE_THROUGH, WRITE_BACK]),
     DefaultValue::Value(WRITE_OFF),
     "Lets programs change files. `through`: the store has a file when `close` returns; `back`: soon after",
@@ -232,7 +225,7 @@ pub const WRITE: StoreOption = StoreOption::new(
 
 /// Redundancy of dirty files. Workers read it.
 pub const COPIES: StoreOption = StoreOption::new(
-    "copies",
+    mount_option::COPIES,
     ValueType::Number(1, 3),
     DefaultValue::Described("2; in `forebay local` 1"),
     "With `write=back`, the number of workers that have a file when `close` returns",
@@ -241,7 +234,7 @@ pub const COPIES: StoreOption = StoreOption::new(
 
 /// Limits on what programs write. Masters read it.
 pub const QUOTA: StoreOption = StoreOption::new(
-    "quota",
+    mount_option::QUOTA,
     ValueType::Quotas,
     DefaultValue::Described("no limit"),
     "Maximum total size of the files in the mount, or in directories of it; further writes fail with `EDQUOT`",
@@ -276,16 +269,9 @@ pub(crate) const TOKEN_ENDPOINT: StoreOption = StoreOption::new(
 
 /// Keeps data and credentials on the nodes that use them. Masters with an access policy read it.
 pub const ISOLATED: StoreOption = StoreOption::new(
-    "isolated",
+    mount_option::ISOLATED,
     ValueType::Boolean,
     DefaultValue::Value("false"),
     "Set by the operator from `spec.isolated` of the Dataset; has no effect without Kubernetes",
 )
 .not_in_datasets();
-
-/// Permissions in octal digits, such as `0755`.
-pub fn parse_mode(text: &str) -> Option<u16> {
-    let digits = text.bytes().all(|digit| matches!(digit, b'0'..=b'7'));
-    let mode = u16::from_str_radix(text, 8).ok().filter(|_| digits)?;
-    (mode <= 0o777).then_some(mode)
-}

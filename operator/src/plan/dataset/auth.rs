@@ -9,7 +9,7 @@ use crate::plan::{
 };
 use forebay_crds::{Dataset, Mount, option_name};
 use forebay_types::Credentials;
-use forebay_ufs_spec::{ANONYMOUS, store_of};
+use forebay_ufs_spec::{ANONYMOUS, credentials_for, store_of};
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,9 +54,10 @@ pub(super) fn add(
     let auth = mount.auth(observed.dataset.spec.auth.as_ref());
     let (source, credentials) = if let Some(secret) = auth.secret_ref {
         match observed.secrets.get(&secret.name) {
-            Some(Secret::Present(all)) => {
-                (format!("Secret {}", secret.name), all.known_to(&mount.uri))
-            }
+            Some(Secret::Present(all)) => (
+                format!("Secret {}", secret.name),
+                credentials_for(&mount.uri, all),
+            ),
             state => return Err(missing(observed.dataset, &secret.name, state)),
         }
     } else if let Some(account) = auth.service_account_name {

@@ -13,6 +13,7 @@ use forebay_types::{
     Name, Op, policy::is_within,
 };
 use forebay_ufs::{PART_SIZE, Precondition, transfer};
+use forebay_ufs_spec::service_options;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::sync::Arc;
 
@@ -221,9 +222,8 @@ impl Copier<'_> {
     fn source_at_same_service(&self) -> Option<Arc<MountSpec>> {
         let mount = self.term.through.directory(self.from).ok()?.mount?;
         let source = self.term.namespace.meta().mount(mount)?.spec;
-        source
-            .service_options()
-            .eq(self.spec.service_options())
+        service_options(&source)
+            .eq(service_options(&self.spec))
             .then_some(source)
     }
 
