@@ -1,23 +1,25 @@
 //! `docs/options.md` is written from the declarations.
 
-use forebay_ufs_spec::{DefaultValue, STORES, StoreSpec, ValueType};
-use std::{env, fmt::Write as _, fs};
+use forebay_ufs_spec::{DefaultValue, STORES, StoreOption, StoreSpec, ValueType};
+use std::{cmp::Reverse, collections::BTreeMap, env, fmt::Write as _, fs};
 
 const PAGE: &str = "../../docs/options.md";
 
 const HEAD: &str = "\
 # Options of under stores
 
-<!-- Generated from dataplane/ufs-spec: UPDATE_DOCS=1 cargo test -p forebay-ufs-spec writes it again. -->
+<!-- Generated from dataplane/ufs-spec: make t CRATE=ufs-spec UPDATE_DOCS=1 writes it again. -->
 
 Set options with `--option [PATH:]KEY=VALUE`, or with `options` of a mount in a configuration file.
-A Dataset spells them in camelCase, such as `pathStyle`, and takes numbers and `true` or `false` without quotes.
+A Dataset spells them in camelCase, such as `pathStyle`, and takes numbers and `true` or `false`
+without quotes.
 
 Mounts of every under store have the option `sync`: when cached metadata is compared with the store.
 Its values are `auto`, `never`, `always` and intervals such as `500ms`, `30s`, `5m` or `1h`. The
 default is `auto`: one minute, and up to an hour in large directories that do not change.
 
-Credentials are environment variables, or keys of the Secret of a Dataset.
+Credentials are environment variables, or keys of the Secret of a Dataset. Each store has its own
+options, and the shared ones at the end of this page.
 ";
 
 #[test]
@@ -26,12 +28,13 @@ fn the_page_describes_every_store_and_option() {
     for store in STORES {
         page.push_str(&section(store));
     }
+    page.push_str(&shared_sections());
     if env::var_os("UPDATE_DOCS").is_some() {
         fs::write(PAGE, &page).unwrap();
     }
     assert!(
         fs::read_to_string(PAGE).unwrap_or_default() == page,
-        "docs/options.md is not up to date: run UPDATE_DOCS=1 cargo test -p forebay-ufs-spec"
+        "docs/options.md is not up to date: run make t CRATE=ufs-spec UPDATE_DOCS=1"
     );
 }
 
@@ -54,10 +57,51 @@ fn section(store: &StoreSpec) -> String {
     if store.authority.is_some() && !store.capabilities.any_key {
         text += "\nObjects whose keys have an empty, `.` or `..` segment are not supported.\n";
     }
-    if !store.options.is_empty() {
-        text += "\n| Option | Description | Values | Default |\n|---|---|---|---|\n";
+    let own = store.options.iter();
+    let own: Vec<_> = own
+        .filter(|option| stores_with(option).len() == 1)
+        .collect();
+    text + &table(&own)
+}
+
+/// The schemes of the stores that have this option, with the same meaning and default.
+fn stores_with(option: &StoreOption) -> Vec<&'static str> {
+    let is_same =
+        |other: &StoreOption| (other.help, other.default) == (option.help, option.default);
+    let stores = STORES.iter();
+    let stores = stores.filter(|store| store.option(option.key).is_some_and(is_same));
+    stores.map(|store| store.scheme).collect()
+}
+
+/// A section for each set of stores that share options, the largest first.
+fn shared_sections() -> String {
+    let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for option in STORES.iter().flat_map(|store| store.options) {
+        let schemes = stores_with(option);
+        if schemes.len() > 1 {
+            let group = groups.entry((Reverse(schemes.len()), schemes));
+            group.or_default().insert(option.key, option);
+        }
     }
-    for option in store.options {
+    let mut text = String::new();
+    for ((_, schemes), options) in groups {
+        let options: Vec<_> = options.into_values().collect();
+        let _ = write!(
+            text,
+            "\n## Shared by `{}://`\n{}",
+            schemes.join("://`, `"),
+            table(&options)
+        );
+    }
+    text
+}
+
+fn table(options: &[&StoreOption]) -> String {
+    if options.is_empty() {
+        return String::new();
+    }
+    let mut text = "\n| Option | Description | Values | Default |\n|---|---|---|---|\n".to_owned();
+    for option in options {
         let only_outside = if option.datasets {
             ""
         } else {
