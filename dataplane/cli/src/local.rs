@@ -42,13 +42,21 @@ const MAX_SOCKET_DIR_LEN: usize = MAX_PATH - "/master.sock".len();
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct LocalConfig {
+    /// Empty directory to mount on. Required unless the command line names one.
     mount_point: Option<PathBuf>,
+    /// Under stores to mount. Required unless the command line names some, which replace these.
     mounts: Vec<MountSpec>,
+    /// Directory for metadata and cache. Absent: below `~/.cache/forebay`.
     data_dir: Option<PathBuf>,
+    /// Cache tiers. Absent: one in `data_dir`, with half of the free disk and at most 64GiB.
     tiers: Vec<TierSpec>,
+    /// Memory budget for metadata and read-ahead. Absent: 512MiB.
     memory: Option<ByteSize>,
+    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     http: Option<SocketAddr>,
+    /// Allow other users to access the mount.
     allow_other: bool,
+    /// Eviction policy.
     eviction: Eviction,
 }
 
@@ -219,6 +227,7 @@ async fn start(
         socket: None,
         http: None,
         revision: None,
+        takeover_seconds: None,
         tiers: plan.tiers.clone(),
         eviction: plan.eviction,
         high_watermark: 0.95,

@@ -53,6 +53,8 @@ struct WorkerFile<'a> {
     listen: &'a Address,
     socket: &'a Path,
     http: SocketAddr,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    takeover_seconds: Option<u64>,
     tiers: [TierEntry; 1],
 }
 
@@ -162,6 +164,7 @@ impl Cluster {
                 listen: &address,
                 socket: &sockets[usize::from(n)],
                 http,
+                takeover_seconds: args.takeover_seconds,
                 tiers: [TierEntry {
                     medium: "SSD",
                     dir: home.join("cache"),

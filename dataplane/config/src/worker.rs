@@ -15,18 +15,18 @@ pub struct WorkerConfig {
     pub master: Addresses,
     /// Address on which gRPC is served to other nodes.
     pub listen: Address,
-    /// Address under which other nodes reach it. Required if `listen` stands for all interfaces
-    /// (`0.0.0.0`); defaults to `listen`.
+    /// Address at which other nodes reach this worker. Required if `listen` stands for all
+    /// interfaces (`0.0.0.0`). Absent: `listen`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise: Option<Address>,
     /// Unix socket for the FUSE host of this node. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub socket: Option<PathBuf>,
-    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: they are not.
+    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
-    /// Changes to the sizes of tiers apply without a restart as long as this stays the same. The operator
-    /// changes it together with everything else.
+    /// A running worker applies changed tier sizes only while this value stays the same. The
+    /// operator changes it whenever a change needs a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,
     /// Cache tiers; at least one.
@@ -34,12 +34,16 @@ pub struct WorkerConfig {
     /// Eviction policy.
     #[serde(default)]
     pub eviction: Eviction,
-    /// Eviction starts above this fraction of a tier's quota …
+    /// Eviction starts above this fraction of a tier's size.
     #[serde(default = "high")]
     pub high_watermark: f64,
-    /// … and ends below this one.
+    /// Eviction stops below this fraction of a tier's size.
     #[serde(default = "low")]
     pub low_watermark: f64,
+    /// Seconds for which another worker may be unreachable before this one persists its replicas of
+    /// that worker's dirty files, from 1 to 3600. It should exceed a restart. Absent: 20.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub takeover_seconds: Option<u64>,
     /// File with the key that encrypts the credentials of mounts, the same on all masters and workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal_key: Option<PathBuf>,
@@ -49,7 +53,7 @@ pub struct WorkerConfig {
     /// Serve on a network address without TLS. Every client that can connect has full access.
     #[serde(default, skip_serializing_if = "is_false")]
     pub insecure: bool,
-    /// Certificates for connections over the network. Absent: they are in clear text.
+    /// Certificates for connections over the network. Absent: clear text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
 }
@@ -58,7 +62,7 @@ pub struct WorkerConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TierSpec {
-    /// MEM, SSD or HDD.
+    /// Kind of storage.
     pub medium: Medium,
     /// A directory on that medium. On overlayfs, FUSE passthrough is not possible.
     pub dir: PathBuf,
@@ -67,8 +71,8 @@ pub struct TierSpec {
     /// Minimum free space of the file system, in percent. Changes apply without a restart.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub min_free_percent: u8,
-    /// Where `dir` must be in its file system, such as `/cache` for `/mnt/disk/cache`. Elsewhere, the
-    /// disk is not mounted, and the worker does not start. Absent: not checked.
+    /// Expected path of `dir` within its file system, such as `/cache` for `/mnt/disk/cache`. If it
+    /// differs, the disk is not mounted, and the worker does not start. Absent: not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_on_disk: Option<PathBuf>,
 }

@@ -30,6 +30,9 @@ pub fn check(config: &WorkerConfig) -> Result<(), ConfigError> {
             "no cache tier: give at least one, as in SSD=/var/cache/forebay:10GiB".into(),
         );
     }
+    if let Some(seconds @ (0 | 3601..)) = config.takeover_seconds {
+        return refuse(format!("takeover_seconds {seconds}: choose from 1 to 3600"));
+    }
     if config.memory < LEAST_MEMORY {
         return refuse(format!(
             "memory {}: give at least {LEAST_MEMORY}",
@@ -106,6 +109,7 @@ mod tests {
             socket: None,
             http: None,
             revision: None,
+            takeover_seconds: None,
             tiers: vec![TierSpec {
                 medium: Medium::Ssd,
                 dir: dir.join("not/there/yet"),
@@ -128,7 +132,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let good = config(dir.path(), 1 << 24);
         assert_eq!(check(&good).map_err(|e| e.0), Ok(()));
-        let cases: [(Change, &str); 9] = [
+        let cases: [(Change, &str); 10] = [
+            (|c| c.takeover_seconds = Some(0), "from 1 to 3600"),
             (
                 |c| c.listen = "0.0.0.0:7100".parse().unwrap(),
                 "give 'advertise'",

@@ -31,7 +31,11 @@ use forebay_types::Address;
 use forebay_ufs::UnderStores;
 use futures::{FutureExt as _, future::BoxFuture};
 use metrics::{Metrics, dirty::DirtyGauges};
-use pending::{holder::ReplicationService, recovery::Recovery, unsent::UnsentService};
+use pending::{
+    holder::ReplicationService,
+    recovery::{Recovery, TAKEOVER},
+    unsent::UnsentService,
+};
 use prometheus_client::registry::Registry;
 use registration::{
     Registration,
@@ -169,6 +173,9 @@ impl Worker {
             let recovery = Recovery {
                 engine: engine.clone(),
                 master,
+                takeover: config
+                    .takeover_seconds
+                    .map_or(TAKEOVER, Duration::from_secs),
             };
             recovery.start(shutdown);
             shutdown.spawn(engine.clone().abort_abandoned_uploads());

@@ -29,6 +29,7 @@ async fn worker(cluster: &Cluster, name: &str) -> (Worker, Shutdown) {
         socket: None,
         http: None,
         revision: None,
+        takeover_seconds: None,
         tiers: vec![tier],
         eviction: Eviction::default(),
         high_watermark: 0.95,

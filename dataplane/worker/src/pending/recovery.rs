@@ -17,8 +17,8 @@ use tokio::time::sleep;
 
 /// How often owners are checked.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long an origin may be unreachable before its replicas are stored. A restart takes less.
-const TAKEOVER: Duration = Duration::from_secs(20);
+/// The default of [`Recovery::takeover`]. A restart takes less.
+pub(crate) const TAKEOVER: Duration = Duration::from_secs(20);
 /// Orphans of a mount that are stored at the same time.
 const PARALLEL: usize = 8;
 /// How long an orphan waits after a failure.
@@ -34,12 +34,12 @@ enum Verdict {
     TakeOver,
 }
 
-/// `origin`: its response, or `None` after this much `silence`.
-fn judge(replica: &Entry, origin: Option<&CheckDirtyResponse>, silence: Duration) -> Verdict {
+/// `origin`: its response, or `None`. `is_overdue`: it has been silent for too long.
+fn judge(replica: &Entry, origin: Option<&CheckDirtyResponse>, is_overdue: bool) -> Verdict {
     match origin {
         Some(origin) if origin.kept.contains(&replica.row.id) => Verdict::Keep,
         Some(origin) if origin.incarnation == replica.row.incarnation => Verdict::Remove,
-        None if silence < TAKEOVER => Verdict::Keep,
+        None if !is_overdue => Verdict::Keep,
         // It may have lost the file.
         _ => Verdict::TakeOver,
     }
@@ -55,6 +55,8 @@ pub(super) fn follows(file: &Entry, earlier: &Entry) -> bool {
 pub(crate) struct Recovery {
     pub(crate) engine: Arc<Engine>,
     pub(crate) master: Master,
+    /// How long an origin may be unreachable before its replicas are stored.
+    pub(crate) takeover: Duration,
 }
 
 impl Recovery {
@@ -118,7 +120,11 @@ impl Recovery {
             if let Some(entry) = self.engine.pending.lock().current(&replica) {
                 entry.silent_since = response.is_none().then_some(since);
             }
-            match judge(&replica, response.as_ref(), since.elapsed()) {
+            match judge(
+                &replica,
+                response.as_ref(),
+                since.elapsed() >= self.takeover,
+            ) {
                 Verdict::Keep => {}
                 Verdict::TakeOver => orphans.push(replica),
                 Verdict::Remove => {
@@ -244,7 +250,7 @@ impl Recovery {
             sleep(RETRY).await;
             origin = check().await;
         }
-        if judge(orphan, origin.as_ref(), TAKEOVER) == Verdict::TakeOver {
+        if judge(orphan, origin.as_ref(), true) == Verdict::TakeOver {
             return false;
         }
         if let Some(entry) = self.engine.pending.lock().current(orphan) {
@@ -364,16 +370,16 @@ mod tests {
                 ..CheckDirtyResponse::default()
             })
         };
-        for (origin, silence, verdict) in [
-            (answer(0, &[0]), Duration::ZERO, Verdict::Keep),
-            (answer(1, &[0]), TAKEOVER, Verdict::Keep),
-            (answer(0, &[]), Duration::ZERO, Verdict::Remove),
-            (answer(1, &[]), Duration::ZERO, Verdict::TakeOver),
-            (None, TAKEOVER / 2, Verdict::Keep),
-            (None, TAKEOVER, Verdict::TakeOver),
+        for (origin, is_overdue, verdict) in [
+            (answer(0, &[0]), false, Verdict::Keep),
+            (answer(1, &[0]), true, Verdict::Keep),
+            (answer(0, &[]), false, Verdict::Remove),
+            (answer(1, &[]), false, Verdict::TakeOver),
+            (None, false, Verdict::Keep),
+            (None, true, Verdict::TakeOver),
         ] {
             assert_eq!(
-                judge(&entry("a", 1), origin.as_ref(), silence),
+                judge(&entry("a", 1), origin.as_ref(), is_overdue),
                 verdict,
                 "{origin:?}"
             );

@@ -222,6 +222,7 @@ fn config(dir: &Path, master: &Address) -> WorkerConfig {
         socket: None,
         http: None,
         revision: None,
+        takeover_seconds: None,
         tiers: vec![TierSpec {
             medium: Medium::Ssd,
             dir: dir.join("tier"),

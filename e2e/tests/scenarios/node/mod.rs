@@ -73,6 +73,11 @@ impl Node {
 
     /// The first worker is that of this node.
     fn in_cluster(masters: u8, workers: u8) -> Node {
+        Node::in_playground(masters, workers, &[])
+    }
+
+    /// The same with more arguments of the playground.
+    fn in_playground(masters: u8, workers: u8, more: &[&str]) -> Node {
         let world = World::new();
         let dir = world.dir.path();
         let key = dir.join("key");
@@ -89,7 +94,8 @@ impl Node {
                 &workers.to_string(),
                 "--mounts",
                 "0",
-            ]);
+            ])
+            .args(more);
         let playground = Playground::start(command).unwrap();
         let addresses = playground.role("master").filter_map(|m| m.address.clone());
         let addresses = addresses.collect::<Vec<_>>().join(",");

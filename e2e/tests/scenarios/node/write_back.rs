@@ -19,8 +19,15 @@ use walkdir::WalkDir;
 pub(super) const RECOVERY: Duration = Duration::from_mins(1);
 
 /// A node with a volume, in a cluster of two workers.
+/// For tests that wait until a holder takes over.
+const SOON: [&str; 2] = ["--takeover-seconds", "3"];
+
 pub(super) fn start() -> (Node, PathBuf) {
-    let node = Node::in_cluster(1, 2);
+    start_with(&[])
+}
+
+fn start_with(playground: &[&str]) -> (Node, PathBuf) {
+    let node = Node::in_playground(1, 2, playground);
     let at = writable_volume(&node, "back");
     node.await_workers();
     (node, at)
@@ -214,12 +221,10 @@ fn a_restarted_node_stores_its_files_and_leaves_damaged_ones_to_the_holder() {
 
 #[test]
 fn what_was_synced_survives_a_lost_node_and_a_power_cut_of_its_holder() {
-    let (mut node, at) = start();
+    let (mut node, at) = start_with(&SOON);
     let [image, after] = ["image", "after"].map(|name| node.world.dir.path().join(name));
     node.signal_worker(1, Signal::KILL);
-    let Some(disk) = Disk::new(&image, 5 << 30, node.cache(1, "")) else {
-        return;
-    };
+    let disk = Disk::new(&image, 5 << 30, node.cache(1, ""));
     let mut holder = node.restart_worker(1);
     node.await_workers();
     let refusal = node.refuse_uploads("");
@@ -238,7 +243,7 @@ fn what_was_synced_survives_a_lost_node_and_a_power_cut_of_its_holder() {
     node.lose();
     drop(disk);
 
-    let _disk = Disk::mount(&after, node.cache(1, "")).unwrap();
+    let _disk = Disk::mount(&after, node.cache(1, ""));
     let _holder = node.restart_worker(1);
     refusal.lift();
     node.await_object("file", &b"synced".repeat(100_000));
@@ -270,7 +275,7 @@ fn another_node_sees_a_file_when_the_store_has_it() {
 
 #[test]
 fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
-    let (node, at) = start();
+    let (node, at) = start_with(&SOON);
     let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
     program.run("write('latest', b'1'); log = open('log', 'wb', 0); log.write(b'one'); os.fsync(log.fileno())");
     program.run("latest = open('latest', 'wb', 0); latest.write(b'2'); log.write(b', two')");
@@ -288,7 +293,7 @@ fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
 
 #[test]
 fn a_holder_that_its_origin_has_overtaken_keeps_no_conflict_copy() {
-    let (node, at) = start();
+    let (node, at) = start_with(&SOON);
     let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
     program.run("write('latest', b'1')");
     node.signal_worker(0, Signal::STOP);

@@ -82,6 +82,7 @@ pub fn worker(names: &Names, group: &WorkerGroup, system: &str) -> ConfigFile {
         socket: Some(format!("{WORKER_RUN}/worker.sock").into()),
         http: Some(SocketAddr::from((Ipv4Addr::UNSPECIFIED, http))),
         revision: None,
+        takeover_seconds: None,
         tiers: tiers.collect(),
         eviction: match group.eviction {
             forebay_crds::Eviction::Lru => Eviction::Lru,
