@@ -11,27 +11,27 @@ use std::{
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CsiConfig {
-    /// Name of the node, as Kubernetes has it.
+    /// Name of the node: `spec.nodeName` of the pod.
     pub node_name: String,
     /// Unix socket where CSI is served.
     #[serde(default = "endpoint")]
     pub endpoint: PathBuf,
-    /// The same socket as the kubelet sees it, where that is another path.
+    /// Path of the same socket as the kubelet sees it. Absent: `endpoint`.
     #[serde(default)]
     pub kubelet_endpoint: Option<PathBuf>,
-    /// The directory where the kubelet looks for plugins.
+    /// Directory in which the kubelet looks for plugins.
     #[serde(default = "registration_dir")]
     pub registration_dir: PathBuf,
     /// Unix socket of the FUSE host.
     #[serde(default = "host_socket")]
     pub host_socket: PathBuf,
-    /// Holds a directory for every cluster that has a worker on this node, with the worker's socket.
+    /// Directory with `UID/worker.sock` for each cluster that has a worker on this node.
     #[serde(default = "sockets_dir")]
     pub sockets_dir: PathBuf,
-    /// What the kubelet has asked for is kept here; must outlive the container.
+    /// Directory for the records of volumes. It must outlive the container.
     #[serde(default = "state_dir")]
     pub state_dir: PathBuf,
-    /// Where `/metrics`, `/healthz`, `/readyz` are served; absent: nowhere.
+    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     #[serde(default)]
     pub http: Option<SocketAddr>,
 }

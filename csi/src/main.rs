@@ -16,11 +16,11 @@ use tokio::signal::unix::{SignalKind, signal};
 /// How long a thread that waits for a file system may hold up the end of the process.
 const END: Duration = Duration::from_secs(2);
 
-/// The CSI driver of a node
+/// Run the CSI driver of a Kubernetes node
 #[derive(Parser)]
 #[command(name = "forebay-csi", version)]
 struct Cli {
-    /// TOML file; environment variables FOREBAY_KEY override it
+    /// Configuration, a TOML file; environment variables FOREBAY_KEY override its keys
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

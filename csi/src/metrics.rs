@@ -34,7 +34,7 @@ impl Metrics {
         let metrics = Metrics::default();
         registry.register(
             "forebay_csi_operations",
-            "Operations on volumes that ended, by how; 'repair' and 'orphan' are the driver's own.",
+            "Finished volume operations, by gRPC code; the driver itself starts 'repair' and 'orphan'.",
             metrics.operations.clone(),
         );
         registry.register(
@@ -46,12 +46,12 @@ impl Metrics {
             ("staged", "Volumes staged on this node.", &metrics.staged),
             (
                 "published",
-                "Places where pods see a volume.",
+                "Mounts of volumes in pods on this node.",
                 &metrics.published,
             ),
             (
                 "fuse_host_up",
-                "Whether the FUSE host of this node answers.",
+                "1 if the FUSE host of this node responds.",
                 &metrics.host_up,
             ),
         ] {

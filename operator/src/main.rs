@@ -53,8 +53,8 @@ struct Flags {
     /// webhook]
     #[arg(long, env = "FOREBAY_OPERATOR_POD_IP")]
     pod_ip: Option<IpAddr>,
-    /// Namespace of the Lease and of the pods that erase cache directories [default: the namespace
-    /// of this pod]
+    /// Namespace of the Lease, the certificate authority, the webhook's Service and the pods that
+    /// erase cache directories [default: that of this pod or of the kubeconfig]
     #[arg(long, env = "FOREBAY_OPERATOR_NAMESPACE")]
     namespace: Option<String>,
     /// Unique name of this replica in the leader election, such as the name of its pod

@@ -9,7 +9,7 @@ use std::{net::SocketAddr, path::PathBuf};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FuseConfig {
-    /// An empty directory.
+    /// Empty directory to mount on.
     pub mount_point: PathBuf,
     /// The masters: one address, or several in a list.
     pub master: Addresses,
@@ -20,16 +20,16 @@ pub struct FuseConfig {
     /// Unix socket of the worker of this node. Absent: pages are streamed from other nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker_socket: Option<PathBuf>,
-    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: they are not.
+    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
-    /// Let other users read.
+    /// Allow other users to access the mount.
     #[serde(default)]
     pub allow_other: bool,
-    /// Let programs write to mounts with the option `write=through`. Needs a worker in the same process.
+    /// Allow programs to write to mounts that have the option `write`.
     #[serde(default)]
     pub writable: bool,
-    /// FUSE passthrough where the kernel supports it; off for comparison.
+    /// Use FUSE passthrough where the kernel supports it.
     #[serde(default = "yes")]
     pub passthrough: bool,
     /// In a virtual machine, keep idle cores from halting while many requests arrive. This halves their
@@ -39,7 +39,7 @@ pub struct FuseConfig {
     /// Memory for metadata cache, listings and read-ahead.
     #[serde(default = "memory")]
     pub memory: ByteSize,
-    /// Certificates for connections over the network. Absent: they are in clear text.
+    /// Certificates for connections over the network. Absent: clear text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
 }
@@ -48,19 +48,20 @@ pub struct FuseConfig {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// Unix socket on which it accepts requests.
+    /// Unix socket on which it accepts requests from the CSI driver.
     pub socket: PathBuf,
-    /// Unix socket of the keeper, with which mounts outlive this process. Absent: they end with it.
+    /// Unix socket of the keeper, which holds mounts while this process restarts. Absent: mounts end
+    /// with the process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<PathBuf>,
-    /// Unix socket of `forebay mounter`. With it, this process forbids itself to mount and to start programs.
-    /// Absent: it mounts by itself.
+    /// Unix socket of `forebay mounter`. With it, this process gives up the right to mount and to
+    /// start programs. Absent: it mounts volumes itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mounter: Option<PathBuf>,
-    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: they are not.
+    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
-    /// FUSE passthrough where the kernel supports it; off for comparison.
+    /// Use FUSE passthrough where the kernel supports it.
     #[serde(default = "yes")]
     pub passthrough: bool,
     /// As [`FuseConfig::keep_cores_awake`].
@@ -69,7 +70,7 @@ pub struct NodeConfig {
     /// Memory for metadata caches, listings and read-ahead of all volumes together.
     #[serde(default = "node_memory")]
     pub memory: ByteSize,
-    /// Certificates for connections over the network. Absent: they are in clear text.
+    /// Certificates for connections over the network. Absent: clear text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
 }

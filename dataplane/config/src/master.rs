@@ -13,17 +13,17 @@ pub struct MasterConfig {
     pub data_dir: PathBuf,
     /// Address on which gRPC is served.
     pub listen: Address,
-    /// Number of this master among `peers`; it never changes for a `data_dir`.
+    /// ID of this master among `peers`. It must not change for a `data_dir`.
     #[serde(default = "first", skip_serializing_if = "is_first")]
     pub id: u64,
     /// All masters of the cluster including this one: 1, 3 or 5, the same on each. Absent: this is
-    /// the only one.
+    /// the only master.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<Peer>,
-    /// Any masters of an existing group that this one joins, instead of `peers`.
+    /// Addresses of masters of an existing group that this master joins. Excludes `peers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub join: Vec<Address>,
-    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: they are not.
+    /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
     /// Mounts, the same on all masters. The leader unmounts those that were listed at an earlier start
@@ -39,7 +39,7 @@ pub struct MasterConfig {
     /// Serve on a network address without TLS. Every client that can connect has full access.
     #[serde(default, skip_serializing_if = "is_false")]
     pub insecure: bool,
-    /// Certificates for connections over the network. Absent: they are in clear text.
+    /// Certificates for connections over the network. Absent: clear text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
 }
@@ -48,7 +48,7 @@ pub struct MasterConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
-    /// Its number; not 0.
+    /// ID of the master, from 1.
     pub id: u64,
     /// Address on which it serves gRPC.
     pub address: Address,

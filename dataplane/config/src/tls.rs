@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub struct TlsConfig {
     /// Directory with `tls.crt`, `tls.key` and `ca.crt`, in PEM. They are read again when they change.
     pub dir: PathBuf,
-    /// Who issues and renews the certificate. Absent: somebody else writes the files.
+    /// The operator that issues and renews the certificate. Absent: you provide the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<IssuerConfig>,
 }
@@ -19,9 +19,9 @@ pub struct TlsConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IssuerConfig {
-    /// Where it serves.
+    /// Address on which the operator issues certificates.
     pub address: Address,
-    /// File with the certificate of its authority, in PEM.
+    /// File with the certificate of the operator's certificate authority, in PEM.
     pub authority: PathBuf,
     /// File with a token of the pod's ServiceAccount, for the audience `forebay`.
     pub token: PathBuf,

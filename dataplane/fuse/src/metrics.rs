@@ -113,7 +113,7 @@ impl Metrics {
         };
         registry.register_with_unit(
             "request",
-            "Requests of the kernel by operation, and how long they took",
+            "Duration of FUSE requests, by operation",
             Unit::Seconds,
             requests,
         );
@@ -125,7 +125,7 @@ impl Metrics {
         );
         registry.register_with_unit(
             "read",
-            "Bytes answered to reads; the kernel's own reads in passthrough are not in here",
+            "Bytes returned to read requests; reads in passthrough mode are not counted",
             Unit::Bytes,
             metrics.bytes_read.clone(),
         );

@@ -106,7 +106,7 @@ impl Metrics {
             "Names removed after they disappeared from under stores",
             self.entries_removed.clone(),
         );
-        let help = "Keys found that a file system cannot show";
+        let help = "Keys found that cannot be represented as files";
         r.register("problem_keys", help, self.problem_keys.clone());
         r.register("workers_live", "Live workers", self.workers_live.clone());
         let help = "Files opened in a mount, since the workers started; only on the leader";
@@ -114,7 +114,7 @@ impl Metrics {
         let help = "Opened files of a mount that were completely cached on the node of the reader";
         r.register("mount_hits", help, self.mount_hits.clone());
         r.register("raft_term", "Raft term", self.raft_term.clone());
-        let help = "Node id of the leader; 0: none is known";
+        let help = "Node ID of the leader, or 0 if none is known";
         r.register("raft_leader", help, self.raft_leader.clone());
         let help = "1 on the leader, 0 on the others";
         r.register("raft_is_leader", help, self.raft_is_leader.clone());

@@ -60,12 +60,12 @@ impl Transport {
         let Refused { calls, connections } = identity.refused.clone();
         registry.register(
             "forebay_refused_calls",
-            "Calls that their caller may not make.",
+            "Calls refused because the caller lacks permission.",
             calls,
         );
         registry.register(
             "forebay_refused_connections",
-            "Connections without a valid certificate.",
+            "Connections refused for lack of a valid certificate.",
             connections,
         );
     }

@@ -34,7 +34,7 @@ impl Node {
     }
 
     /// Starts handing the leadership to `to`, which takes it once it has the whole journal. Given
-    /// up after [`ELECTION_TICKS`]; meanwhile this node takes no proposals.
+    /// up after `ELECTION_TICKS`; meanwhile this node takes no proposals.
     pub(crate) fn transfer(&mut self, to: u64) -> Result<(), ChangeError> {
         let raft = &self.raw.raft;
         if raft.state != StateRole::Leader {

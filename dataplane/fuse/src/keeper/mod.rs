@@ -29,7 +29,7 @@ const MOST: usize = 4_096;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeeperConfig {
-    /// The Unix socket on which it listens.
+    /// Unix socket on which it accepts connections from the FUSE host.
     pub socket: PathBuf,
 }
 

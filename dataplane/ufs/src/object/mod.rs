@@ -1,4 +1,4 @@
-//! Object stores over HTTP: what S3, Google Cloud Storage and Azure have in common. A [`Protocol`]
+//! Object stores over HTTP: what S3, Google Cloud Storage and Azure have in common. A `Protocol`
 //! says how a service differs.
 
 pub(crate) mod bucket;
