@@ -30,6 +30,18 @@ pub async fn serve(
     let refuse = |error: io::Error| ConfigError(cannot_listen(listen, &error));
     let listener = TcpListener::bind(listen).await.map_err(refuse)?;
     let bound = listener.local_addr().map_err(refuse)?;
+    spawn(listener, registry, readiness, shutdown);
+    Ok(bound)
+}
+
+/// Not part of `serve`: the body of an async function is compiled in each crate that awaits it, and
+/// this one brings a whole HTTP server.
+fn spawn(
+    listener: TcpListener,
+    registry: Arc<Registry>,
+    readiness: Readiness,
+    shutdown: &Shutdown,
+) {
     let router = Router::new()
         .route("/metrics", get(async move || metrics(&registry)))
         .route("/healthz", get(async || "ok\n"))
@@ -48,7 +60,6 @@ pub async fn serve(
             () = too_late => {}
         }
     });
-    Ok(bound)
 }
 
 fn cannot_listen(listen: SocketAddr, error: &io::Error) -> String {
