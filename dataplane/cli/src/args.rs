@@ -1,6 +1,9 @@
 //! The command line.
 
-use crate::store_help;
+use crate::{
+    manual::{CompletionsArgs, ManArgs},
+    store_help,
+};
 use clap::{Args, Parser, Subcommand};
 use forebay_types::{Addresses, ByteSize};
 use std::{ffi::OsString, net::SocketAddr, path::PathBuf};
@@ -47,6 +50,11 @@ pub(crate) enum Command {
     Journal(JournalArgs),
     /// Benchmark a running cluster
     Bench(BenchArgs),
+    /// Print the completions of this command for a shell
+    Completions(CompletionsArgs),
+    /// Write the man pages of this command into a directory
+    #[command(hide = true)]
+    Man(ManArgs),
     /// Run a master
     Master(DaemonArgs),
     /// Run a worker
@@ -257,6 +265,9 @@ pub(crate) struct PlaygroundArgs {
     /// Cache size of each worker
     #[arg(long, default_value = "4GiB", value_name = "SIZE")]
     pub(crate) tier_size: ByteSize,
+    /// Seconds for which a worker may be unreachable before others persist its dirty files [default: 20]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub(crate) takeover_seconds: Option<u64>,
     #[command(flatten)]
     pub(crate) uris: MountArgs,
 }

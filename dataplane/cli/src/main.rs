@@ -17,6 +17,7 @@ mod erase;
 mod failure;
 mod fs;
 mod local;
+mod manual;
 mod mount_arg;
 mod output;
 mod playground;
@@ -115,6 +116,8 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Erase(args) => erase::run(args).await,
             Command::Quorum(args) => quorum::run(&dialer()?, &args).await,
             Command::Bench(args) => bench::run(&dialer()?, args).await,
+            Command::Completions(args) => manual::completions(&args),
+            Command::Man(args) => manual::man(&args),
         }
     });
     // RocksDB must be closed before the process exits. The timeout covers threads that are stuck in

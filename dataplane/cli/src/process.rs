@@ -23,10 +23,14 @@ pub(crate) fn init() -> Registry {
     Registry::default()
 }
 
-/// Prints `ready ENDPOINT` on a line of its own, which scripts and the playground wait for.
+/// Prints `ready ENDPOINT` on a line of its own, which scripts and the playground wait for, and
+/// notifies systemd if that started this process.
 pub(crate) fn print_ready(endpoint: &str) {
     use std::io::Write;
     let mut out = std::io::stdout().lock();
     // If the reader is gone, the daemon keeps running.
     let _ = writeln!(out, "ready {endpoint}").and_then(|()| out.flush());
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!(%error, "cannot notify systemd; it will report that the start timed out");
+    }
 }

@@ -78,7 +78,12 @@ pub struct Forebay {
 impl Forebay {
     /// `forebay SUBCOMMAND`, without any credentials of the caller's environment.
     pub fn new(subcommand: &str) -> anyhow::Result<Forebay> {
-        let mut command = Command::new(forebay()?);
+        Ok(Forebay::at(&forebay()?, subcommand))
+    }
+
+    /// The same with another program than the built one.
+    pub fn at(program: &Path, subcommand: &str) -> Forebay {
+        let mut command = Command::new(program);
         command.arg(subcommand);
         for (name, _) in env::vars_os() {
             if name.to_str().is_some_and(|name| name.starts_with("AWS_")) {
@@ -89,7 +94,7 @@ impl Forebay {
         command
             .env("AWS_EC2_METADATA_DISABLED", "true")
             .process_group(0);
-        Ok(Forebay { command })
+        Forebay { command }
     }
 
     /// Adds an argument.
@@ -336,7 +341,12 @@ impl Local {
         mount_point: &Path,
         uris: impl IntoIterator<Item = A>,
     ) -> anyhow::Result<Local> {
-        let process = command.arg(mount_point).args(uris).spawn()?;
+        Local::configured(command.arg(mount_point).args(uris), mount_point)
+    }
+
+    /// The same with a command that already says what it mounts at `mount_point`.
+    pub fn configured(command: Forebay, mount_point: &Path) -> anyhow::Result<Local> {
+        let process = command.spawn()?;
         let mut local = Local {
             process,
             mount_point: mount_point.to_owned(),

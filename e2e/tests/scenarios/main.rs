@@ -14,6 +14,7 @@ mod editing;
 mod first_touch;
 mod fsx;
 mod full_disk;
+mod installed;
 mod killed;
 mod links;
 mod locks;
