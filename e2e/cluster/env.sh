@@ -13,6 +13,11 @@ PROXYMODE=${PROXYMODE:-iptables}
 ETCD=${ETCD:-etcd}                         # Debian's 3.4 works; or a newer binary
 ETCDPORT=${ETCDPORT:-12379}
 APIPORT=${APIPORT:-6443}
+case ${KUBERNETES:-newest} in              # which of the two versions of build.sh runs
+  newest) KUBE=$BIN KUBE_FEATURES="--feature-gates=MutatingAdmissionPolicy=true --runtime-config=admissionregistration.k8s.io/v1beta1=true" ;;
+  oldest) KUBE=$BIN/oldest/bin KUBE_FEATURES= ;;
+  *) echo "KUBERNETES is '$KUBERNETES': use newest or oldest" >&2; exit 2 ;;
+esac
 export PATH=$BIN:$PATH
 CERTS=$DIR/pki
 export KUBECONFIG=$DIR/admin.kubeconfig

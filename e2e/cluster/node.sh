@@ -35,10 +35,10 @@ until ctr version >/dev/null 2>&1; do sleep 0.05; done
 for t in $DIR/img/*.tar; do
   ctr -n k8s.io images import --all-platforms $t >>$L/import.log 2>&1 || ctr -n k8s.io images import $t >>$L/import.log 2>&1
 done
-$BIN/kubelet --config $DIR/conf/kubelet.yaml --kubeconfig $CERTS/$name.kubeconfig --node-ip $NET.1$i \
+$KUBE/kubelet --config $DIR/conf/kubelet.yaml --kubeconfig $CERTS/$name.kubeconfig --node-ip $NET.1$i \
   ${KUBELET_ARGS:-} -v=${V:-1} >$L/kubelet.log 2>&1 &
 echo $! > /run/kubelet.pid0
-$BIN/kube-proxy --config $DIR/conf/proxy.yaml --hostname-override $name -v=1 >$L/proxy.log 2>&1 &
+$KUBE/kube-proxy --config $DIR/conf/proxy.yaml --hostname-override $name -v=1 >$L/proxy.log 2>&1 &
 echo $! > /run/proxy.pid0
 trap 'exit 0' TERM
 while :; do wait -n || true; sleep 0.2; done   # reap; the node lives until it is killed

@@ -2,7 +2,7 @@
 
 mod scenarios;
 
-use clap::Parser;
+use clap::{Parser, builder::PossibleValuesParser};
 use comfy_table::{Table, presets};
 use forebay_testkit::{
     interrupt::clean_up_on_signals,
@@ -29,14 +29,25 @@ struct Args {
     #[arg(long)]
     existing: bool,
     /// Only these scenarios
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(SCENARIOS.iter().map(|scenario| scenario.name)))]
     only: Vec<String>,
+    /// Only every Nth scenario, starting with the Kth
+    #[arg(long, value_name = "K/N", value_parser = parse_part, conflicts_with_all = ["only", "upgrade_from"])]
+    part: Option<(usize, usize)>,
     /// Test only the upgrade from a version without certificates, which `scripts/build-revision` has put into DIR
     #[arg(long, value_name = "DIR", conflicts_with_all = ["existing", "only"])]
     upgrade_from: Option<PathBuf>,
     /// Where the cluster lies [default: ~/.cache/forebay/cluster]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+}
+
+fn parse_part(text: &str) -> Result<(usize, usize), &'static str> {
+    let numbers = text.split_once('/');
+    numbers
+        .and_then(|(part, parts)| Some((part.parse().ok()?, parts.parse().ok()?)))
+        .filter(|(part, parts)| (1..=*parts).contains(part))
+        .ok_or("use two numbers such as 2/6, the first from 1 to the second")
 }
 
 fn main() -> ExitCode {
@@ -79,8 +90,11 @@ fn run() -> anyhow::Result<()> {
     );
 
     let wanted = |name: &str| args.only.is_empty() || args.only.iter().any(|only| only == name);
+    let (part, parts) = args.part.unwrap_or((1, 1));
     let (together, alone): (Vec<_>, Vec<_>) = scenarios
         .iter()
+        .skip(part - 1)
+        .step_by(parts)
         .filter(|scenario| wanted(scenario.name))
         .partition(|scenario| scenario.shares);
     let runs = Runs::new(&trial);

@@ -15,7 +15,7 @@ const CONTROLLERS: &str = "garbage-collector-controller,persistentvolume-binder-
 
 /// An API server with our definitions and roles.
 pub(crate) struct ApiServer {
-    _processes: Vec<Process>,
+    processes: Vec<Process>,
     pub(crate) dir: TempDir,
     url: String,
 }
@@ -40,11 +40,34 @@ impl ApiServer {
         .await
     }
 
+    /// The oldest supported version, with nothing installed and no controllers.
+    pub(crate) async fn oldest() -> ApiServer {
+        ApiServer::empty("oldest/bin/kube-apiserver", &[]).await
+    }
+
     async fn start_with(flags: &[&str]) -> ApiServer {
+        let mut server = ApiServer::empty("kube-apiserver", flags).await;
+        // Before the controllers begin: the garbage collector learns of new kinds only every half a minute.
+        server.kubectl(&["apply", "--server-side", "-k", "../manifests/default"]);
+        server.processes.push(Process::start(
+            server.dir.path(),
+            "kube-controller-manager",
+            Command::new(kubernetes("kube-controller-manager"))
+                .arg("--kubeconfig")
+                .arg(server.dir.path().join("kubeconfig"))
+                .args(["--leader-elect=false", "--controllers", CONTROLLERS])
+                .args(["--bind-address", "127.0.0.1"])
+                .args(["--secure-port", &port().to_string()])
+                .args(["--kube-api-qps", "300", "--kube-api-burst", "600"]),
+        ));
+        server
+    }
+
+    async fn empty(program: &str, flags: &[&str]) -> ApiServer {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| -> PathBuf { dir.path().join(name) };
-        let [etcd, peer, secure, kcm] = [port(), port(), port(), port()];
+        let [etcd, peer, secure] = [port(), port(), port()];
         let etcd = format!("http://127.0.0.1:{etcd}");
         let peer = format!("http://127.0.0.1:{peer}");
         let mut processes = vec![Process::start(
@@ -83,7 +106,7 @@ impl ApiServer {
         processes.push(Process::start(
             dir.path(),
             "kube-apiserver",
-            Command::new(kubernetes("kube-apiserver"))
+            Command::new(kubernetes(program))
                 .args([
                     "--etcd-servers",
                     &etcd,
@@ -109,7 +132,7 @@ impl ApiServer {
                 .args(flags),
         ));
         let server = ApiServer {
-            _processes: Vec::new(),
+            processes,
             dir,
             url,
         };
@@ -117,27 +140,7 @@ impl ApiServer {
         let kubeconfig = server.kubeconfig("admin");
         let path = server.dir.path().join("kubeconfig");
         std::fs::write(&path, kubeconfig).unwrap();
-        // Before the controllers begin: the garbage collector learns of new kinds only every half a minute.
-        server.kubectl(&["apply", "--server-side", "-k", "../manifests/default"]);
-        processes.push(Process::start(
-            server.dir.path(),
-            "kube-controller-manager",
-            Command::new(kubernetes("kube-controller-manager"))
-                .arg("--kubeconfig")
-                .arg(&path)
-                .args(["--leader-elect=false", "--controllers", CONTROLLERS])
-                .args([
-                    "--bind-address",
-                    "127.0.0.1",
-                    "--secure-port",
-                    &kcm.to_string(),
-                ])
-                .args(["--kube-api-qps", "300", "--kube-api-burst", "600"]),
-        ));
-        ApiServer {
-            _processes: processes,
-            ..server
-        }
+        server
     }
 
     /// kubectl, as an administrator.

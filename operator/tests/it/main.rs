@@ -11,6 +11,7 @@
 mod api_server;
 mod locality;
 mod master;
+mod oldest;
 mod process;
 mod s3;
 mod story;

@@ -1,0 +1,84 @@
+//! The oldest supported API server accepts the manifests, the chart and all examples.
+
+use crate::{api_server::ApiServer, process::run};
+use serde_json::Value;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// Where the examples and overlays put their objects.
+const NAMESPACES: [&str; 3] = ["default", "team-a", "forebay-demo"];
+
+/// What users apply below `folder`: folders with a kustomization (`-k`), and other YAML files (`-f`).
+fn applicable(folder: &Path) -> Vec<(&'static str, PathBuf)> {
+    if folder.join("kustomization.yaml").exists() {
+        return vec![("-k", folder.to_owned())];
+    }
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(applicable(&path));
+        } else if path.extension().is_some_and(|suffix| suffix == "yaml") {
+            found.push(("-f", path));
+        }
+    }
+    found
+}
+
+/// Each is a dry run, which validates and admits as usual, because examples share names.
+fn assert_accepts_all_below(server: &ApiServer, folder: &str) {
+    server.kubectl(&["wait", "--for=condition=Established", "crd", "--all"]);
+    for name in NAMESPACES {
+        // No controller creates the account that pods need.
+        server.apply(&format!(
+            "apiVersion: v1\nkind: Namespace\nmetadata: {{name: {name}}}\n---\n\
+             apiVersion: v1\nkind: ServiceAccount\nmetadata: {{name: default, namespace: {name}}}\n"
+        ));
+    }
+    let all = applicable(Path::new(folder));
+    assert!(!all.is_empty(), "nothing below {folder}");
+    for (flag, path) in all {
+        let path = path.to_str().unwrap();
+        server.kubectl(&["apply", "--server-side", "--dry-run=server", flag, path]);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs the oldest kube-apiserver: make story"]
+async fn manifests_and_examples_are_accepted() {
+    let server = ApiServer::oldest().await;
+    server.kubectl(&["apply", "--server-side", "-k", "../manifests/default"]);
+    assert_accepts_all_below(&server, "../manifests/overlays");
+    assert_accepts_all_below(&server, "../examples");
+}
+
+#[tokio::test]
+#[ignore = "needs the oldest kube-apiserver and helm: make story"]
+async fn the_chart_installs_on_the_version_that_it_and_the_manual_name() {
+    let server = ApiServer::oldest().await;
+    let version = server.kubectl(&["get", "--raw", "/version"]);
+    let version: Value = serde_json::from_str(&version).unwrap();
+    let minor = version["minor"].as_str().unwrap().trim_end_matches('+');
+    for (file, claim) in [
+        (
+            "../docs/install.md",
+            format!("Kubernetes 1.{minor} or newer"),
+        ),
+        (
+            "../manifests/chart/Chart.yaml",
+            format!("kubeVersion: \">=1.{minor}.0-0\""),
+        ),
+    ] {
+        let text = fs::read_to_string(file).unwrap();
+        assert!(text.contains(&claim), "{file} does not say: {claim}");
+    }
+    run(Command::new("helm")
+        .args(["install", "forebay", "../manifests/chart"])
+        .args(["--namespace", "forebay-system", "--create-namespace"])
+        .args(["--set", "image=forebay:dev,operator.replicas=2"])
+        .env("KUBECONFIG", server.dir.path().join("kubeconfig")));
+    assert_accepts_all_below(&server, "../examples");
+}
