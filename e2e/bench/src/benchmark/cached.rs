@@ -2,6 +2,7 @@
 
 use super::{
     Group, Row, Scale, op,
+    rclone::Rclone,
     stage::{BUCKET, Stage, room},
     table::Unit,
 };
@@ -17,8 +18,14 @@ use std::{
     time::Duration,
 };
 
-pub(super) fn run(groups: &[Group], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
-    let mut stage = Stage::new(room(scale, 2, 2))?;
+pub(super) fn run(
+    groups: &[Group],
+    scale: &Scale,
+    rclone: Option<&Path>,
+    say: &dyn Fn(&str),
+) -> anyhow::Result<Vec<Row>> {
+    let copies = 2 + u64::from(rclone.is_some());
+    let mut stage = Stage::new(room(scale, copies, copies))?;
     say("making the files and their copies in the bucket");
     stage.server.fill(BUCKET, "large/", 1, 0, scale.large)?;
     stage
@@ -32,8 +39,14 @@ pub(super) fn run(groups: &[Group], scale: &Scale, say: &dyn Fn(&str)) -> anyhow
     stage.load(Path::new("large"))?;
     stage.load(Path::new("small"))?;
     let mount = stage.mount_point();
-    let sides = [native.as_path(), mount.as_path()];
-    same_bytes(&sides.map(|side| side.join("large/00000000")))?;
+    let rclone = rclone
+        .map(|program| Rclone::mount(program, &stage))
+        .transpose()?;
+    let mut sides = vec![native.as_path(), mount.as_path()];
+    sides.extend(rclone.as_ref().map(|rclone| rclone.mount_point.as_path()));
+    for mount in &sides[1..] {
+        same_bytes(&[sides[0], mount].map(|side| side.join("large/00000000")))?;
+    }
 
     let mut rows = Vec::new();
     for group in groups {
@@ -46,6 +59,7 @@ pub(super) fn run(groups: &[Group], scale: &Scale, say: &dyn Fn(&str)) -> anyhow
             _ => Vec::new(),
         });
     }
+    drop(rclone);
     stage.finish()?;
     Ok(rows)
 }
@@ -88,17 +102,17 @@ struct ColdAndWarm {
 }
 
 impl ColdAndWarm {
-    /// Runs `measure` on both sides in turn; it gets the shortest time to go on for.
+    /// Runs `measure` on all sides in turn; it gets the shortest time to go on for.
     fn run(
         mut self,
-        sides: &[&Path; 2],
+        sides: &[&Path],
         scale: &Scale,
         mut measure: impl FnMut(&Path, Duration) -> anyhow::Result<f64>,
     ) -> anyhow::Result<Vec<Row>> {
         let drops = can_drop_caches();
         for _ in 0..scale.rounds {
-            let mut cold = [0.0; 2];
-            let mut warm = [0.0; 2];
+            let mut cold = vec![0.0; sides.len()];
+            let mut warm = vec![0.0; sides.len()];
             for (side, path) in sides.iter().enumerate() {
                 if drops {
                     drop_caches()?;
@@ -107,15 +121,15 @@ impl ColdAndWarm {
                 warm[side] = measure(path, scale.warm)?;
             }
             if drops {
-                self.cold.round(cold[0], cold[1]);
+                self.cold.round_of(&cold);
             }
-            self.warm.round(warm[0], warm[1]);
+            self.warm.round_of(&warm);
         }
         Ok(vec![self.cold, self.warm])
     }
 }
 
-fn sequential(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn sequential(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("sequential reads");
     ColdAndWarm {
         cold: Row::ratio(
@@ -133,7 +147,7 @@ fn sequential(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::
     })
 }
 
-fn random(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn random(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("random direct reads");
     let mut rows = [
         Row::ratio("rand-1", "4 KiB random direct, 1 job", Unit::PerS, 0.90)
@@ -143,17 +157,17 @@ fn random(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Resu
     ];
     for _ in 0..scale.rounds {
         for (row, jobs) in rows.iter_mut().zip([1, 4]) {
-            let mut rates = [0.0; 2];
+            let mut rates = vec![0.0; sides.len()];
             for (rate, side) in rates.iter_mut().zip(sides) {
                 *rate = op::random_direct(&side.join("large/00000000"), jobs, scale.random)?;
             }
-            row.round(rates[0], rates[1]);
+            row.round_of(&rates);
         }
     }
     Ok(rows.into())
 }
 
-fn small(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn small(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("small files");
     ColdAndWarm {
         cold: Row::ratio(
@@ -177,7 +191,7 @@ fn small(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Resul
     })
 }
 
-fn stat(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn stat(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("stat by path");
     ColdAndWarm {
         cold: Row::ratio(
@@ -195,7 +209,7 @@ fn stat(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result
     })
 }
 
-fn list(sides: &[&Path; 2], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn list(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("listing names");
     ColdAndWarm {
         cold: Row::ratio(

@@ -11,6 +11,7 @@ mod first_touch;
 mod masters;
 mod memory;
 mod op;
+mod rclone;
 mod rename;
 mod scale;
 mod stage;
@@ -23,13 +24,19 @@ pub use table::{Outcome, Row};
 
 use std::path::Path;
 
-/// Runs the groups and returns their rows; `say` is told what is going on.
-pub fn run(groups: &[Group], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+/// Runs the groups and returns their rows; `say` is told what is going on. With the program `rclone`,
+/// the rows that read cached data measure its mount, too.
+pub fn run(
+    groups: &[Group],
+    scale: &Scale,
+    rclone: Option<&Path>,
+    say: &dyn Fn(&str),
+) -> anyhow::Result<Vec<Row>> {
     let mut rows = Vec::new();
     let chosen = |group: Group| groups.is_empty() || groups.contains(&group);
     let cached: Vec<Group> = Group::CACHED.into_iter().filter(|g| chosen(*g)).collect();
     if !cached.is_empty() {
-        rows.extend(cached::run(&cached, scale, say)?);
+        rows.extend(cached::run(&cached, scale, rclone, say)?);
     }
     if chosen(Group::FirstRead) || chosen(Group::Amplification) {
         rows.extend(cold::reads(

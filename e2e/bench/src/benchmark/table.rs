@@ -110,6 +110,8 @@ struct Round {
     /// Absent where there is nothing to compare with.
     native: Option<f64>,
     ours: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rclone: Option<f64>,
 }
 
 impl Row {
@@ -152,6 +154,7 @@ impl Row {
             rounds: vec![Round {
                 native: None,
                 ours: figure,
+                rclone: None,
             }],
         }
     }
@@ -170,10 +173,25 @@ impl Row {
 
     /// Adds one round of both sides.
     pub(super) fn round(&mut self, native: f64, ours: f64) {
+        self.round_of(&[native, ours]);
+    }
+
+    /// Adds one round of the native directory, Forebay and, if it was measured, rclone.
+    pub(super) fn round_of(&mut self, sides: &[f64]) {
         self.rounds.push(Round {
-            native: Some(native),
-            ours,
+            native: Some(sides[0]),
+            ours: sides[1],
+            rclone: sides.get(2).copied(),
         });
+    }
+
+    /// The median of the rounds' ratios, rclone over native.
+    fn rclone_ratio(&self) -> Option<f64> {
+        median(
+            self.rounds
+                .iter()
+                .filter_map(|round| Some(round.rclone? / round.native?)),
+        )
     }
 
     fn native(&self) -> Option<f64> {
@@ -225,13 +243,11 @@ pub(super) fn print(rows: &[Row]) {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header([
-        "ROW", "WHAT", "NATIVE", "FOREBAY", "RATIO", "TARGET", "", "OTHERS",
+        "ROW", "WHAT", "NATIVE", "FOREBAY", "RATIO", "TARGET", "", "OTHERS", "RCLONE",
     ]);
     for row in rows {
         let show = |figure: Option<f64>| figure.map_or("–".to_owned(), |f| row.unit.show(f));
-        let ratio = row
-            .measured()
-            .map_or(String::new(), |ratio| format!("{ratio:.2}"));
+        let ratio = |ratio: Option<f64>| ratio.map_or(String::new(), |ratio| format!("{ratio:.2}"));
         let target = match row.target {
             Target::Ratio(least) => format!("≥ {least:.2}"),
             Target::AtMost(most) => format!("≤ {}", row.unit.show(most)),
@@ -249,13 +265,14 @@ pub(super) fn print(rows: &[Row]) {
             &row.what,
             &show(row.native()),
             &show(row.ours()),
-            &ratio,
+            &ratio(row.measured()),
             &target,
             outcome,
             row.peers,
+            &ratio(row.rclone_ratio()),
         ]);
     }
-    for column in [2, 3, 4, 5] {
+    for column in [2, 3, 4, 5, 8] {
         if let Some(column) = table.column_mut(column) {
             column.set_cell_alignment(CellAlignment::Right);
         }
@@ -281,6 +298,8 @@ struct Entry<'a> {
     native: Option<f64>,
     ours: Option<f64>,
     ratio: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rclone_ratio: Option<f64>,
     outcome: Outcome,
 }
 
@@ -294,6 +313,7 @@ pub(super) fn write_json(rows: &[Row], scale: &Scale, path: &Path) -> anyhow::Re
                 native: row.native(),
                 ours: row.ours(),
                 ratio: row.measured(),
+                rclone_ratio: row.rclone_ratio(),
                 outcome: row.outcome(),
             })
             .collect(),

@@ -30,6 +30,9 @@ struct Args {
     /// Where the figures go [default: bench.json in the target directory]
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Also measure cached reads through a mount by this rclone
+    #[arg(long, value_name = "PROGRAM")]
+    rclone: Option<PathBuf>,
     /// Exit with status 1 if a target is missed
     #[arg(long)]
     strict: bool,
@@ -74,7 +77,7 @@ fn run() -> anyhow::Result<ExitCode> {
     }
     let begun = Instant::now();
     let say = |what: &str| eprintln!("{:>5.0} s  {what}", begun.elapsed().as_secs_f64());
-    let rows = benchmark::run(&args.only, &scale, &say)?;
+    let rows = benchmark::run(&args.only, &scale, args.rclone.as_deref(), &say)?;
     eprintln!();
     benchmark::publish(&rows, &scale, &json)?;
     eprintln!("\nwritten to {}", json.display());

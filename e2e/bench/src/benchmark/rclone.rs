@@ -1,0 +1,92 @@
+//! A mount of the benchmark's bucket by rclone, the peer of the rows that read cached data.
+
+use super::stage::{BUCKET, Stage};
+use anyhow::{Context, ensure};
+use forebay_testkit::{interrupt::Entered, process::detach};
+use std::{
+    fs::File,
+    io,
+    os::unix::net::UnixDatagram,
+    path::{Path, PathBuf},
+    process::{Child, Command},
+    time::Duration,
+};
+use walkdir::WalkDir;
+
+/// Caches files on the disk, and names and attributes for longer than the benchmark runs.
+const SETTINGS: [&str; 9] = [
+    "--vfs-cache-mode=full",
+    "--vfs-cache-max-age=24h",
+    "--dir-cache-time=1h",
+    "--attr-timeout=1h",
+    "--use-server-modtime",
+    "--read-only",
+    "--s3-provider=Other",
+    "--s3-env-auth",
+    "--config=/dev/null",
+];
+
+/// Unmounted and stopped when this is dropped.
+pub(super) struct Rclone {
+    pub(super) mount_point: PathBuf,
+    process: Child,
+    _entered: [Entered; 2],
+}
+
+impl Rclone {
+    /// Mounts the bucket with `program`, and reads all of it into the cache.
+    pub(super) fn mount(program: &Path, stage: &Stage) -> anyhow::Result<Rclone> {
+        let mount_point = stage.scratch.make("rclone")?;
+        // It reports that it is ready as it would to systemd.
+        let sockets = tempfile::tempdir()?;
+        let socket = sockets.path().join("ready");
+        let ready = UnixDatagram::bind(&socket)?;
+        ready.set_read_timeout(Some(Duration::from_secs(30)))?;
+        let server = &stage.server;
+        let process = Command::new(program)
+            .args(["mount", &format!(":s3:{BUCKET}")])
+            .arg(&mount_point)
+            .args(SETTINGS)
+            .args(["--s3-endpoint", &server.endpoint, "--cache-dir"])
+            .arg(stage.scratch.make("rclone-cache")?)
+            .env("AWS_ACCESS_KEY_ID", &server.credentials.access_key)
+            .env("AWS_SECRET_ACCESS_KEY", &server.credentials.secret_key)
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .env("NOTIFY_SOCKET", &socket)
+            .spawn()
+            .with_context(|| format!("cannot start {}", program.display()))?;
+        let rclone = Rclone {
+            _entered: [Entered::process(process.id()), Entered::mount(&mount_point)],
+            mount_point,
+            process,
+        };
+        ready
+            .recv(&mut [0; 64])
+            .context("rclone has not mounted the bucket within 30 s")?;
+        rclone.load()?;
+        Ok(rclone)
+    }
+
+    fn load(&self) -> anyhow::Result<()> {
+        for entry in WalkDir::new(&self.mount_point) {
+            let entry = entry?;
+            if entry.file_type().is_file() {
+                let read = io::copy(&mut File::open(entry.path())?, &mut io::sink())?;
+                ensure!(
+                    read == entry.metadata()?.len(),
+                    "{} is short",
+                    entry.path().display()
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Rclone {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+        detach(&self.mount_point);
+    }
+}
