@@ -1,0 +1,51 @@
+# Measurements, always with the optimized programs (docs/benchmark.md). Part of the Makefile.
+
+.PHONY: bench-build bench bench-quick rclone compare-masters scale chaos fleet operator-scale
+
+bench-build: deps
+	$(CARGO) build $(PROFILE) --workspace --bins
+
+# Against a native directory on the same disk; DIR must be on it (default: beside the target directory).
+# Cached reads are compared with rclone, if it or micromamba is installed. Arguments: make bench BENCH="--only small".
+RCLONE = $$(command -v rclone | sed 's/^/--rclone=/')
+bench: bench-build rclone
+	$(BIN)/forebay-bench $(RCLONE) $(BENCH)
+
+bench-quick: bench-build rclone
+	$(BIN)/forebay-bench $(RCLONE) --quick
+
+rclone:
+	@if command -v micromamba >/dev/null; then scripts/install-tool rclone 1.73.3 $(TOOLS); \
+	else command -v rclone >/dev/null || echo "not measured: rclone (install it, or micromamba)"; fi
+
+# Metadata operations of this build against another one: make compare-masters OTHER=/path/to/forebay. Needs Python.
+compare-masters: build
+	scripts/compare-masters $(OTHER) $(BIN)/forebay
+
+# The metadata of very many files: make scale FILES=100000000 (a quarter to half an hour; wants 25 GB free, ends with 5).
+FILES ?= 1000000
+scale: bench-build
+	$(BIN)/forebay-scale --files $(FILES)
+
+# Three masters as processes, killed and stopped under clients: make chaos ROUNDS=10.
+ROUNDS ?= 100
+chaos: bench-build
+	$(BIN)/forebay-chaos --rounds $(ROUNDS)
+
+# Simulated workers and clients against real masters: make fleet WORKERS=5000 CLIENTS=5000 (wants 12 GB of memory and
+# 16,000 open files).
+WORKERS ?= 500
+CLIENTS ?= 500
+MASTERS ?= 1
+fleet: bench-build
+	$(BIN)/forebay-fleet --workers $(WORKERS) --clients $(CLIENTS) --masters $(MASTERS)
+
+# The operator under very many nodes, all but one fake (kwok), and very many Datasets, on a throw-away cluster as of make e2e:
+# make operator-scale NODES=1000 DATASETS=2000 (a quarter of an hour), or NODES=20 DATASETS=50 REST=30 for a try.
+operator-scale: NODES = 1000
+DATASETS ?= 2000
+REST ?= 300
+operator-scale: bench-build
+	scripts/install-kubernetes
+	scripts/install-kwok $(CACHE)/kubernetes
+	$(BIN)/forebay-operator-scale --nodes $(NODES) --datasets $(DATASETS) --rest $(REST)

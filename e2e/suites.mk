@@ -1,0 +1,138 @@
+# The suites that `make test` leaves out, because they take long or need other servers. Part of the Makefile.
+
+.PHONY: test-all sample story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
+	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate
+
+IGNORED = $(NEXTEST) --workspace --run-ignored only
+SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
+
+# Steps of about equal length. `test-all` runs all groups, and `sample` one.
+GROUPS := 1 2 3 4 5 6
+GROUP_1 := 'soak SECONDS=120' field
+GROUP_2 := 'fsx OPS=1000000' pjdfstest
+GROUP_3 := programs csi-sanity operator-tests
+GROUP_4 := test-stores
+GROUP_5 := outages
+GROUP_6 := 'sbom reproducible' test-package
+
+test-all:
+	@MAKE="$(MAKE)" scripts/steps $(TEST_STEPS) manifests story $(foreach n,$(GROUPS),$(GROUP_$(n))) scenarios test-cargo-install
+
+# What CI adds to `make test story`: a group and a part of the scenarios, chosen by the commit, or by SAMPLE=1 to 6.
+SAMPLE ?= $(shell echo $$(( 0x$$(git rev-parse --short=7 HEAD) % $(words $(GROUPS)) + 1 )))
+sample:
+	$(if $(GROUP_$(SAMPLE)),,$(error SAMPLE is '$(SAMPLE)': use one of $(GROUPS)))
+	@MAKE="$(MAKE)" scripts/steps $(GROUP_$(SAMPLE)) 'scenarios E2E=--part=$(SAMPLE)/$(words $(GROUPS))'
+
+## On Kubernetes. These need root, Go, micromamba and kubectl.
+
+kubernetes:
+	scripts/install-kubernetes
+	scripts/install-helm $(TOOLS)
+
+# The oldest supported Kubernetes accepts manifests, chart and examples, and runs the story of the README.
+story: test-build kubernetes
+	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it oldest::
+	KUBERNETES=oldest $(SCENARIOS) --only story --only examples
+
+# The operator against a real API server without nodes.
+operator-tests: test-build kubernetes
+	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it --test-threads=1 story:: locality::
+
+# All parts on a real Kubernetes cluster of this machine: make scenarios NODES=3 E2E=--only=faults KUBERNETES=oldest.
+# On the cluster of KUBECONFIG: E2E=--existing.
+NODES ?= 2
+E2E ?=
+scenarios: test-build kubernetes
+	$(SCENARIOS) $(E2E)
+
+e2e: manifests operator-tests scenarios
+
+# The upgrade from the last commit without certificates, on such a cluster. The first run builds that commit.
+e2e-upgrade: test-build kubernetes
+	scripts/build-revision 22311e7 $(CACHE)/clear-text
+	$(SCENARIOS) --upgrade-from $(CACHE)/clear-text
+
+## On this machine
+
+# Readers of two clusters on two nodes, while processes are killed, stores fail and disks fill: make soak SECONDS=120. Needs root.
+SECONDS ?= 3600
+soak: test-build
+	@scripts/install-deps soak
+	$(TEST_BIN)/forebay-soak --seconds $(SECONDS)
+
+# What users of other systems have met with their own buckets and machines: make field CASES="proxy overlay". Needs root.
+field: test-build
+	python3 e2e/field/trial.py $(TEST_BIN)/forebay $(CASES)
+
+# Random operations on a file, shared among five mounts that can be written: make fsx OPS=1000000.
+OPS ?= 100000
+fsx: test-build $(TOOLS)/bin/fsx
+	OPS=$(OPS) $(IGNORED) --test scenarios fsx::
+
+$(TOOLS)/bin/fsx:
+	CARGO_TARGET_DIR=$(TOOLS)/target $(CARGO) install --locked --root $(TOOLS) --version 0.3.2 fsx
+
+# The POSIX test suite in mounts that can be written. Needs root.
+pjdfstest: test-build $(TOOLS)/bin/pjdfstest
+	$(IGNORED) --test scenarios --no-capture posix::pjdfstest
+
+$(TOOLS)/bin/pjdfstest:
+	CARGO_TARGET_DIR=$(TOOLS)/target $(CARGO) install --locked --root $(TOOLS) --version 0.2.2 pjdfstest
+
+# Programs write while the under store or the masters are unreachable: make outages OUTAGE_SECONDS=60. It mostly waits.
+OUTAGE_SECONDS ?= 600
+outages: test-build
+	OUTAGE_SECONDS=$(OUTAGE_SECONDS) $(IGNORED) --test scenarios --test-threads=5 long_outage::
+
+# git, tar, pip, SQLite, DuckDB, pandas, safetensors and PyTorch in mounts that can be written.
+programs: test-build
+	@scripts/install-deps programs
+	python3 -m venv $(TOOLS)/python
+	$(TOOLS)/python/bin/pip install --quiet --disable-pip-version-check -r e2e/programs/requirements.txt
+	PATH="$(TOOLS)/python/bin:$$PATH" $(IGNORED) --test scenarios programs::
+
+# The under stores on real servers and emulators. The keys are no secrets: that of Azurite is published.
+test-stores: test-build
+	scripts/install-stores $(TOOLS)
+	PATH="$(TOOLS)/s3/bin:$(TOOLS)/azurite/node_modules/.bin:$$PATH:$(TOOLS)/kerberos/sbin:$(TOOLS)/kerberos/bin" \
+	HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" \
+	AWS_ACCESS_KEY_ID=GK000102030405060708090a0b \
+	AWS_SECRET_ACCESS_KEY=000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f \
+	AZURE_STORAGE_ACCOUNT_KEY=Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw== \
+	$(IGNORED) --test stores --test-threads=6
+
+# The CSI driver under the conformance suite of CSI.
+csi-sanity: test-build
+	scripts/install-csi-sanity $(TOOLS)
+	$(IGNORED) --test node --no-capture sanity::the_suite_passes
+
+# The archive and the Debian package install outside the checkout and read a bucket. Needs root.
+test-package: package test-build
+	@scripts/install-deps test-package
+	PACKAGES=$(PACKAGES) $(IGNORED) --test scenarios installed::the_
+
+# So does the last commit, installed by Cargo from a Git URL. Only RocksDB is taken from the cache.
+test-cargo-install: test-build
+	rm -rf $(CACHE)/installed
+	cd / && env -u CARGO_TARGET_DIR $(CARGO) install --locked --git "file://$(CURDIR)" --root $(CACHE)/installed forebay-cli
+	INSTALLED=$(CACHE)/installed $(IGNORED) --test scenarios installed::what_cargo
+
+## As long as you like, and so without the time limits of nextest. `make test` runs a sample of each.
+
+UNLIMITED = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) test $(TEST_PROFILE) --workspace
+
+# Random calls on a mount and on a local directory, which must agree: make model RUNS=1000.
+RUNS ?= 200
+model: test-build
+	PROPTEST_CASES=$(RUNS) $(UNLIMITED) --test scenarios -- model::
+
+# Damaged inputs for all that reads foreign bytes, SECONDS in total: make fuzz SECONDS=120.
+fuzz: test-build
+	FUZZ_SECONDS=$$(( $(SECONDS) / $$(grep -r --include='*.rs' 'fn fuzz_' csi dataplane e2e | wc -l) + 1 )) \
+	$(UNLIMITED) --tests --quiet -- --test-threads=1 --show-output fuzz_
+
+# Clusters under simulated faults (docs/simulation.md): SEEDS=n seeds, FROM=n on, on all cores; or one SEED=n, told step
+# by step, under its own SCHEDULE or the one given.
+simulate: deps
+	$(UNLIMITED) --lib sim::tests::simulate -- --ignored --exact --nocapture
