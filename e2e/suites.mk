@@ -6,19 +6,24 @@
 IGNORED = $(NEXTEST) --workspace --run-ignored only
 SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
 
-# Steps of about equal length. `test-all` runs all groups, and `sample` one.
-GROUPS := 1 2 3 4 5 6
-GROUP_1 := 'soak SECONDS=120' field
-GROUP_2 := 'fsx OPS=1000000' pjdfstest
-GROUP_3 := programs csi-sanity operator-tests
-GROUP_4 := test-stores
-GROUP_5 := outages
-GROUP_6 := 'sbom reproducible' test-package
+# Steps of a few minutes. `sample` runs one group; `test-all` runs all, and two of the suites for longer.
+GROUPS := 1 2 3 4 5 6 7 8 9
+GROUP_1 := 'soak SECONDS=120'
+GROUP_2 := field csi-sanity
+GROUP_3 := 'fsx OPS=100000'
+GROUP_4 := pjdfstest
+GROUP_5 := programs
+GROUP_6 := operator-tests
+GROUP_7 := test-stores
+GROUP_8 := 'outages OUTAGE_SECONDS=120'
+GROUP_9 := 'sbom reproducible' test-package
 
+test-all: GROUP_3 := 'fsx OPS=1000000'
+test-all: GROUP_8 := outages
 test-all:
 	@MAKE="$(MAKE)" scripts/steps $(TEST_STEPS) manifests story $(foreach n,$(GROUPS),$(GROUP_$(n))) scenarios test-cargo-install
 
-# What CI adds to `make test story`: a group and a part of the scenarios, chosen by the commit, or by SAMPLE=1 to 6.
+# What CI adds to `make test story`: a group and a part of the scenarios, chosen by the commit, or by SAMPLE=1 to 9.
 SAMPLE ?= $(shell echo $$(( 0x$$(git rev-parse --short=7 HEAD) % $(words $(GROUPS)) + 1 )))
 sample:
 	$(if $(GROUP_$(SAMPLE)),,$(error SAMPLE is '$(SAMPLE)': use one of $(GROUPS)))
