@@ -107,6 +107,9 @@ mod tests {
                 (free, tokio::spawn(call))
             })
             .collect();
+        while sick.store.available_permits() > 0 {
+            tokio::task::yield_now().await;
+        }
         assert_eq!(well.run(|| Ok(7)).await.unwrap(), 7);
         assert_eq!(sick.store.available_permits(), 0);
         let mut frees = Vec::new();
