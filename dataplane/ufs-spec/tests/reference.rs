@@ -16,7 +16,8 @@ without quotes.
 
 Mounts of every under store have the option `sync`: when cached metadata is compared with the store.
 Its values are `auto`, `never`, `always` and intervals such as `500ms`, `30s`, `5m` or `1h`. The
-default is `auto`: one minute, and up to an hour in large directories that do not change.
+default is `auto`: one minute, and up to an hour in large directories that do not change. In a
+configuration file, `sync` is a key of the mount, beside `options`.
 
 Credentials are environment variables, or keys of the Secret of a Dataset. Each store has its own
 options, and the shared ones at the end of this page.
