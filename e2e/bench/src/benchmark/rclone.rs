@@ -14,7 +14,7 @@ use std::{
 use walkdir::WalkDir;
 
 /// Caches files on the disk, and names and attributes for longer than the benchmark runs.
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 10] = [
     "--vfs-cache-mode=full",
     "--vfs-cache-max-age=24h",
     "--dir-cache-time=1h",
@@ -22,6 +22,7 @@ const SETTINGS: [&str; 9] = [
     "--use-server-modtime",
     "--read-only",
     "--s3-provider=Other",
+    "--s3-list-version=2",
     "--s3-env-auth",
     "--config=/dev/null",
 ];
@@ -60,9 +61,13 @@ impl Rclone {
             mount_point,
             process,
         };
-        ready
-            .recv(&mut [0; 64])
-            .context("rclone has not mounted the bucket within 30 s")?;
+        // Reports of its status come first.
+        let mut message = [0; 64];
+        while !message.starts_with(b"READY=1") {
+            ready
+                .recv(&mut message)
+                .context("rclone has not mounted the bucket within 30 s")?;
+        }
         rclone.load()?;
         Ok(rclone)
     }
