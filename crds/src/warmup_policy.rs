@@ -103,10 +103,14 @@ pub struct WarmupPolicySpec {
     // later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
-    /// Whether to protect the files from eviction until the policy is changed or deleted. Defaults
-    /// to false.
+    /// Whether to protect the files from eviction until the policy is changed or deleted. With `newerThan`, each run
+    /// releases the files that have become too old. Defaults to false.
     #[serde(default)]
     pub pin: bool,
+    /// Whether to go on after a run: loads new files as the `sync` setting of their mount finds them, and every hour
+    /// releases pinned files that have become older than `newerThan`. Defaults to false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follow: bool,
     /// Limits on resources that a run uses. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<WarmupLimits>,

@@ -17,6 +17,7 @@ mod duration_arg;
 mod erase;
 mod failure;
 mod fs;
+mod jobs;
 mod local;
 mod manual;
 mod mount_arg;
@@ -111,6 +112,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Doctor(args) => doctor::run(&dialer()?, args).await,
             Command::Fs(args) => fs::run(&dialer()?, args).await,
             Command::Report(args) => report::run(&dialer()?, args).await,
+            Command::Jobs(args) => jobs::run(&dialer()?, &args).await,
             Command::Backup(args) => backup::take(&dialer()?, &args).await,
             Command::Restore(args) => backup::restore(&args),
             Command::Journal(args) => match &args.command {

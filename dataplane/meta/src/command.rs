@@ -5,7 +5,7 @@ use crate::{
     legacy,
     table::{
         rename::RenameStep,
-        warmup::{WarmupEnd, WarmupSpec},
+        warmup::{Following, WarmupEnd, WarmupSpec},
     },
 };
 use bytes::Bytes;
@@ -181,6 +181,8 @@ pub enum Command {
     RaiseLevel { level: Level },
     /// A command of version 0.1 in a migrated journal. Never proposed.
     Legacy(Box<legacy::Change>),
+    /// Makes the current run of a warm-up follow new files, or cancels that for good.
+    FollowWarmup { name: String, following: Following },
 }
 
 impl Command {
@@ -200,6 +202,7 @@ impl Command {
         // No wildcard: a new command must name a level that no release has.
         match self {
             Command::Legacy(_)
+            | Command::FollowWarmup { .. }
             | Command::AdvanceRename {
                 step: RenameStep::Uncopied(_) | RenameStep::Undo,
                 ..

@@ -40,6 +40,6 @@ pub use table::{
     policy::StoredPolicy,
     rename::{BackgroundRename, ObjectCopy, RenameStep},
     usage::Usage,
-    warmup::{Warmup, WarmupEnd, WarmupSpec},
+    warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
 };
 pub use view::{DirEntry, DirState, Mount, Placed};

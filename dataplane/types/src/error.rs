@@ -84,6 +84,8 @@ codes! {
     TooLarge = 24,
     /// A path is longer than its under store allows.
     NameTooLong = 25,
+    /// Somebody has cancelled the job.
+    Cancelled = 26,
 }
 
 impl Code {
@@ -118,6 +120,7 @@ impl Code {
             Code::TooManyLinks => 31,                       // EMLINK
             Code::TooLarge => 27,                           // EFBIG
             Code::NameTooLong => 36,                        // ENAMETOOLONG
+            Code::Cancelled => 125,                         // ECANCELED
         }
     }
 }

@@ -23,6 +23,7 @@ mod model;
 mod node;
 mod odd_keys;
 mod old_kernel;
+mod one_cache;
 mod outage;
 mod overwritten;
 mod passthrough;

@@ -1,6 +1,7 @@
 //! Exchanges, and the renames of directories that under stores follow in the background.
 
 use crate::{
+    one_cache::jobs,
     store::Store,
     world::{BUCKET, assert_same, eventually},
     writing::{BACK, PATIENCE, THROUGH},
@@ -300,6 +301,28 @@ fn a_rename_that_cannot_end_is_undone_by_the_opposite_one() {
     assert_eq!(fs::read(old.join("1/1")).unwrap(), b"1");
     fs::write(old.join("more"), "more").unwrap();
     store.assert_has("old/more", "more");
+}
+
+#[test]
+fn cancelling_the_job_of_a_rename_undoes_it() {
+    let [store, _] = Store::both(THROUGH);
+    fill(&store, "old");
+    let _local = store.mount();
+    let (old, new) = (store.world.at("old"), store.world.at("new"));
+    let refusal = Fault::new(Effect::AccessDenied)
+        .on(Op::Put)
+        .below("new/3/999");
+    let _refusal = store.world.server.inject(refusal);
+    fs::rename(&old, &new).unwrap();
+    let job = jobs::when(&store.world.mount_point(), "rename", "retrying");
+    assert_eq!(job["subject"], "/old to /new");
+    jobs::cancel(&store.world.mount_point(), &job);
+    eventually("the name is back", PATIENCE, || {
+        old.exists() && !new.exists()
+    });
+    assert_eq!(files_below(&old), FILES);
+    assert_eq!(stored_below(&store, "old/"), FILES);
+    assert_eq!(store.keys().iter().find(|key| key.starts_with("new")), None);
 }
 
 #[test]

@@ -148,13 +148,16 @@ async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
         && option_above(&spec, Level::BASE).is_some()
         && let Some(option) = option_above(&spec, highest_level(masters).await?)
     {
-        let text = format!(
-            "the masters are too old for the option {}: wait for their upgrade, or change spec.image of the CacheCluster",
-            option_name(option.key)
-        );
-        return Err(CallError::new(Code::UpgradePending, text));
+        return Err(too_old(&format!("the option {}", option_name(option.key))));
     }
     Err(error)
+}
+
+fn too_old(feature: &str) -> CallError {
+    let text = format!(
+        "the masters are too old for {feature}: wait for their upgrade, or change spec.image of the CacheCluster"
+    );
+    CallError::new(Code::UpgradePending, text)
 }
 
 /// The highest feature level that the leader knows.
@@ -219,6 +222,12 @@ pub(crate) async fn start_warmup(
     masters: &MasterGroup,
     request: v1::StartWarmupRequest,
 ) -> Result<(), CallError> {
+    // An older leader would ignore the field.
+    if request.spec.as_ref().is_some_and(|spec| spec.follow)
+        && highest_level(masters).await? < Level::V0_3
+    {
+        return Err(too_old("spec.follow"));
+    }
     let start = |mut admin: Admin| async move { admin.start_warmup(request).await };
     masters.call("start a warm-up", start).await.map(|_| ())
 }

@@ -71,6 +71,8 @@ pub struct Warmup {
     pub eta: Option<Duration>,
     /// Number of workers to which it loads files.
     pub workers: u32,
+    /// Whether it goes on to load new files.
+    pub follow: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,6 +168,7 @@ impl View {
                 progress: warmup.progress.unwrap_or_default(),
                 eta: (warmup.eta_s != 0).then(|| Duration::from_secs(warmup.eta_s)),
                 workers: warmup.workers,
+                follow: warmup.follow,
             };
             (warmup.name, warmup_state)
         });

@@ -4,23 +4,25 @@
 //! are only inode numbers in memory, so the walk can run far ahead and the totals are known early.
 
 use super::{
+    context::JobContext,
     dispatch::{Copies, Dispatch, Item, WINDOW},
     progress::Progress,
+    table::{Job, Kind, Spec, Work},
     walk::{File, Filter, Found, Unlisted, walk},
 };
 use crate::{
     access::node::{Need, permits},
     error::{Error, Result},
-    metrics::Metrics,
-    namespace::tree::{Namespace, Resolved},
-    workers::fleet::{Client, FILES, Fleet},
+    namespace::tree::Resolved,
+    workers::fleet::{Client, FILES},
 };
+use bytes::Bytes;
 use forebay_client::Topology;
 use forebay_proto::v1;
 use forebay_types::{Code, FileId, Ino, WorkerId, policy::is_within};
+use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
-    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{
@@ -38,9 +40,7 @@ const TELL_EVERY: Duration = Duration::from_millis(200);
 const FOUND_MAX: usize = 1 << 20;
 
 pub(crate) struct Load {
-    pub(crate) namespace: Namespace,
-    pub(crate) fleet: Fleet,
-    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) context: JobContext,
     pub(crate) start: Resolved,
     pub(crate) filter: Filter,
     pub(crate) metadata_only: bool,
@@ -58,33 +58,76 @@ enum Event {
     Lost(usize, String),
 }
 
-impl Load {
-    /// Runs until everything is loaded or the listener is gone.
-    pub(crate) async fn run(self, listener: Listener) {
-        let gone = listener.clone();
-        let work = async {
-            // The listener may be gone.
-            let tell = |progress: &mut Progress| {
-                // A slow listener gets the next report.
-                if let Ok(place) = listener.try_reserve() {
-                    place.send(Ok(progress.take()));
-                }
-            };
-            let last = match self.work(tell).await {
-                Ok(progress) => Ok(progress.finish()),
-                Err(error) => Err(error.into()),
-            };
-            let _ = listener.send(last).await;
-        };
-        tokio::select! {
-            () = work => {}
-            () = gone.closed() => tracing::info!("load job stopped: the client is gone"),
+/// A load that runs until everything is loaded or its client is gone.
+struct Requested {
+    load: Load,
+    listener: Listener,
+    /// Failures that a slow client has not got yet.
+    unsent: Mutex<Vec<v1::Failure>>,
+}
+
+impl Requested {
+    /// The progress with all failures that the client lacks.
+    fn complete(&self, job: &Job) -> v1::JobProgress {
+        let failures = std::mem::take(&mut *self.unsent.lock());
+        v1::JobProgress {
+            failures,
+            ..job.progress()
         }
+    }
+}
+
+impl Work for Requested {
+    async fn run(&self, job: &Job) -> Result<()> {
+        let report = |progress: v1::JobProgress| {
+            self.unsent.lock().extend_from_slice(&progress.failures);
+            job.report(progress);
+            // A slow client gets the next report.
+            if let Ok(place) = self.listener.try_reserve() {
+                place.send(Ok(self.complete(job)));
+            }
+        };
+        let result = tokio::select! {
+            result = self.load.work(report) => result,
+            () = self.listener.closed() => Err(Error::new(Code::Cancelled, "the client is gone")),
+        };
+        let last = result.clone().map(|()| v1::JobProgress {
+            finished: true,
+            ..self.complete(job)
+        });
+        // The client may be gone.
+        let _ = self.listener.send(last.map_err(Status::from)).await;
+        result
+    }
+
+    async fn cancel(&self, job: &Job) -> Result<()> {
+        let told = self.listener.send(Err(job.cancellation().into()));
+        // A client that does not read cannot hold up the cancellation.
+        let _ = tokio::time::timeout(TELL_EVERY, told).await;
+        Ok(())
+    }
+}
+
+impl Load {
+    /// Starts it as a job that reports to a client.
+    pub(crate) fn start_for(self, path: Bytes, listener: Listener) {
+        let spec = Spec {
+            kind: Kind::Load,
+            name: uuid::Uuid::new_v4().to_string(),
+            revision: String::new(),
+            subject: path,
+            lease: None,
+        };
+        self.context.jobs.clone().ensure(spec, || Requested {
+            load: self,
+            listener,
+            unsent: Mutex::default(),
+        });
     }
 
     /// The workers that may cache the files: for isolated mounts, those whose nodes may read all of them.
     fn workers(&self) -> Result<Topology> {
-        let meta = self.namespace.meta();
+        let meta = self.context.namespace.meta();
         let path = meta.last_path(self.start.attr.ino)?.unwrap_or_default();
         let is_isolated = meta.mounts().iter().any(|(_, mount)| {
             let top = mount.spec.path.as_bytes();
@@ -96,14 +139,18 @@ impl Load {
                     let node = policy.access.nodes.get(node);
                     node.is_some_and(|node| permits(&node.tickets, Need::Read, &path))
                 };
-                let topology = self.fleet.workers().topology_of(may_read, Instant::now());
+                let topology = self
+                    .context
+                    .fleet
+                    .workers()
+                    .topology_of(may_read, Instant::now());
                 (
                     topology,
                     "an isolated Dataset is cached only where pods use it: start a pod first",
                 )
             }
             None => (
-                self.fleet.topology(),
+                self.context.fleet.topology(),
                 "no worker is registered: start one, or load only the metadata",
             ),
         };
@@ -113,21 +160,15 @@ impl Load {
         Ok(topology)
     }
 
-    /// Runs until everything is loaded, and calls `tell` regularly.
-    pub(crate) async fn work(self, mut tell: impl FnMut(&mut Progress) + Send) -> Result<Progress> {
+    /// Runs until everything is loaded. Reports regularly and at the end, each time with the new failures.
+    pub(crate) async fn work(&self, report: impl Fn(v1::JobProgress) + Send) -> Result<()> {
         let topology = self.workers()?;
         let (out, mut found) = mpsc::channel(16);
         let mut tasks = JoinSet::new();
-        let Load {
-            namespace,
-            start,
-            filter,
-            ..
-        } = &self;
         let walking = walk(
-            namespace.clone(),
-            start.clone(),
-            filter.clone(),
+            self.context.namespace.clone(),
+            self.start.clone(),
+            self.filter.clone(),
             Unlisted::Load,
             out,
         );
@@ -135,7 +176,7 @@ impl Load {
         let (events, mut happened) = mpsc::channel(WINDOW);
         let dispatch = Dispatch::new(topology, self.copies);
         let mut running = Running {
-            load: &self,
+            load: self,
             dispatch,
             tasks,
             events,
@@ -163,11 +204,12 @@ impl Load {
                 Some(event) = happened.recv() => running.happened(event),
                 _ = tick.tick() => {
                     running.give_up_the_dead();
-                    tell(&mut running.progress);
+                    report(running.progress.take());
                 }
             }
         }
-        Ok(running.finish().await)
+        report(running.finish().await.take());
+        Ok(())
     }
 }
 
@@ -214,7 +256,7 @@ impl Running<'_> {
         while self.dispatch.has_room()
             && let Some(ino) = self.waiting.pop_front()
         {
-            match self.load.namespace.file(ino, true) {
+            match self.load.context.namespace.file(ino, true) {
                 Ok(file) => self.add(Item::new(file)),
                 Err(error) => self.fail(ino, error.code, &error.message),
             }
@@ -247,8 +289,8 @@ impl Running<'_> {
         if self.dispatch.is_done(&item) {
             let size = item.file.size();
             self.progress.done(size, item.cached_before);
-            self.load.metrics.load_files.inc();
-            self.load.metrics.load_bytes.inc_by(size);
+            self.load.context.metrics.load_files.inc();
+            self.load.context.metrics.load_bytes.inc_by(size);
         } else {
             let (code, reason) = item.fault.take().unwrap_or_else(|| {
                 let text = "there are fewer workers than copies";
@@ -287,8 +329,8 @@ impl Running<'_> {
     }
 
     fn fail(&mut self, ino: Ino, code: Code, reason: &str) {
-        self.load.metrics.load_failures.inc();
-        let meta = self.load.namespace.meta();
+        self.load.context.metrics.load_failures.inc();
+        let meta = self.load.context.namespace.meta();
         // A replaced inode has no path.
         let path = || {
             meta.path(ino)
@@ -301,7 +343,8 @@ impl Running<'_> {
 
     fn pin(&mut self, lane: usize, file: FileId) {
         // Errors of the metadata are reported elsewhere; the next load pins the file.
-        let below_a_pin = || (self.load.namespace.meta().is_pinned(file.ino)).unwrap_or(false);
+        let below_a_pin =
+            || (self.load.context.namespace.meta().is_pinned(file.ino)).unwrap_or(false);
         if !self.load.pin && !below_a_pin() {
             return;
         }
@@ -315,7 +358,7 @@ impl Running<'_> {
     }
 
     fn send_pins(&mut self, worker: WorkerId, files: Vec<FileId>) {
-        let fleet = self.load.fleet.clone();
+        let fleet = self.load.context.fleet.clone();
         let topology = fleet.topology();
         let Some(worker) = topology.workers.into_iter().find(|w| w.id == worker) else {
             return;
@@ -342,7 +385,7 @@ impl Running<'_> {
         } = self;
         lanes.entry(lane).or_insert_with(|| {
             let (requests, queue) = mpsc::channel(WINDOW);
-            let client = load.fleet.client(dispatch.worker(lane));
+            let client = load.context.fleet.client(dispatch.worker(lane));
             let task = tasks.spawn(converse(client, lane, queue, events.clone()));
             Lane { requests, task }
         })
@@ -371,7 +414,7 @@ impl Running<'_> {
 
     /// The stream to a dead machine does not end, but its heartbeats do.
     fn give_up_the_dead(&mut self) {
-        let live = self.load.fleet.workers().live(Instant::now());
+        let live = self.load.context.fleet.workers().live(Instant::now());
         let dead: Vec<usize> = self
             .lanes
             .keys()

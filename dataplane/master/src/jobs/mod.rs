@@ -1,5 +1,6 @@
-//! Jobs on request (load, free, pin, sync), warm-ups, and housekeeping.
+//! The work of the leader on many files. What takes long is a job in the [`table`].
 
+pub(crate) mod context;
 pub(crate) mod dispatch;
 pub(crate) mod free;
 pub(crate) mod load;
@@ -9,6 +10,7 @@ pub(crate) mod progress;
 pub(crate) mod quota;
 pub(crate) mod reap;
 pub(crate) mod refresh;
+pub(crate) mod table;
 pub(crate) mod volume;
 pub(crate) mod walk;
 pub(crate) mod warmup;

@@ -51,12 +51,6 @@ impl Progress {
             ..self.now.clone()
         }
     }
-
-    /// The last report.
-    pub(crate) fn finish(mut self) -> v1::JobProgress {
-        self.now.finished = true;
-        self.now
-    }
 }
 
 #[cfg(test)]
@@ -73,13 +67,12 @@ mod tests {
         assert_eq!(message.failures.len(), MAX_FAILURES);
         assert_eq!(message.failures[0].reason, "Stale: changed");
         progress.done(7, true);
-        let last = progress.finish();
+        let last = progress.take();
         assert_eq!(last.failures, []);
         assert_eq!(last.files_failed, MAX_FAILURES as u64 + 5);
         assert_eq!(
             (last.files_done, last.bytes_done, last.files_cached_before),
             (1, 7, 1)
         );
-        assert!(last.finished);
     }
 }

@@ -4,7 +4,7 @@ use crate::{
     error::{Error, Result, blocking},
     namespace::tree::{DIR_BATCH, Namespace, Resolved},
 };
-use forebay_types::{Attr, Code, FileId, FileKind, Ino, MountId};
+use forebay_types::{Attr, Code, FileId, FileKind, Ino, MountId, policy::is_within};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt, sync::Arc};
@@ -44,6 +44,10 @@ pub(crate) struct Filter {
     globs: Option<Arc<GlobSet>>,
     /// Only files modified at this time or later; nanoseconds since the Unix epoch.
     since_ns: Option<i64>,
+    /// Only files modified before this time.
+    before_ns: Option<i64>,
+    /// Only files with this inode number or a higher one.
+    first: Option<Ino>,
     /// Only directories of this mount.
     mount: Option<MountId>,
 }
@@ -83,8 +87,34 @@ impl Filter {
         Filter { since_ns, ..self }
     }
 
+    pub(crate) fn before(self, before_ns: i64) -> Filter {
+        let before_ns = Some(before_ns);
+        Filter { before_ns, ..self }
+    }
+
+    pub(crate) fn from(self, first: Ino) -> Filter {
+        let first = Some(first);
+        Filter { first, ..self }
+    }
+
+    /// Whether a walk from `start` would find the file at `path`. Both are absolute.
+    pub(crate) fn covers(&self, start: &[u8], path: &[u8], attr: &Attr) -> bool {
+        let relative = || {
+            let below = &path[start.strip_suffix(b"/").unwrap_or(start).len()..];
+            let name = || path.rsplit(|byte| *byte == b'/').next();
+            below
+                .strip_prefix(b"/")
+                .or_else(name)
+                .unwrap_or_default()
+                .to_vec()
+        };
+        is_within(path, start) && self.wants(attr, relative)
+    }
+
     fn wants(&self, attr: &Attr, path: impl FnOnce() -> Vec<u8>) -> bool {
         self.since_ns.is_none_or(|since| attr.mtime_ns >= since)
+            && self.before_ns.is_none_or(|before| attr.mtime_ns < before)
+            && self.first.is_none_or(|first| attr.ino >= first)
             && (self.globs.as_ref()).is_none_or(|globs| globs.is_match(OsStr::from_bytes(&path())))
     }
 }

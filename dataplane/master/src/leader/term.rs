@@ -7,12 +7,7 @@
 use crate::{
     access::changes::for_workers,
     error::{Error, Result},
-    jobs::{
-        quota::QuotaCounter,
-        reap,
-        volume::VolumeJobs,
-        warmup::{JobContext, Warmups},
-    },
+    jobs::{context::JobContext, quota::QuotaCounter, reap, table::Jobs, volume, warmup::Warmups},
     metrics::Metrics,
     namespace::{
         mounts::{Mounts, OpenUnderStore, Opened},
@@ -32,7 +27,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::sleep;
+use tokio::{sync::Semaphore, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 /// How often the topology is published without a registration: dead workers leave it.
@@ -50,7 +45,9 @@ pub(crate) struct LeaderTerm {
     pub(crate) quotas: QuotaCounter,
     pub(crate) fleet: Fleet,
     pub(crate) warmups: Warmups,
-    pub(crate) volume_jobs: VolumeJobs,
+    pub(crate) context: JobContext,
+    /// See [`volume::copy_room`].
+    pub(crate) copy_room: Semaphore,
     pub(crate) upgrade: Arc<Upgrade>,
     /// Is cancelled once all mounts of the configuration are mounted.
     pub(crate) configured: CancellationToken,
@@ -129,17 +126,20 @@ impl MasterContext {
             mounts.clone(),
             self.metrics.clone(),
         ));
+        let jobs = Jobs::new(&shutdown);
         let through = WriteThrough::new(
             meta.clone(),
             mounts.clone(),
             sync.clone(),
             proposer.clone(),
             upgrade.clone(),
+            jobs.clone(),
             &shutdown,
         );
         let namespace = Namespace::new(meta.clone(), mounts.clone(), sync, proposer.clone());
         let fleet = Fleet::new(workers, &self.dialer);
-        let jobs = JobContext {
+        let context = JobContext {
+            jobs,
             namespace: namespace.clone(),
             fleet: fleet.clone(),
             proposer: proposer.clone(),
@@ -147,7 +147,9 @@ impl MasterContext {
         };
         Ok(LeaderTerm {
             cluster,
-            volume_jobs: VolumeJobs::default(),
+            copy_room: volume::copy_room(),
+            warmups: Warmups::new(context.clone(), upgrade.clone())?,
+            context,
             upgrade,
             configured,
             quotas: QuotaCounter::new(namespace.clone(), &shutdown),
@@ -155,7 +157,6 @@ impl MasterContext {
             through,
             mounts,
             fleet,
-            warmups: Warmups::new(jobs, &shutdown)?,
             shutdown,
         })
     }

@@ -4,20 +4,26 @@
 use super::{locks::Locks, mounts::Mounts, sync::Sync, through::writer, tree::DIR_BATCH};
 use crate::{
     error::{Error, Result, blocking},
+    jobs::table::{Job, Jobs, Kind, Spec, Work},
     raft::proposer::Proposer,
+    upgrade::Upgrade,
 };
 use forebay_meta::{BackgroundRename, Command, Meta, ObjectCopy, RenameStep};
 use forebay_types::{Code, Ino, MountId};
 use forebay_ufs::{Depth, Object, UnderStore, copy_object, delete_object};
-use futures::{
-    FutureExt as _, StreamExt as _, TryStreamExt as _,
-    stream::{self, FuturesUnordered},
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
 };
-use std::{collections::HashSet, sync::Arc, time::Duration};
-use tokio::{sync::Notify, time::sleep};
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
 
-/// Renames that are followed at the same time.
-const JOBS: usize = 4;
 /// Requests of each that are under way.
 pub(super) const PARALLEL: usize = 32;
 /// Objects or directories in a command.
@@ -26,8 +32,8 @@ pub(super) const BATCH: usize = 1_000;
 const MAX_KEY: usize = 1024;
 /// Lets the answer reach the program before the job takes the processors.
 const HEAD_START: Duration = Duration::from_millis(20);
-/// Pause after a failure.
-const RETRY: Duration = Duration::from_secs(5);
+/// How often the table of renames is read without a notification.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Refuses to change a key or prefix that a background rename concerns: with `Renaming`, which makes clients wait, or
 /// with `Busy` while the rename fails. `prefix` is empty or ends in `/`, also for a file.
@@ -57,30 +63,102 @@ pub(crate) struct Renamer {
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) sync: Sync,
     pub(crate) proposer: Arc<Proposer>,
+    pub(crate) upgrade: Arc<Upgrade>,
+    pub(crate) jobs: Jobs,
     /// Notified when a rename has begun.
     pub(crate) begun: Arc<Notify>,
     /// Held by whoever follows or undoes the rename of a directory.
     pub(super) turns: Arc<Locks<Ino>>,
 }
 
+/// The job of one rename.
+struct Following {
+    renamer: Renamer,
+    dir: Ino,
+    /// A cancellation waits for its turn.
+    gives_way: AtomicBool,
+}
+
+impl Following {
+    /// Reports the progress after a step. Fails if the rename is to be undone.
+    fn check(&self, job: &Job) -> Result<()> {
+        let Some(rename) = self.renamer.rename_of(self.dir) else {
+            return Ok(());
+        };
+        job.update(|progress| {
+            (progress.files_total, progress.files_done) = (rename.copied, rename.deleted);
+            progress.listed = rename.is_switched;
+        });
+        if self.gives_way.load(Relaxed) && !rename.is_switched {
+            return Err(job.cancellation());
+        }
+        Ok(())
+    }
+}
+
+impl Work for Following {
+    async fn run(&self, job: &Job) -> Result<()> {
+        let Following { renamer, dir, .. } = self;
+        sleep(HEAD_START).await;
+        let _turn = renamer.turns.of(*dir).write_owned().await;
+        let Some(rename) = renamer.rename_of(*dir) else {
+            return Ok(());
+        };
+        let followed = renamer.follow(*dir, &rename, &|| self.check(job)).await;
+        if let Some(error) = followed
+            .as_ref()
+            .err()
+            .filter(|e| e.code != Code::Cancelled)
+        {
+            let (from, to) = (rename.from.escape_ascii(), rename.to.escape_ascii());
+            if rename.failure.is_none() {
+                tracing::warn!(%from, %to, %error, "the under store cannot follow the rename of a directory; retrying");
+            }
+            // If the journal refuses this, the next attempt fails, too.
+            let failed = RenameStep::Failed(error.to_string());
+            let _ = renamer.advance(*dir, failed).await;
+        }
+        followed
+    }
+
+    async fn cancel(&self, _: &Job) -> Result<()> {
+        self.gives_way.store(true, Relaxed);
+        let undone = self.renamer.undo(self.dir, None).await;
+        self.gives_way.store(false, Relaxed);
+        undone.map(drop)
+    }
+}
+
+/// Called after each step; an error ends the attempt.
+type Check<'a> = &'a (dyn Fn() -> Result<()> + std::marker::Sync);
+
 impl Renamer {
-    /// Never ends.
+    /// Gives every rename a job. Never ends.
     pub(crate) async fn run(self) {
-        let (mut jobs, mut busy) = (FuturesUnordered::new(), HashSet::new());
         loop {
-            let mut renames = self.meta.renames();
-            renames.sort_by_key(|(_, rename)| rename.failure.is_some());
-            for (dir, _) in renames {
-                if busy.len() < JOBS && busy.insert(dir) {
-                    jobs.push(self.attempt(dir));
-                }
+            for (dir, rename) in self.meta.renames() {
+                let mount = self.mounts.path(rename.mount).unwrap_or_default();
+                let top = mount.trim_end_matches('/').as_bytes();
+                let path = |prefix: &[u8]| {
+                    [top, b"/", prefix.strip_suffix(b"/").unwrap_or(prefix)].concat()
+                };
+                let spec = Spec {
+                    kind: Kind::Rename,
+                    name: dir.to_string(),
+                    revision: rename.since_ns.to_string(),
+                    subject: [path(&rename.from), path(&rename.to)]
+                        .join(&b" to "[..])
+                        .into(),
+                    lease: None,
+                };
+                self.jobs.ensure(spec, || Following {
+                    renamer: self.clone(),
+                    dir,
+                    gives_way: AtomicBool::new(false),
+                });
             }
-            tokio::select! {
-                Some(dir) = jobs.next() => drop(busy.remove(&dir)),
-                () = self.begun.notified() => {}
-                // A proposal may take effect although it has failed.
-                () = sleep(RETRY) => {}
-            }
+            // A proposal may take effect although it has failed.
+            let _ = timeout(SWEEP_INTERVAL, self.begun.notified()).await;
         }
     }
 
@@ -90,39 +168,19 @@ impl Renamer {
         renames.find_map(|(of, rename)| (of == dir).then_some(rename))
     }
 
-    async fn attempt(&self, dir: Ino) -> Ino {
-        sleep(HEAD_START).await;
-        let turn = self.turns.of(dir).write_owned().await;
-        let Some(rename) = self.rename_of(dir) else {
-            return dir;
-        };
-        if let Err(error) = self.follow(dir, &rename).await {
-            let (from, to) = (rename.from.escape_ascii(), rename.to.escape_ascii());
-            if rename.failure.is_none() {
-                tracing::warn!(%from, %to, %error, "the under store cannot follow the rename of a directory; retrying");
-            }
-            // If the journal refuses this, the next attempt fails, too.
-            let _ = self
-                .advance(dir, RenameStep::Failed(error.to_string()))
-                .await;
-            drop(turn);
-            sleep(RETRY).await;
-        }
-        dir
-    }
-
-    async fn follow(&self, dir: Ino, rename: &BackgroundRename) -> Result<()> {
+    async fn follow(&self, dir: Ino, rename: &BackgroundRename, check: Check<'_>) -> Result<()> {
         // After a forced unmount, only the journal is left to be cleaned up.
         let is_mounted = self.meta.mount(rename.mount).is_some();
         let store = is_mounted
             .then(|| self.mounts.store(rename.mount))
             .transpose()?;
         if let Some(store) = store.as_deref().filter(|_| !rename.is_switched) {
-            self.copy(store, dir, rename).await?;
+            self.copy(store, dir, rename, check).await?;
+            check()?;
             let _suspension = self.sync.suspend(rename.mount);
             self.advance(dir, RenameStep::Switch).await?;
         }
-        self.delete(store.as_deref(), dir, rename).await?;
+        self.delete(store.as_deref(), dir, rename, check).await?;
         self.rekey(dir).await?;
         self.advance(dir, RenameStep::End).await
     }
@@ -132,6 +190,7 @@ impl Renamer {
         store: &dyn UnderStore,
         dir: Ino,
         rename: &BackgroundRename,
+        check: Check<'_>,
     ) -> Result<()> {
         writer(store)?.create_directory(&rename.to).await?;
         let pages = store
@@ -149,6 +208,7 @@ impl Renamer {
                 self.advance(dir, RenameStep::Copied(copies)).await?;
             }
             failure?;
+            check()?;
         }
         Ok(())
     }
@@ -208,6 +268,7 @@ impl Renamer {
         store: Option<&dyn UnderStore>,
         dir: Ino,
         rename: &BackgroundRename,
+        check: Check<'_>,
     ) -> Result<()> {
         let (writer, mut after) = (store.map(writer).transpose()?, None::<bytes::Bytes>);
         if let Some(writer) = writer
@@ -243,6 +304,7 @@ impl Renamer {
                 .boxed()
                 .await?;
             self.advance(dir, RenameStep::Deleted(keys)).await?;
+            check()?;
         }
         // After a store has renamed the directory itself, what has the old name is another one.
         if let Some(writer) = writer.filter(|_| !rename.is_switched || rename.copied > 0) {

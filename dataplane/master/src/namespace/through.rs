@@ -13,13 +13,14 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
+    jobs::table::Jobs,
     raft::proposer::Proposer,
     upgrade::Upgrade,
 };
 use forebay_meta::{Command, DirState, Meta, Reply};
 use forebay_service::Shutdown;
 use forebay_types::{
-    Code, FileKind, FileRef, Fingerprint, Ino, Level, MountId, Name, Op, RequestId, SessionId,
+    Code, FileKind, FileRef, Fingerprint, Ino, MountId, Name, Op, RequestId, SessionId,
 };
 use forebay_ufs::{MAX_RENAMED, Precondition, StoreWriter, UnderStore, rename_directory};
 use futures::{FutureExt, future::OptionFuture};
@@ -55,7 +56,6 @@ pub(crate) struct WriteThrough {
     /// Shared by operations from their checks to their commits, and exclusive while a background rename starts.
     changing: Arc<Locks<MountId>>,
     renamer: Renamer,
-    upgrade: Arc<Upgrade>,
 }
 
 impl WriteThrough {
@@ -65,6 +65,7 @@ impl WriteThrough {
         sync: Sync,
         proposer: Arc<Proposer>,
         upgrade: Arc<Upgrade>,
+        jobs: Jobs,
         shutdown: &Shutdown,
     ) -> WriteThrough {
         let renamer = Renamer {
@@ -72,6 +73,8 @@ impl WriteThrough {
             mounts: mounts.clone(),
             sync: sync.clone(),
             proposer: proposer.clone(),
+            upgrade,
+            jobs,
             begun: Arc::default(),
             turns: Arc::default(),
         };
@@ -85,7 +88,6 @@ impl WriteThrough {
             names: Arc::default(),
             changing: Arc::default(),
             renamer,
-            upgrade,
         }
     }
 
@@ -167,12 +169,7 @@ impl WriteThrough {
         // An operation that was answered before must not change the store again.
         let is_first = self.meta.is_first(&request)?;
         if is_first && let Some(dir) = undone_by(&self.meta, &op)? {
-            // Programs such as `mv` would not understand the code.
-            let raised = self.upgrade.raise(Level::V0_3).await;
-            raised.map_err(|error| {
-                Error::new(Code::Busy, format!("cannot undo the rename yet: {error}"))
-            })?;
-            return self.renamer.undo(dir, request).await;
+            return self.renamer.undo(dir, Some(request)).await;
         }
         let made = if is_first {
             self.change_store(&op).await?

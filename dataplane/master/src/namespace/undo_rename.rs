@@ -6,7 +6,7 @@ use super::{
 };
 use crate::error::{Error, Result, blocking};
 use forebay_meta::{BackgroundRename, Command, Meta, RenameStep, Reply};
-use forebay_types::{Code, Ino, Op, RequestId};
+use forebay_types::{Code, Ino, Level, Op, RequestId};
 use forebay_ufs::{Depth, Object, UnderStore, delete_copy, delete_object};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 
@@ -44,12 +44,17 @@ pub(super) fn undone_by(meta: &Meta, op: &Op) -> Result<Option<Ino>> {
 
 impl Renamer {
     /// Deletes the copies, and moves the directory back. After a failure, the rename goes on.
-    pub(super) async fn undo(&self, dir: Ino, request: RequestId) -> Result<Reply> {
+    pub(super) async fn undo(&self, dir: Ino, request: Option<RequestId>) -> Result<Reply> {
+        // Programs such as `mv` would not understand the code.
+        let raised = self.upgrade.raise(Level::V0_3).await;
+        raised.map_err(|error| {
+            Error::new(Code::Busy, format!("cannot undo the rename yet: {error}"))
+        })?;
         let _turn = self.turns.of(dir).write_owned().await;
         let Some(rename) = self.rename_of(dir).filter(|rename| !rename.is_switched) else {
             return Err(Error::new(
                 Code::Renaming,
-                "the rename has gone on meanwhile",
+                "the under store has all objects under the new name by now",
             ));
         };
         let store = self.mounts.store(rename.mount)?;
@@ -58,7 +63,7 @@ impl Renamer {
         let step = RenameStep::Undo;
         let replies = self
             .proposer
-            .propose_all([(Some(request), Command::AdvanceRename { dir, step })]);
+            .propose_all([(request, Command::AdvanceRename { dir, step })]);
         Ok(replies.await?.pop().unwrap_or(Reply::Done))
     }
 

@@ -6,7 +6,7 @@ use crate::{
     error::{Error, Result, blocking},
     jobs::{
         dispatch::Copies, free::free, load::Load, location::location, pin, refresh::refresh,
-        walk::Filter,
+        volume, walk::Filter,
     },
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
@@ -91,12 +91,10 @@ impl Admin for AdminService {
             copies: Copies::Some(1),
             pin: false,
             bandwidth: 0,
-            namespace: term.namespace.clone(),
-            fleet: term.fleet.clone(),
-            metrics: self.metrics.clone(),
+            context: term.context.clone(),
         };
         let (listener, progress) = mpsc::channel(2);
-        term.shutdown.spawn(load.run(listener));
+        load.start_for(request.path, listener);
         Ok(Response::new(ReceiverStream::new(progress).boxed()))
     }
 
@@ -387,10 +385,7 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::VolumeJobProgress>, Status> {
         self.metrics.call("RunVolumeJob");
         let term = self.leadership.confirmed_term().await?;
-        let done = term
-            .volume_jobs
-            .run(&term, caller_name(&request), request.into_inner())
-            .await?;
+        let done = volume::run(&term, caller_name(&request), request.into_inner()).await?;
         Ok(Response::new(v1::VolumeJobProgress { done }))
     }
 
@@ -422,6 +417,29 @@ impl Admin for AdminService {
         Ok(Response::new(v1::FinishUpgradeResponse { level }))
     }
 
+    async fn jobs(
+        &self,
+        _request: Request<v1::JobsRequest>,
+    ) -> std::result::Result<Response<v1::JobsResponse>, Status> {
+        self.metrics.call("Jobs");
+        let jobs = self.leadership.confirmed_term().await?.context.jobs.list();
+        Ok(Response::new(v1::JobsResponse { jobs }))
+    }
+
+    async fn cancel_job(
+        &self,
+        request: Request<v1::CancelJobRequest>,
+    ) -> std::result::Result<Response<v1::CancelJobResponse>, Status> {
+        self.metrics.call("CancelJob");
+        let term = self.leadership.confirmed_term().await?;
+        let id = request.get_ref().id;
+        let entry = Entry::new(caller_name(&request), "cancel job", id);
+        let cancelled = term.context.jobs.cancel(id).await;
+        entry.close(&cancelled);
+        cancelled?;
+        Ok(Response::new(v1::CancelJobResponse {}))
+    }
+
     async fn start_warmup(
         &self,
         request: Request<v1::StartWarmupRequest>,
@@ -429,6 +447,7 @@ impl Admin for AdminService {
         self.metrics.call("StartWarmup");
         let v1::StartWarmupRequest { name, run, spec } = request.into_inner();
         let spec = spec.unwrap_or_default();
+        let follow = spec.follow;
         let spec = WarmupSpec {
             path: spec.path,
             include: spec.include,
@@ -438,7 +457,7 @@ impl Admin for AdminService {
             bandwidth: spec.bandwidth,
         };
         let term = self.leadership.term().await?;
-        term.warmups.start(name, run, spec).await?;
+        term.warmups.start(name, run, spec, follow).await?;
         Ok(Response::new(v1::StartWarmupResponse {}))
     }
 

@@ -8,9 +8,10 @@ use forebay_proto::{
     v1::{self, worker_data_client::WorkerDataClient},
 };
 use forebay_rpc::Dialer;
-use forebay_types::{Code, FileId};
+use forebay_types::{Code, FileId, WorkerId};
 use futures::future::try_join_all;
 use std::{
+    collections::BTreeSet,
     future::Future,
     sync::Arc,
     time::{Duration, Instant},
@@ -22,6 +23,8 @@ pub(crate) const FILES: usize = 4_096;
 
 /// Timeout for a request with [`FILES`] files.
 const LIMIT: Duration = Duration::from_secs(30);
+/// The pause between checks for a first worker.
+const VACANCY_PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) type Client = WorkerDataClient<Channel>;
 
@@ -46,6 +49,20 @@ impl Fleet {
 
     pub(crate) fn topology(&self) -> Topology {
         self.workers.topology(Instant::now())
+    }
+
+    /// The live workers.
+    pub(crate) fn ids(&self) -> BTreeSet<WorkerId> {
+        let live = self.workers.live(Instant::now());
+        live.iter().map(|worker| worker.id).collect()
+    }
+
+    /// Resolves when the workers have had time to register, and there is one.
+    pub(crate) async fn staffed(&self) {
+        self.workers.settled().await;
+        while self.ids().is_empty() {
+            tokio::time::sleep(VACANCY_PAUSE).await;
+        }
     }
 
     pub(crate) fn client(&self, worker: &WorkerInfo) -> Client {

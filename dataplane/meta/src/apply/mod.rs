@@ -114,6 +114,7 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::Reap { before_ns, limit } => orphan::reap(txn, *before_ns, *limit),
         Command::Op(op) => namespace::apply(txn, op),
         Command::StartWarmup { name, run, spec } => warmup::start(txn, name, run, spec),
+        Command::FollowWarmup { name, following } => warmup::follow(txn, name, following),
         Command::EndWarmup { name, run, end } => warmup::end(txn, name, run, end),
         Command::RemoveWarmup {
             name,

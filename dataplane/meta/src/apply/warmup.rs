@@ -7,7 +7,7 @@ use crate::{
     outcome::Reply,
     table::{
         schema,
-        warmup::{Warmup, WarmupEnd, WarmupSpec},
+        warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
     },
 };
 use forebay_types::Code;
@@ -84,6 +84,17 @@ pub(crate) fn end(txn: &mut Txn, name: &str, run: &str, end: &WarmupEnd) -> Resu
     Ok(Reply::Done)
 }
 
+/// Ignored unless it is about the current run, and that is not cancelled.
+pub(crate) fn follow(txn: &mut Txn, name: &str, following: &Following) -> Result<Reply, Fault> {
+    let is_current = get(txn, name)?.is_some_and(|row| row.run == following.run && !row.removed);
+    let before = Following::load(txn.kv, name, &following.run)?;
+    if is_current && before.is_none_or(|before| !before.is_cancelled) {
+        txn.batch
+            .put(schema::following(name), schema::encode(following));
+    }
+    Ok(Reply::Done)
+}
+
 /// Removes the warm-up, or marks it while it may hold pins.
 pub(crate) fn remove(txn: &mut Txn, name: &str, pins_released: bool) -> Result<Reply, Fault> {
     if let Some(mut warmup) = get(txn, name)? {
@@ -91,6 +102,7 @@ pub(crate) fn remove(txn: &mut Txn, name: &str, pins_released: bool) -> Result<R
             // It was started again meanwhile.
             return Ok(Reply::Done);
         }
+        txn.batch.delete(schema::following(name));
         if pins_released || !warmup.holds() {
             txn.batch.delete(schema::warmup(name));
         } else {

@@ -31,6 +31,7 @@ const CONTENT: u8 = 0x21;
 const GARBAGE: u8 = 0x22;
 const RENAME: u8 = 0x23;
 const COPY: u8 = 0x24;
+const FOLLOWING: u8 = 0x25;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -142,6 +143,10 @@ pub(crate) fn node_policies() -> Range<Vec<u8>> {
 
 pub(crate) fn warmup(name: &str) -> Vec<u8> {
     [&[WARMUP], name.as_bytes()].concat()
+}
+
+pub(crate) fn following(name: &str) -> Vec<u8> {
+    [&[FOLLOWING], name.as_bytes()].concat()
 }
 
 pub(crate) fn warmups() -> Range<Vec<u8>> {

@@ -1,6 +1,9 @@
 //! The table of warm-ups.
 
+use super::schema;
+use crate::error::Result;
 use bytes::Bytes;
+use forebay_kv::Read;
 use serde::{Deserialize, Serialize};
 
 /// Which files to load, and where to.
@@ -63,5 +66,21 @@ pub struct Warmup {
 impl Warmup {
     pub(crate) fn holds(&self) -> bool {
         self.spec.pin || !self.former.is_empty()
+    }
+}
+
+/// Says that a run of a warm-up goes on to load new files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Following {
+    pub run: String,
+    pub is_cancelled: bool,
+}
+
+impl Following {
+    /// That of this run, if there is one.
+    pub(crate) fn load(reader: &dyn Read, name: &str, run: &str) -> Result<Option<Following>> {
+        let row = reader.get(&schema::following(name))?;
+        let row = row.map(|row| schema::decode::<Following>(&row, "following of a warm-up"));
+        Ok(row.transpose()?.filter(|following| following.run == run))
     }
 }

@@ -5,6 +5,7 @@
 //! inode do not change with its edge, and numbers are never reused.
 
 mod renames;
+mod warmups;
 
 use crate::{
     apply::pin,
@@ -20,7 +21,6 @@ use crate::{
         problem, schema,
         session::SessionRow,
         usage::Usage,
-        warmup::Warmup,
     },
 };
 use bytes::Bytes;
@@ -508,14 +508,9 @@ impl Meta {
         self.problems.load(Ordering::Acquire)
     }
 
-    pub fn warmups(&self) -> Result<Vec<(String, Warmup)>> {
-        let rows = schema::warmups();
-        let rows = self.kv.scan(rows.start.as_slice()..rows.end.as_slice());
-        rows.map(|row| {
-            let (key, value) = row?;
-            Ok((schema::warmup_of(&key)?, schema::decode(&value, "warm-up")?))
-        })
-        .collect()
+    /// The number that the next new inode gets. A file with new content gets one, too.
+    pub fn next_ino(&self) -> Result<Ino> {
+        Ok(Ino(Counters::load(&*self.kv.snapshot())?.next_ino))
     }
 
     /// The number of inodes, including orphans.

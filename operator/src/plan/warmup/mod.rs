@@ -61,6 +61,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         ..run
     });
     due.run = due.run.or_else(|| for_more_workers(observed));
+    due.run = due.run.or_else(|| not_followed(observed));
     let blocked = match &times {
         Err((reason, message)) => Some((*reason, message.clone())),
         Ok(_) => blocked(observed),
@@ -222,6 +223,13 @@ fn for_more_workers(observed: &Observed<'_>) -> Option<Run> {
     wanted.then_some(run)
 }
 
+/// The last run again, if its leader failed before it had recorded `follow`.
+fn not_followed(observed: &Observed<'_>) -> Option<Run> {
+    let warmup = observed.reported()?;
+    let lacks = observed.policy.spec.follow && !warmup.follow && observed.just_started().is_none();
+    Run::parse(&warmup.run).filter(|run| lacks && run.generation == observed.generation())
+}
+
 /// Reason and message if no run can be started.
 fn blocked(observed: &Observed<'_>) -> Option<(Reason, String)> {
     let policy = observed.policy;
@@ -311,6 +319,7 @@ fn start(observed: &Observed<'_>, run: &Run) -> Call {
                 None => 1,
             },
             pin: spec.pin,
+            follow: spec.follow,
             bandwidth: limits
                 .and_then(|l| l.bandwidth.as_ref())
                 .map_or(0, forebay_crds::Quantity::bytes),
@@ -324,6 +333,7 @@ fn reason(code: Code) -> Reason {
         Code::InvalidArgument => Reason::InvalidWarmup,
         Code::NotLeader | Code::Timeout | Code::Unavailable => Reason::MastersUnavailable,
         Code::NotFound => Reason::DatasetNotReady,
+        Code::UpgradePending => Reason::UpgradePending,
         _ => Reason::StartFailed,
     }
 }

@@ -1,8 +1,9 @@
 //! Copies a directory with everything below. Each file is copied in one version, but not all at the same moment.
 
-use super::{PARALLEL, entries, find};
+use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
     error::{Error, Result},
+    jobs::table::Job,
     leader::term::LeaderTerm,
     namespace::through::writer,
     workers::{dirty::await_stored, fleet::Client},
@@ -26,7 +27,7 @@ const EVERYBODY: Access = Access {
     gid: 0,
 };
 
-pub(super) async fn run(term: &LeaderTerm, source: &str, target: &str) -> Result<()> {
+pub(super) async fn run(term: &LeaderTerm, job: &Job, source: &str, target: &str) -> Result<()> {
     if is_within(target.as_bytes(), source.as_bytes()) {
         return Err(Error::new(
             Code::InvalidArgument,
@@ -54,6 +55,7 @@ pub(super) async fn run(term: &LeaderTerm, source: &str, target: &str) -> Result
             continue;
         }
         stack.push((from, to, after));
+        count_found(job, &batch);
         let (copier, mut files) = (Copier::new(term, from, to)?, Vec::new());
         for (name, attr) in batch {
             match attr.kind {
@@ -72,6 +74,7 @@ pub(super) async fn run(term: &LeaderTerm, source: &str, target: &str) -> Result
         copier
             .share(pairs.into_iter().flatten().flatten().collect())
             .await;
+        count_done(job);
     }
     Ok(())
 }
@@ -260,8 +263,7 @@ impl Copier<'_> {
         }
         let _room = self
             .term
-            .volume_jobs
-            .room
+            .copy_room
             .acquire_many(version.size.min(PART_SIZE) as u32)
             .await;
         Ok(transfer((&*source, from), version, (target, key), condition).await?)

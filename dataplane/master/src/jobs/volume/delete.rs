@@ -1,8 +1,9 @@
 //! Deletes a directory with everything below, from the under store and from the tree.
 
-use super::{PARALLEL, entries, find};
+use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
     error::{Error, Result},
+    jobs::table::Job,
     leader::term::LeaderTerm,
     namespace::tree::Resolved,
     workers::dirty::await_stored,
@@ -10,7 +11,7 @@ use crate::{
 use forebay_types::{Code, FileKind, Op};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-pub(super) async fn run(term: &LeaderTerm, path: &str) -> Result<()> {
+pub(super) async fn run(term: &LeaderTerm, job: &Job, path: &str) -> Result<()> {
     // They would appear afterwards.
     await_stored(term, path).await?;
     let Some(Resolved {
@@ -40,6 +41,7 @@ pub(super) async fn run(term: &LeaderTerm, path: &str) -> Result<()> {
             continue;
         }
         stack.push((parent, remove, after));
+        count_found(job, &batch);
         let mut files = Vec::new();
         for (name, attr) in batch {
             match attr.kind {
@@ -51,6 +53,7 @@ pub(super) async fn run(term: &LeaderTerm, path: &str) -> Result<()> {
             .buffer_unordered(PARALLEL)
             .try_collect::<()>()
             .await?;
+        count_done(job);
     }
     Ok(())
 }

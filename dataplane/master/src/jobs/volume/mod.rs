@@ -8,135 +8,98 @@ mod delete;
 
 use crate::{
     error::{Error, Result, blocking},
+    jobs::table::{self, Job, Spec, Work},
     leader::term::LeaderTerm,
     namespace::tree::{DIR_BATCH, Resolved},
 };
 use forebay_proto::v1::{VolumeJob, volume_job::Kind};
 use forebay_service::audit::Entry;
-use forebay_types::{Attr, Code, Ino, Name, policy::is_within};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, policy::is_within};
 use forebay_ufs::PART_SIZE;
-use parking_lot::Mutex;
-use std::{
-    collections::HashMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
-use tokio::{
-    sync::{Semaphore, watch},
-    time::{sleep, timeout},
-};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::Semaphore;
 
 /// How long a call waits for the end of its job.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// A job or its result is dropped after this time without a call.
 const ABANDONED: Duration = Duration::from_secs(30);
-const RETRY: Duration = Duration::from_secs(10);
 /// Files that a job handles at the same time.
 const PARALLEL: usize = 32;
 
-pub(crate) struct VolumeJobs {
-    /// By path.
-    jobs: Mutex<HashMap<String, Running>>,
-    /// Bytes in memory of copies that pass through this process.
-    room: Semaphore,
+/// Permits for the bytes in memory of copies that pass through this process.
+pub(crate) fn copy_room() -> Semaphore {
+    Semaphore::new(4 * PART_SIZE as usize)
 }
 
-/// Dropping it ends the job.
-struct Running {
-    job: VolumeJob,
-    asked: Instant,
-    result: watch::Receiver<Option<Result<()>>>,
+/// Starts a job unless it runs, and returns whether it is done. A job that has failed is retried, and returns its last error
+/// until it is done.
+pub(crate) async fn run(term: &Arc<LeaderTerm>, who: String, request: VolumeJob) -> Result<bool> {
+    let VolumeJob { path, source, .. } = &request;
+    let subject = match request.kind() {
+        Kind::RequireEmpty => format!("check {path}"),
+        Kind::Copy => format!("copy {source} to {path}"),
+        Kind::Delete => format!("delete {path}"),
+    };
+    let spec = Spec {
+        kind: table::Kind::Volume,
+        name: path.clone(),
+        revision: format!("{}: {subject}", request.volume),
+        subject: subject.into(),
+        lease: Some(ABANDONED),
+    };
+    let work = || Requested {
+        term: term.clone(),
+        who,
+        request,
+    };
+    term.context.jobs.ensure(spec, work).outcome(PATIENCE).await
 }
 
-impl Default for VolumeJobs {
-    fn default() -> VolumeJobs {
-        VolumeJobs {
-            jobs: Mutex::default(),
-            room: Semaphore::new(4 * PART_SIZE as usize),
-        }
-    }
-}
-
-impl VolumeJobs {
-    /// Starts a job unless it runs, and returns whether it is done. A job that has failed is retried, and returns its last error
-    /// until it is done.
-    pub(crate) async fn run(
-        &self,
-        term: &Arc<LeaderTerm>,
-        who: String,
-        job: VolumeJob,
-    ) -> Result<bool> {
-        let mut result = {
-            let mut jobs = self.jobs.lock();
-            let same = jobs.remove(&job.path).filter(|running| running.job == job);
-            let result =
-                same.map_or_else(|| start(term, who, job.clone()), |running| running.result);
-            jobs.insert(
-                job.path.clone(),
-                Running {
-                    job,
-                    asked: Instant::now(),
-                    result: result.clone(),
-                },
-            );
-            result
-        };
-        let _ = timeout(PATIENCE, result.wait_for(Option::is_some)).await;
-        let result = result.borrow().clone().transpose();
-        Ok(result?.is_some())
-    }
-
-    async fn expire(&self) {
-        loop {
-            sleep(RETRY).await;
-            self.jobs
-                .lock()
-                .retain(|_, running| running.asked.elapsed() < ABANDONED);
-        }
-    }
-}
-
-fn start(
-    term: &Arc<LeaderTerm>,
+struct Requested {
+    term: Arc<LeaderTerm>,
     who: String,
-    job: VolumeJob,
-) -> watch::Receiver<Option<Result<()>>> {
-    let (done, result) = watch::channel(None);
-    let (shutdown, term) = (&term.shutdown, term.clone());
-    shutdown.spawn(async move {
-        let work = async {
-            while let Err(error) = perform(&term, who.clone(), &job).await {
-                done.send_replace(Some(Err(error)));
-                sleep(RETRY).await;
-            }
-            done.send_replace(Some(Ok(())));
+    request: VolumeJob,
+}
+
+impl Work for Requested {
+    async fn run(&self, job: &Job) -> Result<()> {
+        let (term, who) = (&*self.term, self.who.clone());
+        let VolumeJob { path, source, .. } = &self.request;
+        job.restart();
+        let (entry, result) = match self.request.kind() {
+            Kind::RequireEmpty => return require_empty(term, path).await,
+            Kind::Copy => (
+                Entry::new(who, "copy directory", format!("{source} to {path}")),
+                copy::run(term, job, source, path).await,
+            ),
+            Kind::Delete => (
+                Entry::new(who, "delete directory", path),
+                delete::run(term, job, path).await,
+            ),
         };
-        tokio::select! {
-            () = done.closed() => {}
-            _ = async { tokio::join!(work, term.volume_jobs.expire()) } => {}
+        entry.close(&result);
+        result
+    }
+}
+
+/// Counts the files among entries as found.
+fn count_found(job: &Job, entries: &[(Name, Attr)]) {
+    job.update(|progress| {
+        for (_, attr) in entries
+            .iter()
+            .filter(|(_, attr)| attr.kind == FileKind::File)
+        {
+            progress.files_total += 1;
+            progress.bytes_total = progress.bytes_total.saturating_add(attr.size);
         }
     });
-    result
 }
 
-async fn perform(term: &LeaderTerm, who: String, job: &VolumeJob) -> Result<()> {
-    let (entry, result) = match job.kind() {
-        Kind::RequireEmpty => return require_empty(term, &job.path).await,
-        Kind::Copy => (
-            Entry::new(
-                who,
-                "copy directory",
-                format!("{} to {}", job.source, job.path),
-            ),
-            copy::run(term, &job.source, &job.path).await,
-        ),
-        Kind::Delete => (
-            Entry::new(who, "delete directory", &job.path),
-            delete::run(term, &job.path).await,
-        ),
-    };
-    entry.close(&result);
-    result
+/// Counts all files that were found as done.
+fn count_done(job: &Job) {
+    job.update(|progress| {
+        (progress.files_done, progress.bytes_done) = (progress.files_total, progress.bytes_total);
+    });
 }
 
 async fn require_empty(term: &LeaderTerm, path: &str) -> Result<()> {

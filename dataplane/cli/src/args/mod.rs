@@ -1,5 +1,10 @@
 //! The command line.
 
+mod bench;
+mod fs;
+
+pub(crate) use {bench::*, fs::*};
+
 use crate::{
     manual::{CompletionsArgs, ManArgs},
     store_help,
@@ -38,6 +43,8 @@ pub(crate) enum Command {
     Fs(FsArgs),
     /// Show cache usage, hit ratio and data sources
     Report(ReportArgs),
+    /// List or cancel loads, warm-ups, renames and other long work
+    Jobs(JobsArgs),
     /// Run a test cluster of separate processes on this machine
     Playground(PlaygroundArgs),
     /// Show or change the members of the masters' Raft group
@@ -320,297 +327,27 @@ pub(crate) struct ReportArgs {
 }
 
 #[derive(Args)]
-pub(crate) struct BenchArgs {
+pub(crate) struct JobsArgs {
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
     #[command(subcommand)]
-    pub(crate) command: BenchCommand,
+    pub(crate) command: JobsCommand,
 }
 
 #[derive(Subcommand)]
-pub(crate) enum BenchCommand {
-    /// Measure rate and latency of metadata operations; needs --master
-    Meta(MetaBenchArgs),
-}
-
-#[derive(Args)]
-#[command(after_help = "\
-Operations:
-  create, mkdir, lookup, getattr, rename, remove
-  mix         50 % lookup, 30 % getattr, 10 % create, 5 % rename, 5 % remove
-  list        list a whole directory
-  rename-dir  rename a directory with all its files, and back
-
-COUNT overrides --count. With FILES, lookup and getattr access only that many of the files.
-Files that an operation needs are created before it, outside of the measurement.")]
-pub(crate) struct MetaBenchArgs {
-    /// Operations to measure, one after the other
-    #[arg(long, value_name = "OPERATION[:COUNT[:FILES]]", value_delimiter = ',',
-        value_parser = parse_planned, default_value = "create,lookup,getattr,rename,remove")]
-    pub(crate) operations: Vec<Planned>,
-    /// Number of concurrent operations; they share one connection
-    #[arg(long, value_name = "N", visible_alias = "threads", default_value_t = 32,
-        value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) in_flight: u16,
-    /// Number of times to run each operation [default: 100000, unlimited with --duration]
-    #[arg(long, value_name = "N")]
-    pub(crate) count: Option<u64>,
-    /// Maximum time per operation, such as 500ms, 10s or 5m [default: unlimited]
-    #[arg(long, value_name = "TIME")]
-    pub(crate) duration: Option<String>,
-    /// Send lookup and getattr to all masters instead of the leader only
-    #[arg(long)]
-    pub(crate) spread_reads: bool,
-    /// Number of directory levels above the working directories
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(crate) depth: u16,
-    /// Number of working directories; files are distributed evenly
-    #[arg(long, value_name = "N", default_value_t = 1,
-        value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) directories: u16,
-    /// Directory of a scratch mount to work in [default: a new scratch mount]
-    #[arg(long, value_name = "PATH")]
-    pub(crate) path: Option<String>,
-    /// Keep the new scratch mount
-    #[arg(long)]
-    pub(crate) keep: bool,
-    /// Log each acknowledged change to FILE: '+PATH' created, '-PATH' removed. Implies --keep
-    #[arg(long, value_name = "FILE")]
-    pub(crate) acked: Option<PathBuf>,
-}
-
-/// One entry of `--operations`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Planned {
-    pub(crate) operation: Operation,
-    pub(crate) count: Option<u64>,
-    /// How many of the files `lookup` and `getattr` access; `None`: all.
-    pub(crate) files: Option<u64>,
-}
-
-fn parse_planned(text: &str) -> Result<Planned, String> {
-    let mut parts = text.splitn(3, ':');
-    let name = parts.next().unwrap_or_default();
-    let mut number = || {
-        let number = |text: &str| text.parse().map_err(|_| format!("invalid count '{text}'"));
-        parts.next().map(number).transpose()
-    };
-    Ok(Planned {
-        operation: <Operation as clap::ValueEnum>::from_str(name, false)?,
-        count: number()?,
-        files: number()?,
-    })
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Operation {
-    Create,
-    Mkdir,
-    Lookup,
-    Getattr,
-    Rename,
-    Remove,
-    List,
-    RenameDir,
-    Mix,
-}
-
-#[derive(Args)]
-pub(crate) struct FsArgs {
-    #[command(flatten)]
-    pub(crate) cluster: ClusterArgs,
-    #[command(subcommand)]
-    pub(crate) command: FsCommand,
-}
-
-#[derive(Subcommand)]
-pub(crate) enum FsCommand {
-    /// List a directory
-    Ls(PathArgs),
-    /// Show the attributes of a file or directory and how much of it is cached
-    Stat(PathArgs),
-    /// Print the content of a file
-    Cat(PathArgs),
-    /// Count files, directories and bytes below a path
-    Du(PathArgs),
-    /// Find files and directories by name, type, size or age
-    Find(FindArgs),
-    /// Show which workers cache a file, and how much of it
-    Location(PathArgs),
-    /// Load files into the cache
-    Load(LoadArgs),
-    /// Name the files that will be read next, so that they are cached ahead of their reader
-    Ahead(AheadArgs),
-    /// Drop files from the cache; the under store keeps them
-    Free(PathArgs),
-    /// Protect files from eviction
-    Pin(PathArgs),
-    /// Allow eviction of pinned files again
-    Unpin(PathArgs),
-    /// Synchronize metadata with the under store now
-    Sync(SyncArgs),
-    /// List files that could not be uploaded, and keys that cannot be represented as files
-    Problems(ProblemsArgs),
-    /// Upload the unsent files at or below a path (see 'problems')
-    Retry(RetryArgs),
-    /// Delete unsent files for good (see 'problems')
-    Discard(DiscardArgs),
-    /// Upload a local file to a writable mount; needs --master
-    Put(PutArgs),
-    /// Create a directory in a writable mount; needs --master
-    Mkdir(MkdirArgs),
-    /// Rename a file or directory within a writable mount; needs --master
-    Mv(MvArgs),
-    /// Delete a file or directory, in the under store too; needs --master
-    Rm(RmArgs),
-    /// List the mount table of the cluster
-    Mounts(PathArgs),
-    /// Mount an under store in the cluster's tree, or replace the one at PATH; needs --master
-    Mount(FsMountArgs),
-    /// Remove a mount that 'forebay fs mount' created; needs --master
-    Unmount(FsUnmountArgs),
-}
-
-#[derive(Args)]
-pub(crate) struct PathArgs {
-    /// Path inside a mount, or path in the cluster's tree with --master
-    #[arg(default_value = ".")]
-    pub(crate) path: OsString,
-}
-
-#[derive(Args)]
-#[command(after_help = store_help::options())]
-pub(crate) struct FsMountArgs {
-    /// Path in the cluster's tree
-    pub(crate) path: String,
-    #[arg(help = store_help::cluster_uri())]
-    pub(crate) uri: String,
-    /// Option such as region=eu-central-1. Repeatable
-    #[arg(long = "option", short = 'o', value_name = "KEY=VALUE")]
-    pub(crate) options: Vec<String>,
-}
-
-#[derive(Args)]
-pub(crate) struct PutArgs {
-    /// Local file, or - for standard input
-    pub(crate) source: PathBuf,
-    /// Path in the cluster's tree: a file to create or replace, or a directory to put it into
-    pub(crate) target: OsString,
-}
-
-#[derive(Args)]
-pub(crate) struct MkdirArgs {
-    /// Path in the cluster's tree
-    pub(crate) path: OsString,
-    /// Create missing directories above it, and accept one that exists
-    #[arg(long, short)]
-    pub(crate) parents: bool,
-}
-
-#[derive(Args)]
-pub(crate) struct MvArgs {
-    /// Path in the cluster's tree
-    pub(crate) source: OsString,
-    /// The new path, or a directory to move it into
-    pub(crate) target: OsString,
-}
-
-#[derive(Args)]
-pub(crate) struct RmArgs {
-    /// Path in the cluster's tree
-    pub(crate) path: OsString,
-    /// Delete everything below a directory, too
-    #[arg(long, short)]
-    pub(crate) recursive: bool,
-}
-
-#[derive(Args)]
-pub(crate) struct FsUnmountArgs {
-    /// Path in the cluster's tree
-    pub(crate) path: String,
-    /// Give up files that the under store does not have yet; workers keep them in unsent/ for a week
-    #[arg(long)]
-    pub(crate) force: bool,
-}
-
-#[derive(Args)]
-pub(crate) struct FindArgs {
-    /// Path inside a mount, or path in the cluster's tree with --master
-    #[arg(default_value = ".")]
-    pub(crate) path: OsString,
-    /// Glob that the name must match
-    #[arg(long, value_name = "GLOB")]
-    pub(crate) name: Option<String>,
-    /// Type: f for files, d for directories [default: both]
-    #[arg(long = "type", value_name = "TYPE", value_parser = ["f", "d"])]
-    pub(crate) kind: Option<String>,
-    /// Minimum size, such as 10MiB
-    #[arg(long, value_name = "SIZE")]
-    pub(crate) min_size: Option<ByteSize>,
-    /// Maximum size, such as 1GiB
-    #[arg(long, value_name = "SIZE")]
-    pub(crate) max_size: Option<ByteSize>,
-    /// Maximum time since the last modification, such as 90s, 15m, 6h or 14d
-    #[arg(long, value_name = "AGE")]
-    pub(crate) newer_than: Option<String>,
-}
-
-#[derive(Args)]
-pub(crate) struct LoadArgs {
-    /// Path inside a mount, or path in the cluster's tree with --master
-    #[arg(default_value = ".")]
-    pub(crate) path: OsString,
-    /// Glob on the path relative to PATH, such as 'train/**'. Repeatable [default: all files]
-    #[arg(long, value_name = "GLOB")]
-    pub(crate) include: Vec<String>,
-    /// Load names and attributes only
-    #[arg(long)]
-    pub(crate) metadata_only: bool,
-}
-
-#[derive(Args)]
-pub(crate) struct AheadArgs {
-    /// Directory inside a mount
-    pub(crate) dir: PathBuf,
-    /// Files in the order of reading, relative to DIR [default: lines of the standard input, up to 8 KiB each]
-    #[arg(value_name = "FILE")]
-    pub(crate) files: Vec<OsString>,
-}
-
-#[derive(Args)]
-pub(crate) struct SyncArgs {
-    /// Path inside a mount, or path in the cluster's tree with --master
-    #[arg(default_value = ".")]
-    pub(crate) path: OsString,
-    /// Include all subdirectories
-    #[arg(long, short = 'r')]
-    pub(crate) recursive: bool,
-}
-
-#[derive(Args)]
-pub(crate) struct ProblemsArgs {
-    /// Any path inside a mount of the cluster
-    #[arg(default_value = ".")]
-    pub(crate) path: OsString,
-    /// Maximum number of files, and of keys, to print
-    #[arg(long, value_name = "N", default_value_t = 1000)]
-    pub(crate) limit: u64,
-}
-
-#[derive(Args)]
-pub(crate) struct RetryArgs {
-    /// Path inside a mount, or path in the cluster's tree with --master
-    pub(crate) path: OsString,
-    /// Also upload files that seem damaged
-    #[arg(long)]
-    pub(crate) force: bool,
-}
-
-#[derive(Args)]
-pub(crate) struct DiscardArgs {
-    /// Path inside a mount, or path in the cluster's tree with --master
-    pub(crate) path: OsString,
-    /// Also delete the unsent files below the path
-    #[arg(short, long)]
-    pub(crate) recursive: bool,
+pub(crate) enum JobsCommand {
+    /// Show the jobs of the leader with their progress, and the last 100 that have ended
+    List {
+        /// Any path inside a mount of the cluster
+        #[arg(default_value = ".")]
+        path: OsString,
+    },
+    /// Stop a job; a rename that is still copying is undone
+    Cancel {
+        /// ID of the job, see 'forebay jobs list'
+        id: u32,
+        /// Any path inside a mount of the cluster
+        #[arg(default_value = ".")]
+        path: OsString,
+    },
 }

@@ -1,0 +1,27 @@
+//! Reads the table of warm-ups.
+
+use crate::{
+    Meta,
+    error::Result,
+    table::{
+        schema,
+        warmup::{Following, Warmup},
+    },
+};
+
+impl Meta {
+    pub fn warmups(&self) -> Result<Vec<(String, Warmup)>> {
+        let rows = schema::warmups();
+        let rows = self.kv.scan(rows.start.as_slice()..rows.end.as_slice());
+        rows.map(|row| {
+            let (key, value) = row?;
+            Ok((schema::warmup_of(&key)?, schema::decode(&value, "warm-up")?))
+        })
+        .collect()
+    }
+
+    /// `None`: this run of the warm-up was not asked to follow new files.
+    pub fn following(&self, name: &str, run: &str) -> Result<Option<Following>> {
+        Following::load(&*self.kv.snapshot(), name, run)
+    }
+}
