@@ -206,7 +206,7 @@ fn values(option: &StoreOption) -> Schema {
         }
         // As `defaultMode` of volumes.
         ValueType::Mode => json_schema!({"type": "integer", "minimum": 0, "maximum": 0o777}),
-        ValueType::Quotas => json_schema!({"type": "string"}),
+        ValueType::Quotas | ValueType::Caching(_) => json_schema!({"type": "string"}),
         ValueType::OneOf(words) => json_schema!({"type": "string", "enum": words}),
     }
 }

@@ -14,7 +14,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
     },
 };
 
@@ -51,12 +51,12 @@ impl HomeExtents {
         self.0 >> (offset / EXTENT_SIZE).min(EXTENTS - 1) & 1 == 1
     }
 
-    fn has_page(self, page: PageIndex) -> bool {
+    pub(crate) fn has_page(self, page: PageIndex) -> bool {
         self.has(u64::from(page) * PAGE_SIZE)
     }
 
     /// Cached bytes in these extents, for a file of `size` bytes.
-    fn bytes(self, pages: &PageSet, size: u64) -> u64 {
+    pub(crate) fn bytes(self, pages: &PageSet, size: u64) -> u64 {
         if self.0 == 0 {
             return 0;
         }
@@ -70,7 +70,11 @@ impl HomeExtents {
 }
 
 #[derive(Default)]
-pub(crate) struct Accounts(RwLock<BTreeMap<MountId, Account>>);
+pub(crate) struct Accounts {
+    mounts: RwLock<BTreeMap<MountId, Account>>,
+    /// See [`Store::changed_since`].
+    pub(crate) generation: AtomicU32,
+}
 
 #[derive(Default)]
 struct Account {
@@ -130,15 +134,15 @@ impl Accounts {
     }
 
     fn with(&self, mount: MountId, change: impl Fn(&Account)) {
-        if let Some(account) = self.0.read().get(&mount) {
+        if let Some(account) = self.mounts.read().get(&mount) {
             return change(account);
         }
-        change(self.0.write().entry(mount).or_default());
+        change(self.mounts.write().entry(mount).or_default());
     }
 
     /// The cached bytes of these mounts together.
     pub(crate) fn cached(&self, mounts: &[MountId]) -> u64 {
-        let accounts = self.0.read();
+        let accounts = self.mounts.read();
         let accounts = mounts.iter().filter_map(|mount| accounts.get(mount));
         accounts.map(|account| account.cached.load(Relaxed)).sum()
     }
@@ -146,7 +150,7 @@ impl Accounts {
     /// Drops the accounts of other mounts, unless they still have cached bytes.
     pub(crate) fn retain(&self, mounts: &[MountId]) {
         let empty = |account: &Account| account.cached.load(Relaxed) == 0;
-        let mut accounts = self.0.write();
+        let mut accounts = self.mounts.write();
         accounts.retain(|mount, account| mounts.contains(mount) || !empty(account));
     }
 }
@@ -154,7 +158,7 @@ impl Accounts {
 impl Store {
     /// The cached bytes of each mount.
     pub fn mounts(&self) -> BTreeMap<MountId, MountBytes> {
-        let accounts = self.accounts.0.read();
+        let accounts = self.accounts.mounts.read();
         let bytes = |account: &Account| MountBytes {
             cached: account.cached.load(Relaxed),
             home: account.home.load(Relaxed),
@@ -162,6 +166,15 @@ impl Store {
         let rows = accounts.iter();
         rows.map(|(mount, account)| (*mount, bytes(account)))
             .collect()
+    }
+
+    /// The files that have gained pages since a generation began, and the number of the one that begins now. The store
+    /// is opened in generation 0.
+    pub fn changed_since(&self, generation: u32) -> (Vec<Arc<CachedFile>>, u32) {
+        let next = self.accounts.generation.fetch_add(1, Relaxed) + 1;
+        let mut files = self.files();
+        files.retain(|file| file.state.lock().generation >= generation);
+        (files, next)
     }
 
     /// Replaces the rule for homes. For files already cached, `change` gives the new answer from
@@ -179,11 +192,14 @@ impl Store {
                 if now == before {
                     break;
                 }
-                let state = file.state.lock();
+                let mut state = file.state.lock();
                 if file.homes() == before {
                     file.set_homes(now);
                     self.accounts
                         .homes_changed(&file, &state.pages, before, now);
+                    state.count_copies(&file);
+                    drop(state);
+                    self.enlist(&file);
                     break;
                 }
                 before = file.homes();

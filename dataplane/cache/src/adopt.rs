@@ -3,11 +3,12 @@
 use crate::{
     CachedFile, Error, Store,
     account::HomeExtents,
+    file::Cause,
     index::Index,
     tier::{Tier, device},
 };
 use forebay_kv::Batch;
-use forebay_types::{FileId, MountId, PAGE_SIZE, page::page_count};
+use forebay_types::{FileRef, MountId, PAGE_SIZE, page::page_count};
 use std::{
     collections::hash_map::Entry,
     fs::File,
@@ -17,25 +18,31 @@ use std::{
 };
 
 impl Store {
-    /// Creates a file without a name, for content that is being written, on the tier with the most free space. The space
+    /// Creates a file without a name, for content that is being written, on the tier with the most free space that its mount
+    /// may use. The space
     /// is free again when the file is closed, unless it is adopted.
-    pub fn create_draft(&self) -> Result<File, Error> {
-        let tier = self.roomiest().ok_or(Error::NoSpace(0))?;
+    pub fn create_draft(&self, mount: MountId) -> Result<File, Error> {
+        let tier = self.roomiest(mount).ok_or(Error::NoTier)?;
         let created = tier.device().create_unnamed();
         created.map_err(|error| tier.fail(error, 0))
     }
 
     /// Creates the file of the next [`Store::create_draft`] in advance. That takes 20 µs, but ten times as long on ext4
     /// without a journal, which skips recently deleted inodes one by one. [`Store::maintain`] closes it again.
-    pub fn prepare_draft(&self) {
-        if let Some(tier) = self.roomiest() {
+    pub fn prepare_draft(&self, mount: MountId) {
+        if let Some(tier) = self.roomiest(mount) {
             tier.device().prepare_unnamed();
         }
     }
 
-    fn roomiest(&self) -> Option<&Arc<Tier>> {
-        let tiers = self.tiers.iter().filter(|tier| !tier.is_faulty());
-        tiers.max_by_key(|tier| tier.capacity().free)
+    fn roomiest(&self, mount: MountId) -> Option<&Arc<Tier>> {
+        self.usable(mount).max_by_key(|tier| tier.capacity().free)
+    }
+
+    /// The tiers in service that a mount may use.
+    fn usable(&self, mount: MountId) -> impl Iterator<Item = &Arc<Tier>> {
+        let (tiers, media) = (self.tiers.iter(), self.media(mount));
+        tiers.filter(move |tier| !tier.is_faulty() && media.contains(tier.medium))
     }
 
     /// The free bytes of the disk of a draft, and how many must stay free. `None`: no tier that works is on that disk.
@@ -59,11 +66,13 @@ impl Store {
         Ok(free >= bytes)
     }
 
-    /// Makes a file of [`Store::create_draft`], whose content does not change any more, the cached file `id`. Fails with
+    /// Makes a file of [`Store::create_draft`], whose content does not change any more, a cached file. Fails with
     /// `Busy` if that exists, and with `NoSpace` if the tier would have to evict others at once.
-    pub fn adopt(&self, content: &File, id: FileId, mount: MountId) -> Result<(), Error> {
-        let mut tiers = self.tiers.iter().filter(|tier| !tier.is_faulty());
-        let tier = tiers.find(|tier| tier.device().is_beside(content));
+    pub fn adopt(&self, content: &File, reference: &FileRef, now_s: u32) -> Result<(), Error> {
+        let FileRef { id, mount, .. } = *reference;
+        let tier = self
+            .usable(mount)
+            .find(|tier| tier.device().is_beside(content));
         let tier = tier.ok_or(Error::Unknown(id))?;
         let checked = checksums(content).map_err(|error| tier.fail(error, 0));
         let (size, checksums) = checked?;
@@ -77,10 +86,15 @@ impl Store {
             return Err(Error::NoSpace(size));
         }
         let file = Arc::new(CachedFile::new(id, mount, size, Arc::clone(tier)));
+        self.describe(&file, reference, now_s);
+        if !file.treatment().is_admitted {
+            tier.unreserve(size);
+            return Ok(());
+        }
         {
             // Nobody writes to it before it is complete.
             let mut state = file.state.lock();
-            (state.busy, state.created, state.recorded) = (true, true, true);
+            (state.busy, state.created, state.cause) = (true, true, Cause::Written);
         }
         let rule = self.homes.read();
         file.set_homes(HomeExtents::of(size, |offset| rule(id, offset)));
@@ -116,20 +130,20 @@ impl Store {
             _ => tier.fail(source, 0),
         })?;
         let mut batch = Batch::default();
-        Index::put_file(&mut batch, id, file.row(tier));
+        file.state.lock().record(file, &mut batch);
         for (page, crc) in (0..).zip(checksums) {
             Index::put_page(&mut batch, id, page, *crc);
         }
         self.index().write(&batch)?;
         {
             let mut state = file.state.lock();
+            state.set_recorded();
             for page in 0..page_count(file.size()) {
                 state.add_page(file, page, true);
             }
             state.busy = false;
         }
-        tier.policy.lock().weigh(id, file.size());
-        self.update_tenant(file);
+        self.enlist(file);
         Ok(())
     }
 }

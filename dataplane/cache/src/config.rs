@@ -36,6 +36,8 @@ pub enum PolicyKind {
     Lfu,
     /// S3-FIFO (Yang et al., SOSP 2023).
     S3Fifo,
+    /// Keeps its files until another one proves to be used more. Suits shuffled epochs.
+    Steady,
 }
 
 impl StoreConfig {

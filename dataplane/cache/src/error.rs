@@ -7,6 +7,8 @@ pub enum Error {
     /// No tier has room at the moment.
     #[error("no tier has room for {0} bytes")]
     NoSpace(u64),
+    #[error("this node has no working tier of a medium that the mount may use (cache_media)")]
+    NoTier,
     #[error("tier {dir} failed")]
     Device {
         dir: PathBuf,
@@ -32,7 +34,7 @@ pub enum Error {
 impl Error {
     pub fn code(&self) -> Code {
         match self {
-            Error::NoSpace(_) => Code::NoSpace,
+            Error::NoSpace(_) | Error::NoTier => Code::NoSpace,
             Error::Device { .. } => Code::Unavailable,
             Error::Index(_) => Code::Corrupt,
             Error::Config(_) | Error::PastEnd(_) => Code::InvalidArgument,

@@ -4,7 +4,9 @@
 //! |---|---|
 //! | `f` inode version | [`FileRow`] |
 //! | `f` inode version page | CRC32C of the page, 4 bytes, big end first |
+//! | `k` inode version | [`Origin`]; absent for files that must stay in memory, and those of older versions |
 //! | `n` inode version | empty: the file is pinned |
+//! | `s` | [`ScrubMark`] |
 //!
 //! Numbers in keys are big-endian, so the pages of a file follow its row. A page's row is written
 //! after its bytes, in one batch with the file's row if that is missing.
@@ -14,7 +16,7 @@
 
 use crate::file::pages::PageSet;
 use forebay_kv::{Batch, Durability, Error, Kv};
-use forebay_types::{ContentVersion, FileId, Ino, MountId, PageIndex};
+use forebay_types::{ContentVersion, FileId, Fingerprint, Ino, MountId, PageIndex};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::{
@@ -23,13 +25,15 @@ use std::sync::{
 };
 
 const FILE: u8 = b'f';
+const ORIGIN: u8 = b'k';
 const PIN: u8 = b'n';
+const SCRUB: u8 = b's';
 
 /// With more pages than this, one range deletion is cheaper than single deletions.
 const POINT_DELETES: u32 = 64;
 
 /// Rows that are deferred at most: those of 64 files.
-const MAX_DEFERRED: usize = 128;
+const MAX_DEFERRED: usize = 192;
 
 /// The row of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +42,28 @@ pub(crate) struct FileRow {
     pub(crate) size: u64,
     /// The identity of the file's tier.
     pub(crate) tier: u64,
+}
+
+/// Where a file came from, and when.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    pub(crate) key: Vec<u8>,
+    pub(crate) fingerprint: Fingerprint,
+    /// Seconds since the Unix epoch.
+    pub(crate) cached_s: u32,
+}
+
+/// How far the scrub has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScrubMark {
+    /// When the last pass began, in seconds since the Unix epoch.
+    pub started_s: u32,
+    /// The file with which it goes on. `None`: it has ended.
+    pub next: Option<FileId>,
+}
+
+fn encode(row: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(row, Vec::with_capacity(32)).expect("plain values serialise")
 }
 
 /// A row, as read at startup.
@@ -177,8 +203,15 @@ impl Index {
     }
 
     pub(crate) fn put_file(batch: &mut Batch, id: FileId, row: FileRow) {
-        let value = postcard::to_extend(&row, Vec::with_capacity(32));
-        batch.put(key(FILE, id), value.expect("plain numbers serialise"));
+        batch.put(key(FILE, id), encode(&row));
+    }
+
+    pub(crate) fn put_origin(batch: &mut Batch, id: FileId, origin: &Origin) {
+        batch.put(key(ORIGIN, id), encode(origin));
+    }
+
+    pub(crate) fn delete_origin(batch: &mut Batch, id: FileId) {
+        batch.delete(key(ORIGIN, id));
     }
 
     pub(crate) fn put_page(batch: &mut Batch, id: FileId, page: PageIndex, crc: u32) {
@@ -220,6 +253,29 @@ impl Index {
         self.try_flush();
         let value = self.kv.get(&page_key(id, page))?;
         Ok(value.and_then(|bytes| Some(u32::from_be_bytes(bytes.try_into().ok()?))))
+    }
+
+    /// `None` also if the row is unreadable.
+    pub(crate) fn origin(&self, id: FileId) -> Option<Origin> {
+        self.try_flush();
+        postcard::from_bytes(&self.kv.get(&key(ORIGIN, id)).ok()??).ok()
+    }
+
+    /// The origins of all files; `None` for one that is unreadable.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Result<(FileId, Option<Origin>), Error>> {
+        let rows = self.kv.scan(&[ORIGIN]..&[ORIGIN + 1]);
+        rows.filter_map(|pair| match pair {
+            Ok((key, value)) => Some(Ok((parse(&key)?.0, postcard::from_bytes(&value).ok()))),
+            Err(error) => Some(Err(error)),
+        })
+    }
+
+    pub(crate) fn scrub_mark(&self) -> Option<ScrubMark> {
+        postcard::from_bytes(&self.kv.get(&[SCRUB]).ok()??).ok()
+    }
+
+    pub(crate) fn put_scrub_mark(batch: &mut Batch, mark: ScrubMark) {
+        batch.put(vec![SCRUB], encode(&mark));
     }
 
     /// Every file and page row, each file before its pages.

@@ -1,6 +1,6 @@
 //! The page store: executes the decisions of the policies on the tiers and the index.
 //!
-//! Locks, outermost first: maintenance, the home rule, the policy of a tier or tenant, a shard of the
+//! Locks, outermost first: maintenance, the home rule, the rules, the order of a tier or tenant, a shard of the
 //! map, the state of a file. None is held while waiting for another thread, and only a file's own lock
 //! is held during disk calls.
 
@@ -12,8 +12,9 @@ use crate::{
         map::{self, FileMap},
     },
     index::Index,
-    maintenance::signal::Signal,
-    policy,
+    maintenance::{evict::RECALL_PATIENCE, signal::Signal},
+    policy::{self, Factory, order::Order},
+    rules::Rules,
     status::AtomicCounters,
     tenant::Tenant,
     tier::{
@@ -23,7 +24,7 @@ use crate::{
     },
 };
 use forebay_kv::{Batch, Kv};
-use forebay_types::{FileId, MountId, PAGE_SIZE, PageIndex};
+use forebay_types::{FileId, Media, MountId, PAGE_SIZE, PageIndex};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -62,8 +63,12 @@ pub struct Store {
     /// Unleased files that may occupy blocks for absent pages.
     pub(crate) untrimmed: Mutex<Vec<FileId>>,
     pub(crate) accounts: Arc<Accounts>,
-    /// The tenants that have limits, by their mounts.
-    pub(crate) tenants: RwLock<BTreeMap<MountId, Arc<Tenant>>>,
+    /// The limits that apply to each mount.
+    pub(crate) tenants: RwLock<BTreeMap<MountId, Vec<Arc<Tenant>>>>,
+    pub(crate) rules: RwLock<Rules>,
+    /// Files whose key the index lacks.
+    pub(crate) redescribed: Mutex<Vec<FileId>>,
+    pub(crate) policies: Factory,
     pub(crate) homes: RwLock<HomeRule>,
     pub(crate) signal: Arc<Signal>,
     pub(crate) counters: AtomicCounters,
@@ -73,6 +78,16 @@ impl Store {
     /// Opens the tiers and loads the index. Files without rows and rows without files are dropped.
     /// Pages count as unverified until their checksums have been compared.
     pub fn open(config: StoreConfig, index: Arc<dyn Kv>) -> Result<Arc<Store>, Error> {
+        let kind = config.policy;
+        Store::open_with(config, index, Arc::new(move || policy::new(kind)))
+    }
+
+    /// The same with other policies than that of the configuration.
+    pub fn open_with(
+        config: StoreConfig,
+        index: Arc<dyn Kv>,
+        policies: Factory,
+    ) -> Result<Arc<Store>, Error> {
         config.check()?;
         let watermarks = Watermarks {
             high: config.high_watermark,
@@ -85,7 +100,7 @@ impl Store {
         let tiers = tiers
             .iter()
             .map(|tier| {
-                let order = policy::new(config.policy);
+                let order = Order::new(&policies);
                 let (accounts, signal) = (Arc::clone(&accounts), Arc::clone(&signal));
                 Tier::open(tier, order, watermarks, accounts, signal).map(Arc::new)
             })
@@ -102,6 +117,9 @@ impl Store {
             untrimmed: Mutex::default(),
             accounts,
             tenants: RwLock::default(),
+            rules: RwLock::default(),
+            redescribed: Mutex::default(),
+            policies,
             homes: RwLock::new(Arc::new(|_, _| false)),
             signal,
             counters: AtomicCounters::default(),
@@ -122,16 +140,18 @@ impl Store {
         }
     }
 
-    /// The file, if the store knows it and its tier is in service. Counts as a use.
+    /// The file, if the store knows it and its tier is in service.
     pub fn get(&self, id: FileId) -> Option<Arc<CachedFile>> {
-        let file = self.find(id)?;
-        let tier = {
+        self.find(id).filter(|file| file.is_served())
+    }
+
+    /// Tells eviction and promotion that a file was used. [`Lease::open`] does so for files that are opened.
+    pub fn record_use(&self, file: &CachedFile) {
+        let id = file.id();
+        let (tier, class) = {
             let mut state = file.state.lock();
-            if !state.serves() {
-                return None;
-            }
             state.uses = state.uses.wrapping_add(1);
-            let is_hot = state.uses % PROMOTE_USES == 0;
+            let is_hot = state.uses.is_multiple_of(PROMOTE_USES);
             if is_hot && state.tier.medium != self.tiers[0].medium {
                 let mut hot = self.hot.lock();
                 if hot.len() < MAX_HOT {
@@ -139,11 +159,22 @@ impl Store {
                     self.signal.raise();
                 }
             }
-            Arc::clone(&state.tier)
+            (Arc::clone(&state.tier), state.class())
         };
-        tier.policy.lock().touch(id);
-        self.touch_tenant(&file);
-        Some(file)
+        tier.order.lock().touch(id, class);
+        for tenant in self.tenants_of(file.mount()) {
+            tenant.order.lock().touch(id, class);
+        }
+    }
+
+    /// Updates the eviction orders after any change of a file. Its state must not be locked.
+    pub(crate) fn enlist(&self, file: &CachedFile) {
+        let (tier, place) = {
+            let state = file.state.lock();
+            (Arc::clone(&state.tier), state.place(file))
+        };
+        tier.order.lock().place(file.id(), place);
+        self.update_tenants(file);
     }
 
     /// The file, created without pages on the tier that admission chooses if it is not cached.
@@ -176,7 +207,8 @@ impl Store {
         if size > MAX_CACHED_FILE {
             return Err(Error::NoSpace(size));
         }
-        let chosen = admission::choose(&self.capacities(), size).ok_or(Error::NoSpace(size))?;
+        let chosen = admission::choose(&self.capacities(self.media(mount)), size)
+            .ok_or(Error::NoSpace(size))?;
         let file = Arc::new(CachedFile::new(
             id,
             mount,
@@ -205,7 +237,7 @@ impl Store {
 
     /// Whether [`Store::writer`] would find room for `bytes` now, without eviction. Reserves nothing.
     pub fn has_room(&self, mount: MountId, bytes: u64) -> bool {
-        let mut tiers = self.tiers.iter().map(|tier| tier.capacity());
+        let mut tiers = self.capacities(self.media(mount)).into_iter();
         tiers.any(|tier| tier.healthy && tier.free >= bytes)
             && self.admit_bytes(mount, bytes).is_ok()
     }
@@ -242,10 +274,11 @@ impl Store {
         let (id, size) = (file.id(), file.size());
         let bytes = bytes.min(size.saturating_sub(u64::from(first) * PAGE_SIZE));
         let share = self.admit_bytes(file.mount(), bytes)?;
+        let media = self.media(file.mount());
         let (tier, disk) = {
             let mut state = file.state.lock();
             state.check(id)?;
-            if state.busy {
+            if state.busy || !media.contains(state.tier.medium) {
                 return Err(Error::Busy(id));
             }
             if !state.tier.reserve(bytes) {
@@ -253,7 +286,7 @@ impl Store {
                 if state.created {
                     return Err(Error::NoSpace(bytes));
                 }
-                let elsewhere = self.elsewhere(&state.tier, bytes);
+                let elsewhere = self.elsewhere(&state.tier, media, bytes);
                 state.tier = elsewhere.ok_or(Error::NoSpace(bytes))?;
             }
             let tier = Arc::clone(&state.tier);
@@ -309,43 +342,34 @@ impl Store {
             self.admit_pin(&file)?;
         }
         let recorded = self.record_pin(&file, pinned);
-        self.update_tenant(&file);
+        self.enlist(&file);
+        if !pinned && file.cached_bytes() == 0 {
+            self.note_empty(id);
+        }
         recorded
     }
 
     fn record_pin(&self, file: &CachedFile, pinned: bool) -> Result<(), Error> {
         let id = file.id();
-        let (tier, weight) = {
-            let mut state = file.state.lock();
-            state.check(id)?;
-            let mut batch = Batch::default();
-            if pinned {
-                // A file without pages can be pinned, too: its tier is fixed and recorded now.
-                if !state.created {
-                    state.create(id, file.size())?;
-                }
-                if !state.recorded {
-                    Index::put_file(&mut batch, id, file.row(&state.tier));
-                }
-                Index::put_pin(&mut batch, id);
-            } else {
-                Index::delete_pin(&mut batch, id);
-            }
-            self.index.write(&batch)?;
-            state.recorded |= pinned;
-            state.pinned = pinned;
-            // A pin overrides an earlier `free` that still waits for readers.
-            state.free_on_release &= !pinned;
-            (Arc::clone(&state.tier), state.pages.bytes(file.size()))
-        };
-        let mut order = tier.policy.lock();
+        let mut state = file.state.lock();
+        state.check(id)?;
+        let mut batch = Batch::default();
         if pinned {
-            order.remove(id);
-        } else if weight > 0 {
-            order.weigh(id, weight);
+            // A file without pages can be pinned, too: its tier is fixed and recorded now.
+            if !state.created {
+                state.create(id, file.size())?;
+            }
+            state.record(file, &mut batch);
+            Index::put_pin(&mut batch, id);
         } else {
-            drop(order);
-            self.note_empty(id);
+            Index::delete_pin(&mut batch, id);
+        }
+        self.index.write(&batch)?;
+        state.pinned = pinned;
+        if pinned {
+            state.set_recorded();
+            // A pin overrides an earlier `free` that still waits for readers.
+            state.free_on_release = false;
         }
         Ok(())
     }
@@ -406,25 +430,32 @@ impl Store {
         }
     }
 
-    fn capacities(&self) -> Vec<Capacity> {
-        self.tiers.iter().map(|tier| tier.capacity()).collect()
+    /// Tiers of other media count as out of service.
+    pub(crate) fn capacities(&self, media: Media) -> Vec<Capacity> {
+        let capacities = self.tiers.iter().map(|tier| tier.capacity());
+        let restrict = |tier: Capacity| Capacity {
+            healthy: tier.healthy && media.contains(tier.medium),
+            ..tier
+        };
+        capacities.map(restrict).collect()
     }
 
     /// Finds another tier for a new file and reserves `bytes` there.
-    fn elsewhere(&self, from: &Arc<Tier>, bytes: u64) -> Option<Arc<Tier>> {
+    fn elsewhere(&self, from: &Arc<Tier>, media: Media, bytes: u64) -> Option<Arc<Tier>> {
         let from = self
             .tiers
             .iter()
             .position(|tier| Arc::ptr_eq(tier, from))
             .expect("every file lies on a tier of the store");
-        let to = &self.tiers[admission::elsewhere(&self.capacities(), from, bytes)?];
+        let to = &self.tiers[admission::elsewhere(&self.capacities(media), from, bytes)?];
         to.reserve(bytes).then(|| Arc::clone(to))
     }
 
     /// Releases a lease.
-    pub(crate) fn release(&self, file: &Arc<CachedFile>) {
+    pub(crate) fn release(&self, file: &Arc<CachedFile>, is_reader: bool) {
         let mut state = file.state.lock();
         state.leases -= 1;
+        state.readers -= u32::from(is_reader);
         if state.leases > 0 {
             return;
         }
@@ -434,6 +465,9 @@ impl Store {
         }
         if state.retired {
             return;
+        }
+        if state.recalls >= RECALL_PATIENCE {
+            state.recalls = 0;
         }
         let (free_on_release, untrimmed) = (state.free_on_release, state.untrimmed);
         drop(state);
@@ -453,6 +487,9 @@ impl Store {
             for retired in group.iter().filter(|retired| retired.recorded) {
                 let id = retired.file.id();
                 Index::delete_file(&mut batch, id, &retired.pages, retired.pinned);
+                if retired.is_described {
+                    Index::delete_origin(&mut batch, id);
+                }
             }
             if let Err(error) = self.index.write(&batch) {
                 // The rows remain without files; the next start drops them.
@@ -466,8 +503,7 @@ impl Store {
                 {
                     retired.tier.fail(error, 0);
                 }
-                retired.tier.policy.lock().remove(id);
-                self.update_tenant(&retired.file);
+                self.enlist(&retired.file);
                 let mut shard = self.shard(id).lock();
                 if shard
                     .get(&id)

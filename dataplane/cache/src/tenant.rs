@@ -1,14 +1,11 @@
-//! Limits the cached and the pinned bytes of tenants. A tenant at its limit evicts its own files, the
-//! least recently used first, and nobody else's.
+//! Limits the cached and the pinned bytes of groups of mounts: those of a namespace, and those of a Dataset with a quota. A
+//! group at its limit evicts its own files, by the policy of the tiers, and nobody else's.
 
-use crate::{
-    CachedFile, Error, PolicyKind, Store,
-    policy::{self, Policy},
-};
+use crate::{CachedFile, Error, Store, policy::order::Order};
 use forebay_types::{FileId, MountId};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -36,8 +33,10 @@ pub struct ReachedLimits {
 
 pub(crate) struct Tenant {
     config: TenantConfig,
+    /// Whether it is reported when it reaches a limit. A quota is its owner's own choice.
+    is_reported: bool,
     /// Its files that are not pinned. Locked before the state of a file.
-    order: Mutex<Box<dyn Policy>>,
+    pub(crate) order: Mutex<Order>,
     pins: Mutex<Pins>,
     /// Bytes of all its reservations.
     reserved: AtomicU64,
@@ -48,7 +47,7 @@ pub(crate) struct Tenant {
 
 /// Bytes that a tenant is about to cache. They count at once, because the tier evicts for them, too.
 pub(crate) struct Reservation {
-    tenant: Option<Arc<Tenant>>,
+    tenants: Vec<Arc<Tenant>>,
     bytes: u64,
 }
 
@@ -57,7 +56,7 @@ impl Reservation {
     pub(crate) fn release(&mut self, bytes: u64) {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
-        if let Some(tenant) = &self.tenant {
+        for tenant in &self.tenants {
             tenant.reserved.fetch_sub(bytes, Relaxed);
         }
     }
@@ -92,61 +91,62 @@ impl Pins {
 }
 
 impl Store {
-    /// Replaces the limits. Visits every file if they have changed: call it in the background, once at a time.
-    pub fn set_tenants(&self, configs: Vec<TenantConfig>) {
-        let (mut all, mut changed) = (BTreeMap::new(), BTreeMap::new());
-        for config in configs {
-            let known = config.mounts.first().and_then(|mount| self.tenant(*mount));
-            let (tenant, map) = match known.filter(|known| known.config == config) {
-                Some(known) => (known, &mut all),
-                None => (Tenant::new(config), &mut changed),
-            };
-            map.extend(
-                tenant
-                    .config
-                    .mounts
-                    .iter()
-                    .map(|mount| (*mount, tenant.clone())),
-            );
+    /// Replaces the limits of namespaces and the quotas. Visits every file if they have changed: call it in the background,
+    /// once at a time.
+    pub fn set_tenants(&self, limits: Vec<TenantConfig>, quotas: Vec<TenantConfig>) {
+        let (mut all, mut changed) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        // Quotas first, because what they evict counts for the namespace, too.
+        let configs = quotas.into_iter().map(|config| (config, false));
+        for (config, is_reported) in configs.chain(limits.into_iter().map(|it| (it, true))) {
+            let known = config.mounts.first().map(|mount| self.tenants_of(*mount));
+            let mut known = known.into_iter().flatten();
+            let known = known.find(|it| it.config == config && it.is_reported == is_reported);
+            let tenant = known.unwrap_or_else(|| {
+                changed.extend(config.mounts.iter().copied());
+                Tenant::new(config, is_reported, Order::new(&self.policies))
+            });
+            for mount in &tenant.config.mounts {
+                all.entry(*mount).or_default().push(tenant.clone());
+            }
         }
-        all.extend(changed.clone());
         *self.tenants.write() = all;
         if changed.is_empty() {
             return;
         }
         for file in self.files() {
-            if changed.contains_key(&file.mount()) {
-                self.update_tenant(&file);
+            if changed.contains(&file.mount()) {
+                self.update_tenants(&file);
             }
         }
         self.signal.raise();
     }
 
-    /// For each mount of a tenant with limits, those that it has reached.
+    /// For each mount of a namespace with limits, those that it has reached.
     pub fn reached_limits(&self) -> BTreeMap<MountId, ReachedLimits> {
-        let reached = |tenant: &Tenant| ReachedLimits {
-            cache: tenant.is_full.load(Relaxed),
-            pinned: tenant.pins.lock().has_refused,
+        let reached = |(mount, tenants): (&MountId, &Vec<Arc<Tenant>>)| {
+            let tenant = tenants.iter().find(|tenant| tenant.is_reported)?;
+            let reached = ReachedLimits {
+                cache: tenant.is_full.load(Relaxed),
+                pinned: tenant.pins.lock().has_refused,
+            };
+            Some((*mount, reached))
         };
-        let tenants = self.tenants.read();
-        tenants
-            .iter()
-            .map(|(mount, tenant)| (*mount, reached(tenant)))
-            .collect()
+        self.tenants.read().iter().filter_map(reached).collect()
     }
 
-    fn tenant(&self, mount: MountId) -> Option<Arc<Tenant>> {
-        self.tenants.read().get(&mount).cloned()
+    pub(crate) fn tenants_of(&self, mount: MountId) -> Vec<Arc<Tenant>> {
+        self.tenants.read().get(&mount).cloned().unwrap_or_default()
     }
 
-    /// Fails with `NoSpace`, and requests maintenance, if the tenant may not cache `bytes` more.
+    /// Fails with `NoSpace`, and requests maintenance, if the mount may not cache `bytes` more.
     pub(crate) fn admit_bytes(&self, mount: MountId, bytes: u64) -> Result<Reservation, Error> {
-        let reservation = Reservation {
-            tenant: self.tenant(mount),
+        let mut reservation = Reservation {
+            tenants: Vec::new(),
             bytes,
         };
-        if let Some(tenant) = &reservation.tenant {
+        for tenant in self.tenants_of(mount) {
             let reserved = tenant.reserved.fetch_add(bytes, Relaxed) + bytes;
+            reservation.tenants.push(tenant.clone());
             if self.accounts.cached(&tenant.config.mounts) + reserved > tenant.config.cache {
                 // What cannot fit is no reason to evict.
                 if reserved <= tenant.config.cache {
@@ -159,92 +159,70 @@ impl Store {
         Ok(reservation)
     }
 
-    /// Counts a file as pinned, unless its tenant may pin no more.
+    /// Counts a file as pinned, unless its mount may pin no more.
     pub(crate) fn admit_pin(&self, file: &CachedFile) -> Result<(), Error> {
-        let Some(tenant) = self.tenant(file.mount()) else {
-            return Ok(());
-        };
-        let mut pins = tenant.pins.lock();
-        if !pins.sizes.contains_key(&file.id()) && pins.bytes + file.size() > tenant.config.pinned {
-            pins.has_refused = true;
-            return Err(Error::PinLimit(file.id()));
+        for tenant in self.tenants_of(file.mount()) {
+            let mut pins = tenant.pins.lock();
+            if !pins.sizes.contains_key(&file.id())
+                && pins.bytes + file.size() > tenant.config.pinned
+            {
+                pins.has_refused = true;
+                drop(pins);
+                self.update_tenants(file);
+                return Err(Error::PinLimit(file.id()));
+            }
+            pins.add(file);
         }
-        pins.add(file);
         Ok(())
     }
 
-    /// Records a use of a file.
-    pub(crate) fn touch_tenant(&self, file: &CachedFile) {
-        if let Some(tenant) = self.tenant(file.mount()) {
-            tenant.order.lock().touch(file.id());
-        }
-    }
-
     /// Records that a file has got or lost pages or its pin. Its state must not be locked.
-    pub(crate) fn update_tenant(&self, file: &CachedFile) {
-        let Some(tenant) = self.tenant(file.mount()) else {
-            return;
-        };
-        let mut order = tenant.order.lock();
-        let state = file.state.lock();
-        if state.pinned && !state.retired {
-            tenant.pins.lock().add(file);
-        } else {
-            tenant.pins.lock().remove(file.id());
-        }
-        let bytes = state.pages.bytes(file.size());
-        if state.pinned || state.retired || bytes == 0 {
-            order.remove(file.id());
-        } else {
-            order.weigh(file.id(), bytes);
+    pub(crate) fn update_tenants(&self, file: &CachedFile) {
+        for tenant in self.tenants_of(file.mount()) {
+            let mut order = tenant.order.lock();
+            let state = file.state.lock();
+            if state.pinned && !state.retired {
+                tenant.pins.lock().add(file);
+            } else {
+                tenant.pins.lock().remove(file.id());
+            }
+            order.place(file.id(), state.place(file));
         }
     }
 
     /// Brings tenants at their limit down to the low watermark of it.
     pub(crate) fn evict_tenants(&self, leased: &mut Vec<FileId>) {
-        let mut tenants = self.tenants.read().clone();
-        tenants.retain(|mount, tenant| tenant.config.mounts.first() == Some(mount));
-        for tenant in tenants.into_values() {
-            let (cached, limit) = (
-                self.accounts.cached(&tenant.config.mounts),
-                tenant.config.cache,
-            );
-            let wanted = tenant.wanted.swap(0, Relaxed);
-            if cached + wanted > limit {
-                tenant.is_full.store(true, Relaxed);
-                let low = (limit as f64 * self.watermarks.low) as u64;
-                self.evict_tenant(&tenant, cached - low.min(limit - wanted), leased);
-            } else if cached < limit / 2 {
-                tenant.is_full.store(false, Relaxed);
+        let tenants = self.tenants.read().clone();
+        for (mount, tenants) in tenants {
+            for tenant in tenants
+                .iter()
+                .filter(|it| it.config.mounts.first() == Some(&mount))
+            {
+                let cached = self.accounts.cached(&tenant.config.mounts);
+                let (limit, wanted) = (tenant.config.cache, tenant.wanted.swap(0, Relaxed));
+                if cached + wanted > limit {
+                    tenant.is_full.store(true, Relaxed);
+                    let low = (limit as f64 * self.watermarks.low) as u64;
+                    self.evict(
+                        &tenant.order,
+                        cached - low.min(limit - wanted),
+                        None,
+                        leased,
+                    );
+                } else if cached < limit / 2 {
+                    tenant.is_full.store(false, Relaxed);
+                }
             }
         }
-    }
-
-    fn evict_tenant(&self, tenant: &Tenant, mut need: u64, leased: &mut Vec<FileId>) {
-        let victims = tenant
-            .order
-            .lock()
-            .victims(need, &mut |id| self.is_evictable(id, leased));
-        let mut retired = Vec::new();
-        for file in victims.files.iter().filter_map(|id| self.find(*id)) {
-            let tier = Arc::clone(&file.state.lock().tier);
-            if need > 0 && !tier.is_read(file.id()) {
-                need = need.saturating_sub(self.evict_file(&file, &tier, need, &mut retired));
-            }
-            self.update_tenant(&file);
-        }
-        if need > 0 && !retired.is_empty() {
-            self.signal.raise();
-        }
-        self.clean_up(&retired);
     }
 }
 
 impl Tenant {
-    fn new(config: TenantConfig) -> Arc<Tenant> {
+    fn new(config: TenantConfig, is_reported: bool, order: Order) -> Arc<Tenant> {
         Arc::new(Tenant {
             config,
-            order: Mutex::new(policy::new(PolicyKind::Lru)),
+            is_reported,
+            order: Mutex::new(order),
             pins: Mutex::default(),
             reserved: AtomicU64::new(0),
             wanted: AtomicU64::new(0),

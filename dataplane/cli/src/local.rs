@@ -9,7 +9,7 @@ use crate::{
     signal::StopSignals,
     tier_arg,
 };
-use forebay_config::{Eviction, FuseConfig, MasterConfig, TierSpec, WorkerConfig};
+use forebay_config::{Eviction, FuseConfig, MasterConfig, ScrubConfig, TierSpec, WorkerConfig};
 use forebay_fuse::FuseHost;
 use forebay_master::Master;
 use forebay_rpc::{Dialer, unix::MAX_PATH};
@@ -56,6 +56,8 @@ struct LocalConfig {
     allow_other: bool,
     /// Eviction policy.
     eviction: Eviction,
+    /// Regular check of all cached pages.
+    scrub: ScrubConfig,
 }
 
 /// The settings after merging command line, file and defaults.
@@ -68,6 +70,7 @@ struct Plan {
     http: Option<SocketAddr>,
     allow_other: bool,
     eviction: Eviction,
+    scrub: ScrubConfig,
 }
 
 /// Serves until a signal arrives or the file system is unmounted.
@@ -232,6 +235,7 @@ async fn start(
         takeover_seconds: None,
         tiers: plan.tiers.clone(),
         eviction: plan.eviction,
+        scrub: plan.scrub.clone(),
         high_watermark: 0.95,
         low_watermark: 0.90,
         seal_key: None,
@@ -330,6 +334,7 @@ fn plan(args: LocalArgs) -> Result<Plan, Failure> {
         http: args.http.or(file.http),
         allow_other: args.allow_other || file.allow_other,
         eviction: file.eviction,
+        scrub: file.scrub,
     })
 }
 

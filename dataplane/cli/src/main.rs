@@ -13,6 +13,7 @@ mod cluster;
 mod daemon;
 mod default_dir;
 mod doctor;
+mod drain;
 mod duration_arg;
 mod erase;
 mod failure;
@@ -24,6 +25,7 @@ mod mount_arg;
 mod output;
 mod playground;
 mod process;
+mod progress;
 mod quorum;
 mod report;
 mod signal;
@@ -113,6 +115,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Fs(args) => fs::run(&dialer()?, args).await,
             Command::Report(args) => report::run(&dialer()?, args).await,
             Command::Jobs(args) => jobs::run(&dialer()?, &args).await,
+            Command::Drain(args) => drain::run(&dialer()?, &args).await,
             Command::Backup(args) => backup::take(&dialer()?, &args).await,
             Command::Restore(args) => backup::restore(&args),
             Command::Journal(args) => match &args.command {

@@ -138,6 +138,9 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// Caches files that will probably be read soon, as far as readers leave room for it. Never blocks.
     fn load_ahead(&self, _files: Vec<FileRef>) {}
 
+    /// Notes that the file of a lease was opened again after its last close, which eviction must know. Never blocks.
+    fn reuse(&self, _lease: LeaseId) {}
+
     /// Creates a file without a name on a disk of this node, for content that is being written. `ReadOnly`: clients
     /// cannot change the mount.
     async fn create_draft(&self, _mount: MountId) -> Result<File> {

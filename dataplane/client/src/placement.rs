@@ -1,4 +1,5 @@
-//! Chooses the home workers of a file: rendezvous hashing, weighted by capacity. Pure.
+//! Chooses the home workers of a file: rendezvous hashing, weighted by capacity. The same ranking, read as a binary
+//! tree, is the path of a broadcast (decision 43). Pure.
 //!
 //! Thaler and Ravishankar, "Using name-based mappings to increase hit rates", IEEE/ACM
 //! Transactions on Networking 6(1), 1998; weights after Schindelhauer and Schomaker, "Weighted
@@ -7,6 +8,11 @@
 pub use forebay_types::page::EXTENT_SIZE;
 use forebay_types::{FileId, WorkerId};
 use xxhash_rust::xxh3::xxh3_64;
+
+/// Larger files reach many workers through the tree. Smaller ones spread over all homes anyway.
+pub const BROADCAST_SIZE: u64 = 8 << 20;
+/// Ranks at the top that stand in for a root that has failed.
+const DEPUTIES: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
@@ -37,6 +43,32 @@ pub fn is_first(file: FileId, offset: u64, own: &Candidate, rivals: &[Candidate]
     })
 }
 
+/// The number of candidates that rank before `own` for the extent of `file` at `offset`.
+pub fn rank(file: FileId, offset: u64, own: &Candidate, candidates: &[Candidate]) -> usize {
+    let rivals = candidates.chunks(1);
+    rivals
+        .filter(|rival| !is_first(file, offset, own, rival))
+        .count()
+}
+
+/// The number of hops from the root of the broadcast tree to a rank.
+pub fn depth(rank: usize) -> u32 {
+    (rank + 1).ilog2()
+}
+
+/// The ranks that a rank asks in a broadcast, each after the one before has failed: its ancestors, and then the first
+/// ranks, so that only the best one that is left asks the under store. All are better than itself, so no request goes in
+/// a circle.
+pub fn relays(rank: usize) -> Vec<usize> {
+    let parent = |rank: &usize| Some(rank.checked_sub(1)? / 2);
+    let mut relays: Vec<usize> = std::iter::successors(parent(&rank), parent).collect();
+    let deputies: Vec<usize> = (0..rank.min(DEPUTIES))
+        .filter(|it| !relays.contains(it))
+        .collect();
+    relays.extend(deputies);
+    relays
+}
+
 fn score(file: FileId, extent: u64, candidate: &Candidate) -> f64 {
     let mut key = [0u8; 32];
     key[..8].copy_from_slice(&file.ino.0.to_le_bytes());
@@ -57,6 +89,22 @@ mod tests {
         FileId {
             ino: Ino(ino),
             version: ContentVersion(1),
+        }
+    }
+
+    #[test]
+    fn relays_are_the_ancestors_and_then_the_first_ranks() {
+        assert!(relays(0).is_empty());
+        assert_eq!(relays(2), [0, 1]);
+        assert_eq!(relays(9), [4, 1, 0, 2, 3, 5, 6, 7]);
+        assert_eq!([0, 1, 2, 3, 499].map(depth), [0, 1, 1, 2, 8]);
+    }
+
+    #[test]
+    fn the_rank_is_the_place_among_the_homes() {
+        let all = candidates(&[1, 5, 2, 2, 0]);
+        for (place, at) in homes(file(7), 0, &all).into_iter().enumerate() {
+            assert_eq!(rank(file(7), 0, &all[at], &all), place);
         }
     }
 

@@ -16,7 +16,8 @@ use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
     DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalRequest, LocalRescue,
-    LocalReserve, LocalResponse, LocalStream, LocalUpload, LocalWrites, local_request::Call,
+    LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalUpload, LocalWrites,
+    local_request::Call,
 };
 use forebay_types::{Code, FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
@@ -37,13 +38,17 @@ use std::{
 };
 use tokio::{
     runtime::Handle,
-    sync::{mpsc, oneshot},
+    sync::{Notify, mpsc, oneshot},
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
 /// Files in a packet: keys have up to 1 KiB.
 const FILES: usize = 32;
+/// Reopened files are reported when there are this many, …
+const REUSES: usize = 256;
+/// … or after this long. A message for each would slow down the fastest opens.
+const REUSE_DELAY: Duration = Duration::from_millis(100);
 /// Lease events queued at most.
 const EVENTS: usize = 1024;
 /// How long the worker may take to open a file, which depends on nobody else. After that, bytes
@@ -63,6 +68,9 @@ pub struct SocketWorker {
     path: PathBuf,
     remote: Arc<RemoteReader>,
     connection: Mutex<Connection>,
+    /// Leases of files that were reopened, and not reported yet.
+    reused: Mutex<Vec<LeaseId>>,
+    has_reused: Notify,
     events: mpsc::Sender<LeaseEvent>,
     taken: Mutex<Option<mpsc::Receiver<LeaseEvent>>>,
     runtime: Handle,
@@ -134,19 +142,42 @@ impl SocketWorker {
             path: path.to_owned(),
             remote,
             connection: Mutex::default(),
+            reused: Mutex::default(),
+            has_reused: Notify::new(),
             events,
             taken: Mutex::new(Some(taken)),
             runtime: Handle::current(),
         });
         let socket = socket.map(|socket| worker.connected(socket));
         let serving = worker.clone().run(socket);
+        let reporting = worker.clone().report_reuses_later();
         tokio::spawn(async move {
             tokio::select! {
                 () = shutdown.cancelled() => {}
                 () = serving => {}
+                () = reporting => {}
             }
         });
         worker
+    }
+
+    async fn report_reuses_later(self: Arc<Self>) {
+        loop {
+            self.has_reused.notified().await;
+            tokio::time::sleep(REUSE_DELAY).await;
+            self.report_reuses();
+        }
+    }
+
+    fn report_reuses(&self) {
+        let reused = std::mem::take(&mut *self.reused.lock()).into_iter();
+        let leases: Vec<u64> = reused
+            .filter_map(|lease| self.worker_lease(lease).ok())
+            .collect();
+        let socket = self.connection.lock().socket.clone();
+        if let Some(socket) = socket.filter(|_| !leases.is_empty()) {
+            self.tell(socket, Call::Reuse(LocalReuse { leases }));
+        }
     }
 
     fn connected(&self, socket: Socket) -> Arc<Socket> {
@@ -531,6 +562,19 @@ impl LocalWorker for SocketWorker {
         if let Some(socket) = socket {
             // A broken connection ends the lease anyway.
             self.tell(socket, Call::Release(lease));
+        }
+    }
+
+    fn reuse(&self, lease: LeaseId) {
+        let count = {
+            let mut reused = self.reused.lock();
+            reused.push(lease);
+            reused.len()
+        };
+        match count {
+            1 => self.has_reused.notify_one(),
+            REUSES.. => self.report_reuses(),
+            _ => {}
         }
     }
 

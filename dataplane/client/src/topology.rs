@@ -27,6 +27,8 @@ pub struct WorkerInfo {
     pub address: Address,
     /// The size of all tiers, in bytes.
     pub capacity: u64,
+    /// When it joined, in seconds since the Unix epoch. 0: other workers had cached nothing then.
+    pub joined_s: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -118,6 +120,7 @@ impl Topology {
                 id: WorkerId(worker.id),
                 address: worker.address.parse().map_err(bad)?,
                 capacity: worker.capacity,
+                joined_s: worker.joined_s,
             })
         };
         let updated_workers = answer
@@ -301,6 +304,7 @@ mod tests {
             id: WorkerId(id),
             address: format!("127.0.0.1:{port}").parse().unwrap(),
             capacity: 1,
+            joined_s: 0,
         }
     }
 
@@ -325,6 +329,7 @@ mod tests {
             id: *id,
             address: format!("127.0.0.1:{port}"),
             capacity: 1,
+            joined_s: 0,
         };
         v1::TopologyResponse {
             cluster: "c".to_owned(),

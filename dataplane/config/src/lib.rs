@@ -15,7 +15,7 @@ pub use fuse::{FuseConfig, NodeConfig};
 pub use master::{MasterConfig, Peer};
 pub use mounts::mounts;
 pub use tls::{IssuerConfig, TlsConfig};
-pub use worker::{Eviction, TierSpec, WorkerConfig};
+pub use worker::{Eviction, ScrubConfig, TierSpec, WorkerConfig};
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
 fn is_false(value: &bool) -> bool {

@@ -32,7 +32,7 @@ pub struct WorkerConfig {
     /// Cache tiers; at least one.
     pub tiers: Vec<TierSpec>,
     /// Eviction policy.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub eviction: Eviction,
     /// Eviction starts above this fraction of a tier's size.
     #[serde(default = "high")]
@@ -40,6 +40,9 @@ pub struct WorkerConfig {
     /// Eviction stops below this fraction of a tier's size.
     #[serde(default = "low")]
     pub low_watermark: f64,
+    /// Regular check of all cached pages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub scrub: ScrubConfig,
     /// Seconds for which another worker may be unreachable before this one persists its replicas of
     /// that worker's dirty files, from 1 to 3600. It should exceed a restart. Absent: 20.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,8 +94,34 @@ pub enum Eviction {
     /// Least frequently used, with aging.
     Lfu,
     /// S3-FIFO.
-    #[default]
     S3Fifo,
+    /// Keeps its files until another one proves to be used more. Suits shuffled epochs.
+    #[default]
+    Steady,
+}
+
+/// Regular check of all cached pages against their checksums.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ScrubConfig {
+    /// Seconds from the start of one pass to that of the next; 0: never. Absent: 604800, a week.
+    pub interval_seconds: u64,
+    /// Maximum bytes read per second. Absent: 20MiB.
+    pub bandwidth: ByteSize,
+}
+
+impl Default for ScrubConfig {
+    fn default() -> ScrubConfig {
+        ScrubConfig {
+            interval_seconds: 7 * 24 * 3600,
+            bandwidth: ByteSize(20 << 20),
+        }
+    }
+}
+
+/// Such values are left out, so that an older worker can read the file.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn high() -> f64 {

@@ -7,6 +7,7 @@
 pub mod address;
 pub mod attr;
 pub mod bitmap;
+pub mod caching;
 pub mod credential;
 pub mod duration;
 pub mod error;
@@ -44,5 +45,5 @@ pub use principal::Principal;
 pub use quota::Quotas;
 pub use scratch::{SCRATCH_PREFIX, ScratchContent};
 pub use size::ByteSize;
-pub use tier::Medium;
+pub use tier::{Media, Medium};
 pub use xattr::{XattrChange, XattrError, Xattrs};

@@ -3,8 +3,8 @@
 use crate::{
     Attr, FileKind, Quotas, Sealed, SealedId, duration,
     mount_option::{
-        COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, UID, WRITE, WRITE_BACK, WRITE_OFF,
-        parse_mode,
+        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, UID, WRITE, WRITE_BACK,
+        WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -111,9 +111,10 @@ impl<C: PartialEq> MountSpec<C> {
 
     /// Whether an under store that was opened for one serves the other: it is the same, entered in the same way.
     pub fn same_store(&self, other: &MountSpec<C>) -> bool {
-        // Quotas change with every claim, and are no reason to drop connections.
+        // Quotas change with every claim. Like cache settings, they are no reason to drop connections.
+        let matters = |key: &String| key != QUOTA && !key.starts_with(CACHE_PREFIX);
         let [ours, theirs] =
-            [self, other].map(|spec| spec.options.iter().filter(|(key, _)| *key != QUOTA));
+            [self, other].map(|spec| spec.options.iter().filter(|(key, _)| matters(key)));
         self.uri == other.uri && ours.eq(theirs) && self.credentials == other.credentials
     }
 }

@@ -19,6 +19,21 @@ pub const QUOTA: &str = "quota";
 /// Keeps data and credentials on the nodes that use them.
 pub const ISOLATED: &str = "isolated";
 
+/// What the keys of all options start with that say how workers cache a mount.
+pub const CACHE_PREFIX: &str = "cache_";
+/// Limit on the cached bytes on each worker.
+pub const CACHE_QUOTA: &str = "cache_quota";
+/// Fewest workers that cache a file.
+pub const CACHE_MIN_REPLICAS: &str = "cache_min_replicas";
+/// Most workers that keep a file.
+pub const CACHE_MAX_REPLICAS: &str = "cache_max_replicas";
+/// Media of the tiers that may hold the files.
+pub const CACHE_MEDIA: &str = "cache_media";
+/// Exceptions for some of the files.
+pub const CACHE_RULES: &str = "cache_rules";
+/// The directory of the tree to which rules and the quota apply.
+pub const CACHE_ROOT: &str = "cache_root";
+
 /// The value of [`WRITE`] with which programs can only read.
 pub const WRITE_OFF: &str = "off";
 

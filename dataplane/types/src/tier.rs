@@ -46,3 +46,27 @@ impl FromStr for Medium {
         }
     }
 }
+
+/// The media that may hold something; never none. As text: `MEM,SSD`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Media(u8);
+
+impl Media {
+    pub const ALL: Media = Media(0b111);
+    /// No disk.
+    pub const MEMORY: Media = Media(1 << Medium::Mem as u8);
+
+    pub fn contains(self, medium: Medium) -> bool {
+        self.0 >> medium as u8 & 1 == 1
+    }
+}
+
+impl FromStr for Media {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Media, String> {
+        let mut names = text.split(',').map(str::trim);
+        names.try_fold(Media(0), |media, name| {
+            Ok(Media(media.0 | 1 << name.parse::<Medium>()? as u8))
+        })
+    }
+}

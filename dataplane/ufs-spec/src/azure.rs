@@ -5,7 +5,7 @@ use crate::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES,
         RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType,
-        WRITE, endpoint, identity, of_new_objects,
+        WRITE, cache, endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -61,6 +61,12 @@ pub static STORE: StoreSpec = StoreSpec {
         CONNECTIONS,
         RETRIES,
         RETRY_BUDGET,
+        cache::QUOTA,
+        cache::MIN_REPLICAS,
+        cache::MAX_REPLICAS,
+        cache::MEDIA,
+        cache::RULES,
+        cache::ROOT,
     ],
     credentials: &[
         CredentialKey::required("AZURE_STORAGE_ACCOUNT_KEY"),

@@ -4,8 +4,8 @@ use crate::{
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, FILE_MODE, GID,
         IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES,
-        RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint,
-        identity, of_new_objects,
+        RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache,
+        endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -51,6 +51,12 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        cache::QUOTA,
+        cache::MIN_REPLICAS,
+        cache::MAX_REPLICAS,
+        cache::MEDIA,
+        cache::RULES,
+        cache::ROOT,
     ],
     credentials: &[
         CredentialKey::required("GOOGLE_SERVICE_ACCOUNT_KEY"),

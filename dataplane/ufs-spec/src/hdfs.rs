@@ -4,7 +4,7 @@ use crate::{
     option::{
         CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL,
         NETWORKS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID,
-        ValueType,
+        ValueType, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -38,6 +38,12 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        cache::QUOTA,
+        cache::MIN_REPLICAS,
+        cache::MAX_REPLICAS,
+        cache::MEDIA,
+        cache::RULES,
+        cache::ROOT,
     ],
     credentials: &[],
     federation: None,

@@ -1,7 +1,7 @@
 //! A directory of the machine, such as a mounted NFS share.
 
 use crate::{
-    option::{COPIES, DIR_MODE, FILE_MODE, GID, QUOTA, UID, WRITE},
+    option::{COPIES, DIR_MODE, FILE_MODE, GID, QUOTA, UID, WRITE, cache},
     store::{Capabilities, StoreSpec},
 };
 
@@ -11,7 +11,21 @@ pub static STORE: StoreSpec = StoreSpec {
     name: "Local directory",
     uri: "file:///directory",
     authority: None,
-    options: &[WRITE, COPIES, QUOTA, FILE_MODE, DIR_MODE, UID, GID],
+    options: &[
+        WRITE,
+        COPIES,
+        QUOTA,
+        FILE_MODE,
+        DIR_MODE,
+        UID,
+        GID,
+        cache::QUOTA,
+        cache::MIN_REPLICAS,
+        cache::MAX_REPLICAS,
+        cache::MEDIA,
+        cache::RULES,
+        cache::ROOT,
+    ],
     credentials: &[],
     federation: None,
     capabilities: Capabilities {

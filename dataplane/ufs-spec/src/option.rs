@@ -45,6 +45,8 @@ pub enum ValueType {
     Mode,
     /// Sizes for a mount and its directories, such as `1TiB,team=100GiB`.
     Quotas,
+    /// What `forebay_types::caching` reads, with a description of its form.
+    Caching(&'static str),
     /// One of these words.
     OneOf(&'static [&'static str]),
 }
@@ -314,3 +316,57 @@ pub const ISOLATED: StoreOption = StoreOption::new(
     "Set by the operator from `spec.isolated` of the Dataset; has no effect without Kubernetes",
 )
 .not_in_datasets();
+
+const fn caching(
+    key: &'static str,
+    form: &'static str,
+    default: &'static str,
+    help: &'static str,
+) -> StoreOption {
+    let default = DefaultValue::Described(default);
+    StoreOption::new(key, ValueType::Caching(form), default, help)
+        .since(Level::V0_3)
+        .not_in_datasets()
+}
+
+/// The options of every store that say how workers cache it. A Dataset has them in `spec.cache`.
+pub(crate) mod cache {
+    use super::{StoreOption, caching, mount_option};
+
+    pub(crate) const QUOTA: StoreOption = caching(
+        mount_option::CACHE_QUOTA,
+        "size such as `200GiB`",
+        "no limit",
+        "Maximum size of the cached data on each worker; beyond it, the mount's own files are evicted",
+    );
+    pub(crate) const MIN_REPLICAS: StoreOption = caching(
+        mount_option::CACHE_MIN_REPLICAS,
+        "1 to 64",
+        "1",
+        "Number of workers to which every cached file is copied",
+    );
+    pub(crate) const MAX_REPLICAS: StoreOption = caching(
+        mount_option::CACHE_MAX_REPLICAS,
+        "1 to 64",
+        "as many as use it often",
+        "Number of workers that keep a file; copies on others are evicted first",
+    );
+    pub(crate) const MEDIA: StoreOption = caching(
+        mount_option::CACHE_MEDIA,
+        "`MEM`, `SSD`, `HDD`, or several with commas",
+        "all",
+        "Media of the tiers that may hold files and drafts",
+    );
+    pub(crate) const RULES: StoreOption = caching(
+        mount_option::CACHE_RULES,
+        "rules such as `tmp/**:admit=false;**:ttl=7d`",
+        "none",
+        "Admission, priority, prefetching and TTL by path and size; the first match applies",
+    );
+    pub(crate) const ROOT: StoreOption = caching(
+        mount_option::CACHE_ROOT,
+        "path in the cluster's tree",
+        "the path of the mount",
+        "Directory to which `cache_rules` are relative; mounts with the same one share `cache_quota`",
+    );
+}

@@ -6,7 +6,7 @@ use crate::{
         DefaultValue::{Described, Value},
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA,
         REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, StoreOption,
-        TOKEN_ENDPOINT, UID, ValueType, WRITE, endpoint, identity, of_new_objects,
+        TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -87,6 +87,12 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        cache::QUOTA,
+        cache::MIN_REPLICAS,
+        cache::MAX_REPLICAS,
+        cache::MEDIA,
+        cache::RULES,
+        cache::ROOT,
     ],
     credentials: &[
         CredentialKey::required("AWS_ACCESS_KEY_ID"),

@@ -138,6 +138,7 @@ fn table(options: &[&StoreOption]) -> String {
 fn values(of: ValueType) -> String {
     match of {
         ValueType::Text | ValueType::Resource => "text".to_owned(),
+        ValueType::Caching(form) => form.to_owned(),
         ValueType::Url => "URL".to_owned(),
         ValueType::Path => "path".to_owned(),
         ValueType::Boolean => "`true`, `false`".to_owned(),

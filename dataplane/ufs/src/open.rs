@@ -8,7 +8,7 @@ use crate::{
     under_store::UnderStore,
 };
 use forebay_seal::{SealError, SealKey};
-use forebay_types::{Code, Credentials, MountSpec};
+use forebay_types::{Code, Credentials, MountSpec, caching::CacheSettings};
 use forebay_ufs_spec::{DefaultValue, SYNC_TIMEOUT};
 use std::{
     collections::BTreeMap,
@@ -35,6 +35,7 @@ impl UnderStores {
 
     /// Opens the under store of a mount. Sends no request: see [`UnderStore::probe`].
     pub fn open(&self, spec: &MountSpec) -> Result<Arc<dyn UnderStore>> {
+        CacheSettings::of(spec).map_err(|why| Error::new(Code::InvalidArgument, why))?;
         let Some(sealed) = &spec.credentials else {
             return open(&spec.uri, &spec.options);
         };

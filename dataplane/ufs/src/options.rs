@@ -76,9 +76,11 @@ impl Value {
         };
         let value = match option.value {
             _ if text.is_empty() && matches!(option.default, DefaultValue::Described(_)) => None,
-            ValueType::Text | ValueType::Resource | ValueType::Url | ValueType::Path => {
-                Some(Value::Text(text.to_owned()))
-            }
+            ValueType::Text
+            | ValueType::Resource
+            | ValueType::Url
+            | ValueType::Path
+            | ValueType::Caching(_) => Some(Value::Text(text.to_owned())),
             ValueType::OneOf(words) => {
                 let known = words.contains(&text);
                 let value = known.then(|| Value::Text(text.to_owned()));

@@ -4,8 +4,8 @@
 //! a tenth more processor time. A reader who needs a file that still waits there fetches it without the queue.
 
 use crate::{
-    bandwidth::BandwidthLimiter,
     engine::{Engine, is_single_page},
+    load::Load,
 };
 use forebay_types::{FileRef, MountId};
 use futures::{StreamExt as _, stream};
@@ -109,10 +109,7 @@ impl Engine {
     }
 
     async fn load_large(self: Arc<Self>, file: FileRef, _permit: OwnedSemaphorePermit) {
-        let id = file.id;
-        if let Err(error) = self.load(file, &BandwidthLimiter::default(), 0).await {
-            tracing::debug!(file = %id, %error, "cannot load a file ahead");
-        }
+        self.try_load(Load::of(file)).await;
     }
 }
 

@@ -33,6 +33,13 @@ pub fn check(config: &WorkerConfig) -> Result<(), ConfigError> {
     if let Some(seconds @ (0 | 3601..)) = config.takeover_seconds {
         return refuse(format!("takeover_seconds {seconds}: choose from 1 to 3600"));
     }
+    if config.scrub.bandwidth.0 < PAGE_SIZE {
+        return refuse(format!(
+            "scrub.bandwidth {}: give at least {}, or turn the scrub off with interval_seconds = 0",
+            config.scrub.bandwidth,
+            ByteSize(PAGE_SIZE)
+        ));
+    }
     if config.memory < LEAST_MEMORY {
         return refuse(format!(
             "memory {}: give at least {LEAST_MEMORY}",
@@ -118,6 +125,7 @@ mod tests {
                 path_on_disk: None,
             }],
             eviction: Eviction::default(),
+            scrub: Default::default(),
             high_watermark: 0.95,
             low_watermark: 0.9,
             seal_key: None,

@@ -2,9 +2,9 @@
 
 use crate::{
     ahead::Ahead,
-    bandwidth::BandwidthLimiter,
+    clock::now_s,
     disk::Disk,
-    fill::{Access, FillHandle, Filler, OnStale, Pattern, prefetch::MAX_PIECE},
+    fill::{Access, FillHandle, Filler, OnStale},
     leases::{LeasedFile, Leases},
     metrics::Metrics,
     pending::table::Table,
@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
 use forebay_client::{Ensured, Error, LeaseId, LocalFile, Result};
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileId, FileRef, PAGE_SIZE, error::chain, page::page_count};
+use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE, error::chain, page::page_count};
 use parking_lot::Mutex;
 use quick_cache::{UnitWeighter, sync::Cache};
 use std::{
@@ -82,14 +82,6 @@ impl fmt::Debug for Engine {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Loaded {
-    /// Size of the file in bytes.
-    pub bytes: u64,
-    /// The file was already complete.
-    pub cached_before: bool,
-}
-
 impl Engine {
     /// Must be called within the runtime that runs the fills.
     pub fn new(
@@ -142,9 +134,9 @@ impl Engine {
     ) -> Result<LocalFile> {
         if let Some(content) = self.own_scratch(file_ref) {
             let file = self.open_scratch(content, file_ref.size()).await?;
-            let lease = self
-                .leases
-                .insert(LeasedFile::new(None, file_ref.clone(), owner, None));
+            let lease =
+                self.leases
+                    .insert(LeasedFile::new(None, file_ref.clone(), owner, None, None));
             let whole = true;
             return Ok(LocalFile { lease, file, whole });
         }
@@ -179,6 +171,10 @@ impl Engine {
                 (lease, descriptor) = self.descriptor(file_ref).await?;
             }
         }
+        if original.is_none() {
+            self.store.describe(lease.file(), file_ref, now_s());
+        }
+        lease.open();
         let file = lease.file();
         let whole = !is_new && file.is_whole() && file.is_verified();
         let fill = requested
@@ -198,9 +194,9 @@ impl Engine {
                 self.verify_later(file.clone());
             }
         }
-        let lease = self
-            .leases
-            .insert(LeasedFile::new(Some(lease), file_ref.clone(), owner, fill));
+        let prefetch = (!whole).then(|| self.prefetch(file, file_ref)).flatten();
+        let leased = LeasedFile::new(Some(lease), file_ref.clone(), owner, fill, prefetch);
+        let lease = self.leases.insert(leased);
         Ok(LocalFile {
             lease,
             file: descriptor,
@@ -301,31 +297,62 @@ impl Engine {
         }
     }
 
+    /// See [`forebay_client::LocalWorker::reuse`].
+    pub(crate) fn reuse(&self, owner: u64, lease: LeaseId) {
+        if let Some(file) = self
+            .leases
+            .get(owner, lease)
+            .as_ref()
+            .and_then(|it| it.file())
+        {
+            self.store.record_use(file);
+        }
+    }
+
     /// Number of leases held by readers on this node.
     pub fn leases(&self) -> usize {
         self.leases.count()
     }
 
-    /// Asks readers on this node to release `files`, and files that are no longer served. Blocks on
+    /// Asks readers on this node to release `files`, and files that are freed or no longer served. Blocks on
     /// disks.
     pub fn recall(&self, files: &[FileId]) {
         self.leases.recall(files);
     }
 
     /// A lease on the file, which is created if the cache does not have it.
-    async fn lease(&self, file_ref: &FileRef) -> std::result::Result<Lease, forebay_cache::Error> {
+    pub(crate) async fn lease(&self, file_ref: &FileRef) -> Result<Lease> {
         let (id, mount, size) = (file_ref.id, file_ref.mount, file_ref.size());
-        if let Some(file) = self.store.get(id).filter(|file| file.size() == size) {
-            return Ok(self.store.lease(&file));
-        }
-        let store = self.store.clone();
-        let create = move || store.get_or_create(id, mount, size);
-        let file = if self.store.contains(id) {
-            self.disk.run(create).await?
+        let file = if let Some(file) = self.store.get(id).filter(|file| file.size() == size) {
+            file
         } else {
-            create()?
+            self.await_settings(mount).await?;
+            let store = self.store.clone();
+            let create = move || store.get_or_create(id, mount, size);
+            let created = if self.store.contains(id) {
+                self.disk.run(create).await
+            } else {
+                create()
+            };
+            created.map_err(|error| cannot_cache(&error))?
         };
+        self.store.describe(&file, file_ref, now_s());
         Ok(self.store.lease(&file))
+    }
+
+    /// No file is created before its mount is known, which may forbid the disks.
+    async fn await_settings(&self, mount: MountId) -> Result<()> {
+        if self.sources.view().mounts.contains_key(&mount) {
+            return Ok(());
+        }
+        // Spawned, because the caller may poll outside of the runtime.
+        let sources = self.sources.clone();
+        let known = self.disk.spawn(async move { sources.mounted(mount).await });
+        match AbortOnDropHandle::new(known).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(error)) => Err(Error::new(Code::Unavailable, error.message)),
+            Err(_) => Err(Error::new(Code::Unavailable, "the worker is stopping")),
+        }
     }
 
     /// Joins the fill of a file of one page, which needs no descriptor. `None`: the cache cannot take it.
@@ -352,6 +379,9 @@ impl Engine {
                     return Ok((lease, descriptor));
                 }
             }
+            if known.is_none() {
+                self.await_settings(mount).await?;
+            }
             // One call for both, because each may need another thread.
             let opened = self.disk.run(move || {
                 let file = known.map_or_else(|| store.get_or_create(id, mount, size), Ok)?;
@@ -377,57 +407,9 @@ impl Engine {
         file_ref: &Arc<FileRef>,
     ) -> Result<(Lease, Arc<File>, FillHandle)> {
         let (lease, descriptor) = self.descriptor(file_ref).await?;
+        self.store.describe(lease.file(), file_ref, now_s());
         let fill = self.filler.join(lease.file(), file_ref);
         Ok((lease, descriptor, fill))
-    }
-
-    /// Caches a file completely. All loads that share `limiter` together fetch at most `bandwidth`
-    /// bytes per second (0: no limit).
-    pub async fn load(
-        &self,
-        file_ref: FileRef,
-        limiter: &BandwidthLimiter,
-        bandwidth: u64,
-    ) -> Result<Loaded> {
-        let (bytes, file_ref) = (file_ref.size(), Arc::new(file_ref));
-        if self.own_scratch(&file_ref).is_some() {
-            let cached_before = true;
-            return Ok(Loaded {
-                bytes,
-                cached_before,
-            });
-        }
-        let lease = self
-            .lease(&file_ref)
-            .await
-            .map_err(|error| cannot_cache(&error))?;
-        let fill = self.filler.join(lease.file(), &file_ref);
-        let cached_before = fill.file().is_whole();
-        if cached_before {
-            return Ok(Loaded {
-                bytes,
-                cached_before,
-            });
-        }
-        let mut position = 0;
-        while position < bytes {
-            let end = (position + MAX_PIECE).min(bytes);
-            limiter.acquire(end - position, bandwidth).await;
-            let access = Access {
-                pattern: Pattern::Until(if bandwidth == 0 { bytes } else { end }),
-                reach: Reach::Peers,
-                urgent: false,
-            };
-            if fill.ensure(position..end, access).await? == Ensured::NotCached {
-                let text = format!("the cache has no room for the file ({bytes} bytes)");
-                return Err(Error::new(Code::NoSpace, text));
-            }
-            position = end;
-        }
-        Ok(Loaded {
-            bytes,
-            cached_before,
-        })
     }
 
     /// Verifies the checksums of a file in the background, so that a later open finds it verified.

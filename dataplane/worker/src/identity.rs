@@ -1,4 +1,5 @@
-//! The worker's ID: a random number, generated once and kept in its data directory.
+//! The worker's ID, a random number that is generated once, and the time at which it joined. Both are kept in its data
+//! directory.
 
 use anyhow::Context as _;
 use forebay_types::WorkerId;
@@ -9,6 +10,7 @@ use std::{
 };
 
 const FILE: &str = "worker-id";
+const JOINED: &str = "joined";
 
 /// The ID kept in `dir`, generated if there is none yet.
 pub(crate) fn of(dir: &Path) -> anyhow::Result<WorkerId> {
@@ -26,6 +28,19 @@ pub(crate) fn of(dir: &Path) -> anyhow::Result<WorkerId> {
         Err(error) if error.kind() == ErrorKind::NotFound => draw(dir, &path)
             .with_context(|| format!("cannot write the worker's ID to {}", path.display())),
         Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+    }
+}
+
+/// What the masters answered to its first registration; 0 if that is unknown.
+pub(crate) fn joined_s(dir: &Path) -> u64 {
+    let text = fs::read_to_string(dir.join(JOINED)).unwrap_or_default();
+    text.trim().parse().unwrap_or(0)
+}
+
+pub(crate) fn set_joined_s(dir: &Path, joined_s: u64) {
+    // Without it, only some files are fetched from their under store again.
+    if let Err(error) = fs::write(dir.join(JOINED), format!("{joined_s}\n")) {
+        tracing::warn!(%error, "cannot record when the worker joined");
     }
 }
 

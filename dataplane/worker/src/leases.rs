@@ -15,6 +15,7 @@ use std::{
     },
 };
 use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Layout of a lease ID: generation (16 bits), slot (28 bits), shard (4 bits). Clients of the
 /// socket keep 48 bits.
@@ -30,6 +31,8 @@ pub(crate) struct LeasedFile {
     file_ref: Arc<FileRef>,
     owner: u64,
     fill: OnceLock<FillHandle>,
+    /// Ends when the file is closed.
+    _prefetch: Option<AbortOnDropHandle<()>>,
 }
 
 impl LeasedFile {
@@ -38,18 +41,24 @@ impl LeasedFile {
         file_ref: FileRef,
         owner: u64,
         fill: Option<FillHandle>,
+        prefetch: Option<AbortOnDropHandle<()>>,
     ) -> LeasedFile {
         LeasedFile {
             lease,
             file_ref: Arc::new(file_ref),
             owner,
             fill: fill.map(OnceLock::from).unwrap_or_default(),
+            _prefetch: prefetch,
         }
+    }
+
+    pub(crate) fn file(&self) -> Option<&Arc<CachedFile>> {
+        self.lease.as_ref().map(Lease::file)
     }
 
     /// The fill of the file; joined on first use, which never happens for a complete file.
     pub(crate) fn fill(&self, filler: &Arc<Filler>) -> Option<&FillHandle> {
-        let file = self.lease.as_ref()?.file();
+        let file = self.file()?;
         Some(self.fill.get_or_init(|| filler.join(file, &self.file_ref)))
     }
 }
@@ -163,7 +172,7 @@ impl Leases {
         shard.vacate(slot)
     }
 
-    /// Asks the holders of `files` to release them, and revokes leases on files that are no longer
+    /// Asks the holders of `files` and of freed files to release them, and revokes leases on files that are no longer
     /// served. May block on a disk.
     pub(crate) fn recall(&self, files: &[FileId]) {
         let files: HashSet<FileId> = files.iter().copied().collect();
@@ -175,7 +184,7 @@ impl Leases {
                 let Some(cached) = &held.lease else { continue };
                 let event = if !cached.file().is_served() {
                     LeaseEvent::Revoked(lease)
-                } else if files.contains(&held.file_ref.id) {
+                } else if files.contains(&held.file_ref.id) || cached.file().is_leaving() {
                     LeaseEvent::Recalled(lease)
                 } else {
                     continue;
@@ -192,7 +201,7 @@ impl Leases {
     pub(crate) fn files(&self) -> HashMap<FileId, Arc<CachedFile>> {
         let shards = self.shards.iter().enumerate();
         let held = shards.flat_map(|(index, shard)| shard.lock().held(index));
-        held.filter_map(|(_, held)| Some((held.file_ref.id, held.lease.as_ref()?.file().clone())))
+        held.filter_map(|(_, held)| Some((held.file_ref.id, held.file()?.clone())))
             .collect()
     }
 

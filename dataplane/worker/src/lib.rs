@@ -43,7 +43,9 @@ use registration::{
     reporter::{Reporter, report_stale},
 };
 use reload::Reload;
+use rules::RuleKeeper;
 use scratch::Collector;
+use scrub::Scrub;
 use source::{Sources, mounted_store::opener};
 use std::{
     path::{Path, PathBuf},
@@ -58,18 +60,22 @@ use tonic::service::Routes;
 mod ahead;
 pub mod api;
 pub mod bandwidth;
+mod clock;
 pub mod config;
 pub mod disk;
 pub mod engine;
 pub mod fill;
 mod identity;
 mod leases;
+pub mod load;
 pub mod maintenance;
 pub mod metrics;
 mod pending;
 pub mod registration;
 mod reload;
+mod rules;
 mod scratch;
+mod scrub;
 pub mod source;
 mod upload;
 
@@ -154,8 +160,12 @@ impl Worker {
                 .guarded(may_call)
                 .serve(routes, LAST_STREAMS, shutdown);
             let advertised = config.advertise.unwrap_or_else(|| address.clone());
+            let rules = Arc::new(RuleKeeper::default());
+            shutdown.spawn(rules.clone().run(engine.clone()));
             let reporter = Reporter {
                 id,
+                joined_s: identity::joined_s(data_dir.path()).into(),
+                rules,
                 address: advertised,
                 data_dir,
                 engine: engine.clone(),
@@ -179,6 +189,11 @@ impl Worker {
             };
             recovery.start(shutdown);
             shutdown.spawn(engine.clone().abort_abandoned_uploads());
+            let scrub = Scrub {
+                engine: engine.clone(),
+                config: config.scrub,
+            };
+            shutdown.spawn(scrub.run());
             ready.store(true, Ordering::Release);
             Ok(Worker {
                 local: Arc::new(LocalSession::new(engine.clone())),
@@ -252,6 +267,7 @@ async fn open_store(config: &WorkerConfig) -> anyhow::Result<Arc<Store>> {
         Eviction::Lru => PolicyKind::Lru,
         Eviction::Lfu => PolicyKind::Lfu,
         Eviction::S3Fifo => PolicyKind::S3Fifo,
+        Eviction::Steady => PolicyKind::Steady,
     };
     let settings = StoreConfig {
         tiers: tiers.collect(),

@@ -1,7 +1,18 @@
 //! A cached file and the state of its pages.
 
-use crate::{Error, account::HomeExtents, index::FileRow, tier::Tier};
-use forebay_types::{FileId, Medium, MountId, PageIndex, page};
+use crate::{
+    Error,
+    account::HomeExtents,
+    index::{FileRow, Index},
+    policy::{
+        Entry, Role,
+        order::{Class, Place},
+    },
+    rules::{Description, Rank},
+    tier::Tier,
+};
+use forebay_kv::Batch;
+use forebay_types::{FileId, Medium, MountId, PageIndex, caching::Treatment, page};
 use pages::PageSet;
 use parking_lot::Mutex;
 use std::{
@@ -41,6 +52,17 @@ pub(crate) struct FileState {
     /// The descriptor shared by readers, while any of them holds it.
     pub(crate) disk: Weak<File>,
     pub(crate) leases: u32,
+    /// How many of the leases are those of open files.
+    pub(crate) readers: u32,
+    pub(crate) description: Description,
+    /// The [generation](crate::Store::changed_since) in which it last gained a page.
+    pub(crate) generation: u32,
+    /// Rounds of eviction that have waited for its readers.
+    pub(crate) recalls: u8,
+    /// Some of its pages have their first home on another worker.
+    pub(crate) has_copies: bool,
+    /// Why it was cached, until it is chosen for eviction.
+    pub(crate) cause: Cause,
     /// Uses since the file came to this tier.
     pub(crate) uses: u16,
     pub(crate) pinned: bool,
@@ -62,6 +84,14 @@ pub(crate) struct FileState {
     pub(crate) untrimmed: bool,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Read,
+    Written,
+    /// Somebody has asked for it to be on this worker.
+    Loaded,
+}
+
 /// A file that was taken out of the store and must be cleaned up.
 pub(crate) struct RetiredFile {
     pub(crate) file: Arc<CachedFile>,
@@ -70,6 +100,7 @@ pub(crate) struct RetiredFile {
     pub(crate) created: bool,
     pub(crate) recorded: bool,
     pub(crate) pinned: bool,
+    pub(crate) is_described: bool,
     /// The bytes that were cached.
     pub(crate) bytes: u64,
 }
@@ -86,6 +117,12 @@ impl CachedFile {
                 pages: PageSet::new(page::page_count(size)),
                 disk: Weak::new(),
                 leases: 0,
+                readers: 0,
+                description: Description::default(),
+                generation: 0,
+                recalls: 0,
+                has_copies: false,
+                cause: Cause::Read,
                 uses: 0,
                 pinned: false,
                 created: false,
@@ -134,6 +171,21 @@ impl CachedFile {
         self.state.lock().pinned
     }
 
+    /// What the rules of its mount say about it, once it is [described](crate::Store::describe).
+    pub fn treatment(&self) -> Treatment {
+        self.state.lock().description.treatment
+    }
+
+    /// Whether it is dropped when its last lease ends.
+    pub fn is_leaving(&self) -> bool {
+        self.state.lock().free_on_release
+    }
+
+    /// The bytes that its tier may hold.
+    pub fn tier_size(&self) -> u64 {
+        self.state.lock().tier.usage().limit
+    }
+
     /// Whether the store still serves the file: it was not dropped, and its tier is in service.
     pub fn is_served(&self) -> bool {
         self.state.lock().serves()
@@ -164,6 +216,18 @@ impl CachedFile {
         } else {
             vec![all]
         }
+    }
+
+    /// The ranges of cached pages.
+    pub fn present(&self) -> Vec<Range<PageIndex>> {
+        let pages = page::page_count(self.size);
+        let gaps = self
+            .missing(0..pages)
+            .into_iter()
+            .chain(std::iter::once(pages..pages));
+        let mut start = 0;
+        let runs = gaps.map(|gap| std::mem::replace(&mut start, gap.end)..gap.start);
+        runs.filter(|run| !run.is_empty()).collect()
     }
 
     /// The sparse file, open for reading, created if necessary. All readers share one descriptor,
@@ -240,6 +304,49 @@ impl FileState {
         !self.retired && !self.pinned && !self.busy && self.leases == 0
     }
 
+    pub(crate) fn class(&self) -> Class {
+        let Description {
+            treatment, rank, ..
+        } = &self.description;
+        let is_unwanted = !treatment.is_admitted || *rank == Rank::Surplus;
+        if is_unwanted && self.cause != Cause::Loaded {
+            Class::Passing
+        } else {
+            Class::Kept(treatment.priority)
+        }
+    }
+
+    /// Its place in the eviction orders. `None`: it cannot be evicted, or has nothing to evict.
+    pub(crate) fn place(&self, file: &CachedFile) -> Option<Place> {
+        let is_wanted = self.cause == Cause::Loaded || self.description.rank == Rank::Replica;
+        let entry = Entry {
+            weight: self.pages.bytes(file.size),
+            mount: file.mount,
+            role: if is_wanted || !self.has_copies {
+                Role::Home
+            } else {
+                Role::Copy
+            },
+            is_requested: self.cause != Cause::Read,
+        };
+        (entry.weight > 0 && !self.pinned && !self.retired).then(|| (self.class(), entry))
+    }
+
+    /// Adds the rows of the file itself to a batch, unless the index has them.
+    pub(crate) fn record(&self, file: &CachedFile, batch: &mut Batch) {
+        if !self.recorded {
+            Index::put_file(batch, file.id, file.row(&self.tier));
+            self.description.record(file.id, batch);
+        }
+    }
+
+    /// The batch of [`FileState::record`] was written.
+    pub(crate) fn set_recorded(&mut self) {
+        if !std::mem::replace(&mut self.recorded, true) {
+            self.description.set_recorded();
+        }
+    }
+
     /// Creates the sparse file.
     pub(crate) fn create(&mut self, id: FileId, size: u64) -> Result<File, Error> {
         let file = self
@@ -259,11 +366,18 @@ impl FileState {
         opened.map_err(|error| self.tier.fail_open(id, error))
     }
 
+    /// Updates `has_copies` after the file has lost pages, or its homes have changed.
+    pub(crate) fn count_copies(&mut self, file: &CachedFile) {
+        self.has_copies = file.homes().bytes(&self.pages, file.size) < self.pages.bytes(file.size);
+    }
+
     /// Adds a page. Returns `false` if it was present.
     pub(crate) fn add_page(&mut self, file: &CachedFile, page: PageIndex, verified: bool) -> bool {
         let came = self.pages.insert(page, verified);
         if came {
             let first = self.pages.count() == 1;
+            self.generation = self.tier.accounts.generation.load(Relaxed);
+            self.has_copies |= !file.homes().has_page(page);
             let bytes = page::page_len(file.size, page);
             self.tier.page_added(bytes, first);
             self.tier.accounts.page_added(file, page, bytes);
@@ -303,6 +417,7 @@ impl FileState {
             created: self.created,
             recorded: self.recorded,
             pinned: self.pinned,
+            is_described: self.description.is_known(),
             bytes,
         })
     }

@@ -150,31 +150,24 @@ impl PageWriter {
         }
         let file = self.lease.file();
         let (id, size) = (file.id(), file.size());
-        let recorded = {
+        let mut batch = Batch::default();
+        {
             let state = file.state.lock();
             state.check(id)?;
-            state.recorded
-        };
-        let mut batch = Batch::default();
-        if !recorded {
-            Index::put_file(&mut batch, id, file.row(&self.tier));
+            state.record(file, &mut batch);
         }
         Index::put_page(&mut batch, id, page, self.crc);
         match self.announcement.take() {
             Some(own) => self.store.index().write_announced(batch, own)?,
             None => self.store.index().write(&batch)?,
         }
-        let weight = {
+        {
             let mut state = file.state.lock();
             state.check(id)?;
-            state.recorded = true;
+            state.set_recorded();
             state.add_page(file, page, true);
-            (!state.pinned).then(|| state.pages.bytes(size))
-        };
-        if let Some(weight) = weight {
-            self.tier.policy.lock().weigh(id, weight);
         }
-        self.store.update_tenant(file);
+        self.store.enlist(file);
         self.dirty = false;
         let len = page::page_len(size, page).min(self.reserved);
         self.reserved -= len;

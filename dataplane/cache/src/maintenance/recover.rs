@@ -24,18 +24,13 @@ impl Store {
             self.index().write(&batch)?;
         }
         self.load_pins()?;
+        self.load_origins()?;
         for tier in &self.tiers {
             self.reconcile(tier)?;
         }
         // Their uses are unknown, so they are added in the order of their keys.
         for file in self.files() {
-            let state = file.state.lock();
-            if !state.pinned {
-                let weight = state.pages.bytes(file.size());
-                let tier = Arc::clone(&state.tier);
-                drop(state);
-                tier.policy.lock().weigh(file.id(), weight);
-            }
+            self.enlist(&file);
         }
         let tiers = self.tiers();
         let files: u64 = tiers.iter().map(|tier| tier.files).sum();
@@ -96,6 +91,22 @@ impl Store {
             match self.find(id) {
                 Some(file) => file.state.lock().pinned = true,
                 None => Index::delete_pin(&mut batch, id),
+            }
+        }
+        Ok(self.index().write(&batch)?)
+    }
+
+    /// Older versions drop files without knowing these rows.
+    fn load_origins(&self) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        for row in self.index().origins() {
+            let (id, origin) = row?;
+            match self.find(id).zip(origin) {
+                Some((file, origin)) => file.state.lock().description.restore(&origin),
+                None => Index::delete_origin(&mut batch, id),
+            }
+            if batch.ops.len() >= DELETIONS {
+                self.index().write(&std::mem::take(&mut batch))?;
             }
         }
         Ok(self.index().write(&batch)?)

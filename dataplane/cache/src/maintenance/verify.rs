@@ -1,6 +1,6 @@
 //! Verifies the checksums of pages before their first use.
 
-use crate::{CachedFile, Error, Store, index::Index};
+use crate::{CachedFile, Error, Store, file::pages::PageSet, index::Index};
 use forebay_kv::Batch;
 use forebay_types::{PageIndex, page};
 use std::{
@@ -29,7 +29,7 @@ impl Store {
             todo
         };
         let result = self.verify_pages(file, &todo);
-        self.release(file);
+        self.release(file, false);
         result
     }
 
@@ -44,9 +44,9 @@ impl Store {
                 Ok(found) if Some(found) == expected => {
                     file.state.lock().pages.mark_verified(*page);
                 }
-                Ok(_) => self.drop_wrong(file, *page),
+                Ok(_) => self.drop_wrong(file, *page, PageSet::is_unverified),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                    self.drop_wrong(file, *page);
+                    self.drop_wrong(file, *page, PageSet::is_unverified);
                 }
                 Err(error) => return Err(self.unreadable(file, error)),
             }
@@ -54,11 +54,16 @@ impl Store {
         Ok(())
     }
 
-    /// Drops a page with a wrong checksum.
-    fn drop_wrong(&self, file: &Arc<CachedFile>, page: PageIndex) {
+    /// Drops a page with a wrong checksum, if it `is_still` what was read.
+    pub(super) fn drop_wrong(
+        &self,
+        file: &Arc<CachedFile>,
+        page: PageIndex,
+        is_still: fn(&PageSet, PageIndex) -> bool,
+    ) {
         let id = file.id();
         let mut state = file.state.lock();
-        if !state.pages.is_unverified(page) {
+        if !is_still(&state.pages, page) {
             return;
         }
         self.counters.corrupt_pages.fetch_add(1, Relaxed);
@@ -77,15 +82,11 @@ impl Store {
         }
         state.untrimmed = true;
         state.drop_page(file, page);
-        let tier = Arc::clone(&state.tier);
-        let rest = state.pages.bytes(file.size());
-        let pinned = state.pinned;
+        let is_empty = state.pages.count() == 0;
         drop(state);
-        if rest == 0 {
-            tier.policy.lock().remove(id);
+        self.enlist(file);
+        if is_empty {
             self.note_empty(id);
-        } else if !pinned {
-            tier.policy.lock().weigh(id, rest);
         }
     }
 }

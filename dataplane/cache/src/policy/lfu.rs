@@ -3,12 +3,12 @@
 //! uses plus the key of the last victim at its last use: files that were popular long ago go down
 //! without anybody visiting them.
 
-use super::{Policy, VISITS, Victims};
+use super::{Entry, Policy, VISITS, Victims};
 use crate::file::map::FileMap;
 use forebay_types::FileId;
 use std::collections::BTreeSet;
 
-struct Entry {
+struct Counted {
     key: u64,
     /// Among equal keys the one used longest ago goes first.
     tick: u64,
@@ -20,26 +20,26 @@ struct Entry {
 #[derive(Default)]
 pub(super) struct Lfu {
     order: BTreeSet<(u64, u64, FileId)>,
-    entries: FileMap<Entry>,
+    entries: FileMap<Counted>,
     age: u64,
     ticks: u64,
 }
 
 impl Lfu {
-    fn insert(&mut self, id: FileId, entry: Entry) {
+    fn insert(&mut self, id: FileId, entry: Counted) {
         self.order.insert((entry.key, entry.tick, id));
         self.entries.insert(id, entry);
     }
 }
 
 impl Policy for Lfu {
-    fn weigh(&mut self, id: FileId, weight: u64) {
+    fn weigh(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.weight = weight;
             return;
         }
         self.ticks += 1;
-        let entry = Entry {
+        let entry = Counted {
             key: self.age + 1,
             tick: self.ticks,
             uses: 1,
@@ -96,9 +96,9 @@ impl Policy for Lfu {
         victims
     }
 
-    fn spare(&mut self, id: FileId, weight: u64) {
+    fn spare(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         self.remove(id);
-        let entry = Entry {
+        let entry = Counted {
             key: 0,
             tick: 0,
             uses: 1,
@@ -110,8 +110,11 @@ impl Policy for Lfu {
     fn len(&self) -> usize {
         self.entries.len()
     }
+}
 
-    #[cfg(test)]
+#[cfg(test)]
+impl Lfu {
+    /// The queues as text, next victims last.
     fn dump(&self) -> String {
         let words: Vec<String> = self
             .order
@@ -126,13 +129,13 @@ impl Policy for Lfu {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::tests::{id, inos};
+    use crate::policy::tests::{entry, id, inos};
 
     #[test]
     fn the_least_used_goes_first_and_the_older_of_equals() {
         let mut lfu = Lfu::default();
         for ino in 1..=4 {
-            lfu.weigh(id(ino), 10);
+            lfu.weigh(id(ino), entry(10));
         }
         lfu.touch(id(1));
         lfu.touch(id(1));
@@ -144,7 +147,7 @@ mod tests {
     #[test]
     fn what_was_popular_long_ago_gives_way() {
         let mut lfu = Lfu::default();
-        lfu.weigh(id(1), 10);
+        lfu.weigh(id(1), entry(10));
         for _ in 0..4 {
             lfu.touch(id(1));
         }
@@ -152,7 +155,7 @@ mod tests {
         // overtake the file that nobody has used since.
         let mut gone = Vec::new();
         for ino in 2..12 {
-            lfu.weigh(id(ino), 10);
+            lfu.weigh(id(ino), entry(10));
             lfu.touch(id(ino));
             if lfu.len() > 3 {
                 gone.extend(inos(&lfu.victims(1, &mut |_| true)));

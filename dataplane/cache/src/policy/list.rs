@@ -7,33 +7,39 @@ const NIL: u32 = u32::MAX;
 
 /// A file in a queue.
 #[derive(Debug)]
-pub(super) struct Node {
+pub(super) struct Node<T> {
     pub(super) id: FileId,
     /// Bytes.
     pub(super) weight: u64,
     prev: u32,
     next: u32,
     /// For the policy's own use.
-    pub(super) hits: u8,
-    pub(super) queue: u8,
+    pub(super) own: T,
 }
 
 /// The nodes of all queues of a policy; freed ones are used again.
-#[derive(Default)]
-pub(super) struct Arena {
-    nodes: Vec<Node>,
+pub(super) struct Arena<T> {
+    nodes: Vec<Node<T>>,
     free: Vec<u32>,
 }
 
-impl Arena {
-    pub(super) fn add(&mut self, id: FileId, weight: u64) -> u32 {
+impl<T> Default for Arena<T> {
+    fn default() -> Arena<T> {
+        Arena {
+            nodes: Vec::new(),
+            free: Vec::new(),
+        }
+    }
+}
+
+impl<T> Arena<T> {
+    pub(super) fn add(&mut self, id: FileId, weight: u64, own: T) -> u32 {
         let node = Node {
             id,
             weight,
             prev: NIL,
             next: NIL,
-            hits: 0,
-            queue: 0,
+            own,
         };
         if let Some(at) = self.free.pop() {
             self.nodes[at as usize] = node;
@@ -48,11 +54,11 @@ impl Arena {
         self.free.push(at);
     }
 
-    pub(super) fn at(&self, at: u32) -> &Node {
+    pub(super) fn at(&self, at: u32) -> &Node<T> {
         &self.nodes[at as usize]
     }
 
-    pub(super) fn at_mut(&mut self, at: u32) -> &mut Node {
+    pub(super) fn at_mut(&mut self, at: u32) -> &mut Node<T> {
         &mut self.nodes[at as usize]
     }
 }
@@ -63,6 +69,7 @@ pub(super) struct List {
     back: u32,
     /// Sum of the weights.
     pub(super) bytes: u64,
+    pub(super) len: usize,
 }
 
 impl Default for List {
@@ -71,6 +78,7 @@ impl Default for List {
             front: NIL,
             back: NIL,
             bytes: 0,
+            len: 0,
         }
     }
 }
@@ -80,11 +88,12 @@ impl List {
         (self.back != NIL).then_some(self.back)
     }
 
-    pub(super) fn push_front(&mut self, arena: &mut Arena, at: u32) {
+    pub(super) fn push_front<T>(&mut self, arena: &mut Arena<T>, at: u32) {
         let old = std::mem::replace(&mut self.front, at);
         let node = arena.at_mut(at);
         (node.prev, node.next) = (NIL, old);
         self.bytes += node.weight;
+        self.len += 1;
         if old == NIL {
             self.back = at;
         } else {
@@ -92,11 +101,12 @@ impl List {
         }
     }
 
-    pub(super) fn push_back(&mut self, arena: &mut Arena, at: u32) {
+    pub(super) fn push_back<T>(&mut self, arena: &mut Arena<T>, at: u32) {
         let old = std::mem::replace(&mut self.back, at);
         let node = arena.at_mut(at);
         (node.prev, node.next) = (old, NIL);
         self.bytes += node.weight;
+        self.len += 1;
         if old == NIL {
             self.front = at;
         } else {
@@ -105,11 +115,12 @@ impl List {
     }
 
     /// Takes a node of this queue out.
-    pub(super) fn remove(&mut self, arena: &mut Arena, at: u32) {
+    pub(super) fn remove<T>(&mut self, arena: &mut Arena<T>, at: u32) {
         let Node {
             prev, next, weight, ..
         } = *arena.at(at);
         self.bytes -= weight;
+        self.len -= 1;
         if prev == NIL {
             self.front = next;
         } else {
@@ -123,19 +134,19 @@ impl List {
     }
 
     /// Changes the weight of a node of this queue.
-    pub(super) fn weigh(&mut self, arena: &mut Arena, at: u32, weight: u64) {
+    pub(super) fn weigh<T>(&mut self, arena: &mut Arena<T>, at: u32, weight: u64) {
         let old = std::mem::replace(&mut arena.at_mut(at).weight, weight);
         self.bytes = self.bytes - old + weight;
     }
 
     /// Inode numbers, front to back, each followed by its hits if it has some.
     #[cfg(test)]
-    pub(super) fn dump(&self, arena: &Arena) -> String {
+    pub(super) fn dump<T>(&self, arena: &Arena<T>, hits: impl Fn(&T) -> u8) -> String {
         let mut words = Vec::new();
         let mut at = self.front;
         while at != NIL {
             let node = arena.at(at);
-            words.push(match node.hits {
+            words.push(match hits(&node.own) {
                 0 => node.id.ino.to_string(),
                 hits => format!("{}+{hits}", node.id.ino),
             });

@@ -1,7 +1,7 @@
 //! Least recently used.
 
 use super::{
-    Policy, VISITS, Victims,
+    Entry, Policy, VISITS, Victims,
     list::{Arena, List},
 };
 use crate::file::map::FileMap;
@@ -10,18 +10,18 @@ use forebay_types::FileId;
 /// One queue, last used first.
 #[derive(Default)]
 pub(super) struct Lru {
-    arena: Arena,
+    arena: Arena<()>,
     queue: List,
     nodes: FileMap<u32>,
 }
 
 impl Policy for Lru {
-    fn weigh(&mut self, id: FileId, weight: u64) {
+    fn weigh(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         if let Some(at) = self.nodes.get(&id) {
             self.queue.weigh(&mut self.arena, *at, weight);
             return;
         }
-        let at = self.arena.add(id, weight);
+        let at = self.arena.add(id, weight, ());
         self.nodes.insert(id, at);
         self.queue.push_front(&mut self.arena, at);
     }
@@ -62,9 +62,9 @@ impl Policy for Lru {
         victims
     }
 
-    fn spare(&mut self, id: FileId, weight: u64) {
+    fn spare(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         self.remove(id);
-        let at = self.arena.add(id, weight);
+        let at = self.arena.add(id, weight, ());
         self.nodes.insert(id, at);
         self.queue.push_back(&mut self.arena, at);
     }
@@ -72,23 +72,26 @@ impl Policy for Lru {
     fn len(&self) -> usize {
         self.nodes.len()
     }
+}
 
-    #[cfg(test)]
+#[cfg(test)]
+impl Lru {
+    /// The queues as text, next victims last.
     fn dump(&self) -> String {
-        self.queue.dump(&self.arena)
+        self.queue.dump(&self.arena, |()| 0)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::tests::{id, inos};
+    use crate::policy::tests::{entry, id, inos};
 
     #[test]
     fn the_one_used_longest_ago_goes_first() {
         let mut lru = Lru::default();
         for ino in 1..=4 {
-            lru.weigh(id(ino), 10);
+            lru.weigh(id(ino), entry(10));
         }
         assert_eq!(lru.dump(), "4 3 2 1");
         lru.touch(id(1));
@@ -101,18 +104,18 @@ mod tests {
     #[test]
     fn a_growing_file_keeps_its_place_and_counts_with_its_new_weight() {
         let mut lru = Lru::default();
-        lru.weigh(id(1), 10);
-        lru.weigh(id(2), 10);
-        lru.weigh(id(1), 100);
+        lru.weigh(id(1), entry(10));
+        lru.weigh(id(2), entry(10));
+        lru.weigh(id(1), entry(100));
         assert_eq!(lru.dump(), "2 1");
         assert_eq!(inos(&lru.victims(100, &mut |_| true)), [1]);
     }
 
     #[test]
-    fn a_refused_file_counts_as_used() {
+    fn a_refused_file_counts_countedd() {
         let mut lru = Lru::default();
         for ino in 1..=3 {
-            lru.weigh(id(ino), 10);
+            lru.weigh(id(ino), entry(10));
         }
         assert_eq!(inos(&lru.victims(10, &mut |file| file != id(1))), [2]);
         assert_eq!(lru.dump(), "1 3");

@@ -1,57 +1,98 @@
-//! The eviction order of a tier's files: one trait, one file per published algorithm.
+//! Eviction policies: one trait, one file per algorithm.
+//!
+//! A [`Policy`] orders the files of a tier that are not pinned. To try one of your own, implement the trait, compare it
+//! with others by [`replay`], and pass it to [`Store::open_with`](crate::Store::open_with). `examples/sieve.rs` does
+//! all three. To ship it, add it to [`PolicyKind`] and to `Eviction` in the configuration and the CRD.
 //!
 //! Policies are pure: they see uses and sizes, never a clock, a device or a page. They order files
 //! and not pages, because reads through the kernel's passthrough are invisible here; only opens are
-//! seen.
+//! seen. Priorities need no support, because each has a policy of its own.
 
+mod history;
 mod lfu;
 mod list;
 mod lru;
+pub(crate) mod order;
+mod replay;
 mod s3fifo;
+mod steady;
+
+pub use replay::{Request, SimulatedTier, replay};
 
 use crate::PolicyKind;
-use forebay_types::FileId;
+use forebay_types::{FileId, MountId};
+use std::sync::Arc;
 
-/// Files that one call of [`Policy::victims`] visits at most, because opens wait for the same lock.
-const VISITS: usize = 1024;
+/// Files that one call of [`Policy::victims`] should visit at most, because opens wait for the same lock.
+pub const VISITS: usize = 1024;
 
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Victims {
-    /// The files to evict, in order. The policy no longer knows them.
-    pub(crate) files: Vec<FileId>,
-    pub(crate) more: bool,
+/// What a policy learns about a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its cached bytes; never 0.
+    pub weight: u64,
+    pub mount: MountId,
+    pub role: Role,
+    /// It was loaded on request or written here, and should get its chance without any use.
+    pub is_requested: bool,
 }
 
-pub(crate) trait Policy: Send {
-    /// Adds a file or updates its size in bytes.
-    fn weigh(&mut self, id: FileId, weight: u64);
+/// Why this worker caches a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// The cluster looks for it here. Without it, the next reader waits for the under store.
+    Home,
+    /// A reader on this node wanted it. Without it, the next one asks another worker.
+    Copy,
+}
 
-    /// Records a use. Unknown files are ignored.
+/// The answer of [`Policy::victims`].
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Victims {
+    /// The files to evict, in order. The policy no longer counts them as cached.
+    pub files: Vec<FileId>,
+    /// It has stopped after [`VISITS`], and another call may find more.
+    pub more: bool,
+}
+
+/// The eviction order of some files. It is called under a lock that every open needs, so no call may take long.
+pub trait Policy: Send {
+    /// Adds a file, or updates it without counting a use. Called after each page that the file gains.
+    fn weigh(&mut self, id: FileId, entry: Entry);
+
+    /// Records a use: an open on this node, or a read of another node. Opens that overlap are one use, and read-ahead
+    /// is none. The first use of a file usually comes before its first page, when the file is still unknown.
     fn touch(&mut self, id: FileId);
 
-    /// Removes a file that was dropped for another reason than eviction.
+    /// Removes a file that was pinned, or dropped for another reason than eviction. Unknown files are ignored.
     fn remove(&mut self, id: FileId);
 
-    /// Chooses files with at least `need` bytes in total, if there are enough. Files that
-    /// `is_evictable` refuses are in use and treated as just used.
+    /// Chooses files with at least `need` bytes in total, if there are enough, and no more than that takes. Files that
+    /// `is_evictable` refuses are in use, and must stay.
     fn victims(&mut self, need: u64, is_evictable: &mut dyn FnMut(FileId) -> bool) -> Victims;
 
-    /// Returns a victim that lost only some of its pages. It is the first candidate next time.
-    fn spare(&mut self, id: FileId, weight: u64);
+    /// Returns a victim that lost only some of its pages, or whose readers have yet to release it. It is the first
+    /// candidate next time.
+    fn spare(&mut self, id: FileId, entry: Entry);
 
-    /// The number of known files.
+    /// The number of cached files that it knows.
     fn len(&self) -> usize;
 
-    /// The queues as text, next victims last.
-    #[cfg(test)]
-    fn dump(&self) -> String;
+    fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
 }
 
-pub(crate) fn new(kind: PolicyKind) -> Box<dyn Policy> {
+/// Creates empty policies: one for each priority of each tier and quota.
+pub type Factory = Arc<dyn Fn() -> Box<dyn Policy> + Send + Sync>;
+
+/// An empty policy of a kind that is built in.
+pub fn new(kind: PolicyKind) -> Box<dyn Policy> {
     match kind {
         PolicyKind::Lru => Box::new(lru::Lru::default()),
         PolicyKind::Lfu => Box::new(lfu::Lfu::default()),
         PolicyKind::S3Fifo => Box::new(s3fifo::S3Fifo::default()),
+        PolicyKind::Steady => Box::new(steady::Steady::default()),
     }
 }
 
@@ -69,18 +110,32 @@ pub(crate) mod tests {
         }
     }
 
+    pub(crate) fn entry(weight: u64) -> Entry {
+        Entry {
+            weight,
+            mount: MountId(1),
+            role: Role::Home,
+            is_requested: false,
+        }
+    }
+
     pub(crate) fn inos(victims: &Victims) -> Vec<u64> {
         victims.files.iter().map(|id| id.ino.0).collect()
     }
 
-    const KINDS: [PolicyKind; 3] = [PolicyKind::Lru, PolicyKind::Lfu, PolicyKind::S3Fifo];
+    const KINDS: [PolicyKind; 4] = [
+        PolicyKind::Steady,
+        PolicyKind::Lru,
+        PolicyKind::Lfu,
+        PolicyKind::S3Fifo,
+    ];
 
     #[test]
     fn files_in_use_never_go() {
         for kind in KINDS {
             let mut policy = new(kind);
             for ino in 1..=5 {
-                policy.weigh(id(ino), 10);
+                policy.weigh(id(ino), entry(10));
             }
             let victims = policy.victims(1000, &mut |file| file != id(3));
             let mut gone = inos(&victims);
@@ -97,10 +152,10 @@ pub(crate) mod tests {
         for kind in KINDS {
             let mut policy = new(kind);
             for ino in 1..=4 {
-                policy.weigh(id(ino), 10);
+                policy.weigh(id(ino), entry(10));
             }
             let first = policy.victims(5, &mut |_| true).files[0];
-            policy.spare(first, 5);
+            policy.spare(first, entry(5));
             assert_eq!(policy.victims(1, &mut |_| true).files, [first], "{kind:?}");
         }
     }
@@ -110,7 +165,7 @@ pub(crate) mod tests {
         for kind in KINDS {
             let mut policy = new(kind);
             for ino in 0..10_000 {
-                policy.weigh(id(ino), 10);
+                policy.weigh(id(ino), entry(10));
             }
             let mut asked = 0;
             let victims = policy.victims(u64::MAX, &mut |_| {
@@ -132,7 +187,7 @@ pub(crate) mod tests {
             for (op, ino, weight) in ops {
                 match op {
                     0 | 1 => {
-                        policy.weigh(id(ino), weight);
+                        policy.weigh(id(ino), entry(weight));
                         model.insert(ino, weight);
                     }
                     2 | 3 => policy.touch(id(ino)),

@@ -5,7 +5,7 @@
 //! Sizes are in bytes of present pages; the small queue's share is of what the tier holds now.
 
 use super::{
-    Policy, VISITS, Victims,
+    Entry, Policy, VISITS, Victims,
     list::{Arena, List},
 };
 use crate::file::map::{self, FileMap};
@@ -48,10 +48,16 @@ impl Ghosts {
     }
 }
 
+#[derive(Default)]
+struct Mark {
+    hits: u8,
+    queue: u8,
+}
+
 /// The three queues.
 #[derive(Default)]
 pub(super) struct S3Fifo {
-    arena: Arena,
+    arena: Arena<Mark>,
     small: List,
     main: List,
     ghosts: Ghosts,
@@ -59,7 +65,7 @@ pub(super) struct S3Fifo {
 }
 
 impl S3Fifo {
-    fn queue(&mut self, queue: u8) -> (&mut List, &mut Arena) {
+    fn queue(&mut self, queue: u8) -> (&mut List, &mut Arena<Mark>) {
         let list = if queue == SMALL {
             &mut self.small
         } else {
@@ -70,12 +76,12 @@ impl S3Fifo {
 
     /// Moves a node to the front of the main queue.
     fn promote(&mut self, at: u32, hits: u8) {
-        let from = self.arena.at(at).queue;
+        let from = self.arena.at(at).own.queue;
         let (list, arena) = self.queue(from);
         list.remove(arena, at);
         let node = arena.at_mut(at);
-        node.queue = MAIN;
-        node.hits = hits;
+        node.own.queue = MAIN;
+        node.own.hits = hits;
         self.main.push_front(&mut self.arena, at);
     }
 
@@ -92,31 +98,31 @@ impl S3Fifo {
 }
 
 impl Policy for S3Fifo {
-    fn weigh(&mut self, id: FileId, weight: u64) {
+    fn weigh(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         if let Some(at) = self.nodes.get(&id).copied() {
-            let queue = self.arena.at(at).queue;
+            let queue = self.arena.at(at).own.queue;
             let (list, arena) = self.queue(queue);
             list.weigh(arena, at, weight);
             return;
         }
-        let at = self.arena.add(id, weight);
+        let at = self.arena.add(id, weight, Mark::default());
         self.nodes.insert(id, at);
         let queue = if self.ghosts.take(id) { MAIN } else { SMALL };
         let (list, arena) = self.queue(queue);
-        arena.at_mut(at).queue = queue;
+        arena.at_mut(at).own.queue = queue;
         list.push_front(arena, at);
     }
 
     fn touch(&mut self, id: FileId) {
         if let Some(at) = self.nodes.get(&id) {
             let node = self.arena.at_mut(*at);
-            node.hits = (node.hits + 1).min(MAX_HITS);
+            node.own.hits = (node.own.hits + 1).min(MAX_HITS);
         }
     }
 
     fn remove(&mut self, id: FileId) {
         if let Some(at) = self.nodes.remove(&id) {
-            let queue = self.arena.at(at).queue;
+            let queue = self.arena.at(at).own.queue;
             let (list, arena) = self.queue(queue);
             list.remove(arena, at);
             arena.free(at);
@@ -141,7 +147,7 @@ impl Policy for S3Fifo {
                 break;
             };
             let node = self.arena.at(at);
-            let (id, weight, hits, queue) = (node.id, node.weight, node.hits, node.queue);
+            let (id, weight, hits, queue) = (node.id, node.weight, node.own.hits, node.own.queue);
             if queue == SMALL && hits > 1 {
                 self.promote(at, 0);
             } else if queue == MAIN && hits > 0 {
@@ -162,30 +168,33 @@ impl Policy for S3Fifo {
         victims
     }
 
-    fn spare(&mut self, id: FileId, weight: u64) {
+    fn spare(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         self.remove(id);
         self.ghosts.take(id);
-        let at = self.arena.add(id, weight);
+        let at = self.arena.add(id, weight, Mark::default());
         self.nodes.insert(id, at);
         // Into whichever queue gives next with it in.
         let held = self.small.bytes + self.main.bytes + weight;
         let small_gives = (self.small.bytes + weight).saturating_mul(SMALL_SHARE) >= held;
         let queue = if small_gives { SMALL } else { MAIN };
         let (list, arena) = self.queue(queue);
-        arena.at_mut(at).queue = queue;
+        arena.at_mut(at).own.queue = queue;
         list.push_back(arena, at);
     }
 
     fn len(&self) -> usize {
         self.nodes.len()
     }
+}
 
-    #[cfg(test)]
+#[cfg(test)]
+impl S3Fifo {
+    /// The queues as text, next victims last.
     fn dump(&self) -> String {
         format!(
             "small [{}] main [{}] ghosts {}",
-            self.small.dump(&self.arena),
-            self.main.dump(&self.arena),
+            self.small.dump(&self.arena, |mark| mark.hits),
+            self.main.dump(&self.arena, |mark| mark.hits),
             self.ghosts.known.len()
         )
     }
@@ -194,13 +203,13 @@ impl Policy for S3Fifo {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::tests::{id, inos};
+    use crate::policy::tests::{entry, id, inos};
 
     #[test]
     fn newcomers_used_once_leave_by_the_small_queue() {
         let mut s3 = S3Fifo::default();
         for ino in 1..=4 {
-            s3.weigh(id(ino), 10);
+            s3.weigh(id(ino), entry(10));
         }
         s3.touch(id(1));
         s3.touch(id(1));
@@ -213,10 +222,10 @@ mod tests {
     #[test]
     fn one_that_comes_back_goes_to_the_main_queue() {
         let mut s3 = S3Fifo::default();
-        s3.weigh(id(1), 10);
-        s3.weigh(id(2), 10);
+        s3.weigh(id(1), entry(10));
+        s3.weigh(id(2), entry(10));
         assert_eq!(inos(&s3.victims(1, &mut |_| true)), [1]);
-        s3.weigh(id(1), 10);
+        s3.weigh(id(1), entry(10));
         assert_eq!(s3.dump(), "small [2] main [1] ghosts 0");
     }
 
@@ -224,12 +233,12 @@ mod tests {
     fn the_main_queue_gives_when_the_small_one_is_below_its_share() {
         let mut s3 = S3Fifo::default();
         for ino in 1..=3 {
-            s3.weigh(id(ino), 100);
+            s3.weigh(id(ino), entry(100));
             s3.touch(id(ino));
             s3.touch(id(ino));
         }
         assert!(s3.victims(0, &mut |_| true).files.is_empty());
-        s3.weigh(id(9), 5);
+        s3.weigh(id(9), entry(5));
         // The three leave the small queue first: it holds more than its share until then.
         assert_eq!(inos(&s3.victims(1, &mut |_| true)), [1]);
         assert_eq!(s3.dump(), "small [9] main [3 2] ghosts 0");
@@ -242,7 +251,7 @@ mod tests {
     fn ghosts_are_no_more_than_the_files_held() {
         let mut s3 = S3Fifo::default();
         for ino in 0..1000 {
-            s3.weigh(id(ino), 10);
+            s3.weigh(id(ino), entry(10));
             if s3.len() > 10 {
                 s3.victims(1, &mut |_| true);
             }
@@ -261,7 +270,7 @@ mod tests {
             }
         };
         for ino in 0..90 {
-            s3.weigh(id(ino), 10);
+            s3.weigh(id(ino), entry(10));
         }
         for _ in 0..2 {
             for ino in 0..90 {
@@ -269,7 +278,7 @@ mod tests {
             }
         }
         for ino in 1000..3000 {
-            s3.weigh(id(ino), 10);
+            s3.weigh(id(ino), entry(10));
             fit(&mut s3);
             s3.touch(id(ino % 90));
         }

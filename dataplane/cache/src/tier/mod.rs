@@ -1,8 +1,8 @@
 //! A tier of the store: its directory, accounts, eviction order and health.
 
 use crate::{
-    Error, TierConfig, TierStatus, account::Accounts, maintenance::signal::Signal, policy::Policy,
-    scratch,
+    Error, TierConfig, TierStatus, account::Accounts, maintenance::signal::Signal,
+    policy::order::Order, scratch,
 };
 use admission::Capacity;
 use device::{Device, Fault};
@@ -76,7 +76,7 @@ pub(crate) struct Tier {
     pending_bytes: AtomicU64,
     /// Bytes of the contents of scratch files.
     scratch_bytes: AtomicU64,
-    pub(crate) policy: Mutex<Box<dyn Policy>>,
+    pub(crate) order: Mutex<Order>,
     /// Shared by all tiers.
     pub(crate) accounts: Arc<Accounts>,
     signal: Arc<Signal>,
@@ -85,7 +85,7 @@ pub(crate) struct Tier {
 impl Tier {
     pub(crate) fn open(
         config: &TierConfig,
-        policy: Box<dyn Policy>,
+        order: Order,
         watermarks: Watermarks,
         accounts: Arc<Accounts>,
         signal: Arc<Signal>,
@@ -127,7 +127,7 @@ impl Tier {
             pending: Mutex::default(),
             pending_bytes: AtomicU64::new(0),
             scratch_bytes: scratch::total_bytes(&config.dir).into(),
-            policy: Mutex::new(policy),
+            order: Mutex::new(order),
             accounts,
             signal,
         })

@@ -3,7 +3,7 @@
 use forebay_cache::{CachedFile, Error, PolicyKind, Store, StoreConfig, TierConfig};
 use forebay_kv::{Batch, Durability, Kv, MemKv, Read, Scan};
 use forebay_types::{
-    ContentVersion, FileId, Ino, Medium, MountId, PAGE_SIZE, PageIndex,
+    ContentVersion, FileId, FileRef, Fingerprint, Ino, Medium, MountId, PAGE_SIZE, PageIndex,
     page::{bytes_of, page_count},
 };
 use std::{
@@ -24,6 +24,14 @@ pub(crate) fn id(ino: u64) -> FileId {
         ino: Ino(ino),
         version: ContentVersion(1),
     }
+}
+
+pub(crate) fn reference(ino: u64, key: &str, size: u64) -> FileRef {
+    let fingerprint = Fingerprint {
+        size,
+        ..Fingerprint::default()
+    };
+    FileRef::new(id(ino), MountId(1), key.to_owned().into(), fingerprint)
 }
 
 /// The bytes of a file: every eight of them depend on file and place.

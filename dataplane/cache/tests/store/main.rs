@@ -11,5 +11,6 @@ mod group_commit;
 mod lazy;
 mod model;
 mod readers;
+mod rules;
 mod speed;
 mod tiers;

@@ -39,8 +39,8 @@ fn victims_of_a_fast_tier_are_demoted_with_their_bytes() {
     for ino in 1..=10 {
         put(&store, id(ino), MIB).unwrap();
     }
-    store.get(id(1));
-    store.get(id(2));
+    store.record_use(&store.get(id(1)).unwrap());
+    store.record_use(&store.get(id(2)).unwrap());
     store.maintain();
     for ino in 1..=10 {
         let file = store.get(id(ino)).unwrap();
@@ -78,7 +78,7 @@ fn files_used_often_are_promoted_into_free_room() {
     let file = store.get(id(1)).unwrap();
     assert_eq!(file.medium(), Medium::Ssd);
     for _ in 0..3 {
-        store.get(id(1));
+        store.record_use(&store.get(id(1)).unwrap());
     }
     store.maintain();
     assert_eq!(
@@ -90,13 +90,13 @@ fn files_used_often_are_promoted_into_free_room() {
     store.free(id(10));
     let lease = store.lease(&file);
     for _ in 0..3 {
-        store.get(id(1));
+        store.record_use(&store.get(id(1)).unwrap());
     }
     store.maintain();
     assert_eq!(file.medium(), Medium::Ssd, "leased");
     drop(lease);
     for _ in 0..3 {
-        store.get(id(1));
+        store.record_use(&store.get(id(1)).unwrap());
     }
     store.maintain();
     assert_eq!(file.medium(), Medium::Mem);

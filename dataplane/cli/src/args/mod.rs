@@ -45,6 +45,11 @@ pub(crate) enum Command {
     Report(ReportArgs),
     /// List or cancel loads, warm-ups, renames and other long work
     Jobs(JobsArgs),
+    /// Copy the cached files of a worker to the others, before it is removed; needs --master
+    ///
+    /// The worker keeps serving, and nothing is deleted. For an hour, the files that it caches later
+    /// are copied, too. On Kubernetes, a cordon or the taint of an autoscaler does the same.
+    Drain(DrainArgs),
     /// Run a test cluster of separate processes on this machine
     Playground(PlaygroundArgs),
     /// Show or change the members of the masters' Raft group
@@ -350,4 +355,13 @@ pub(crate) enum JobsCommand {
         #[arg(default_value = ".")]
         path: OsString,
     },
+}
+
+#[derive(Args)]
+pub(crate) struct DrainArgs {
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+    /// Node of the worker, or its ID or address as in 'forebay report'
+    #[arg(value_name = "NODE")]
+    pub(crate) worker: String,
 }

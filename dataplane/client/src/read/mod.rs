@@ -102,13 +102,16 @@ impl RemoteReader {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
+        // Workers count the first request after an open as a use.
+        let mut is_continued = self.inner.files.lock().open.contains_key(&file.id);
         let (pending, runs) = self.inner.plan(file, &range);
         for run in runs {
+            let is_continued = std::mem::replace(&mut is_continued, true);
             let (inner, file, ended) = (self.inner.clone(), file.clone(), self.ended.clone());
             tokio::spawn(async move {
                 tokio::select! {
                     () = ended.cancelled() => {}
-                    () = inner.fill(&file, run) => {}
+                    () = inner.fill(&file, run, is_continued) => {}
                 }
             });
         }
@@ -119,7 +122,9 @@ impl RemoteReader {
         }
         let mut bytes = BytesMut::with_capacity((range.end - range.start) as usize);
         self.inner
-            .fetch(file, range, |chunk| bytes.extend_from_slice(&chunk))
+            .fetch(file, range, is_continued, |chunk| {
+                bytes.extend_from_slice(&chunk);
+            })
             .await?;
         Ok(bytes.freeze())
     }
@@ -187,7 +192,7 @@ impl Inner {
     }
 
     /// Fetches a run. Slots that stay empty when it fails make their readers fetch for themselves.
-    async fn fill(&self, file: &FileRef, run: Run) {
+    async fn fill(&self, file: &FileRef, run: Run, is_continued: bool) {
         let size = file.size();
         let mut numbers = run.pages.clone();
         let mut slots = run.slots.into_iter();
@@ -208,7 +213,7 @@ impl Inner {
             }
         };
         if let Err(error) = self
-            .fetch(file, bytes_of(run.pages.clone(), size), take)
+            .fetch(file, bytes_of(run.pages.clone(), size), is_continued, take)
             .await
         {
             tracing::debug!(file = %file.id, %error, "read-ahead failed");
@@ -227,6 +232,7 @@ impl Inner {
         &self,
         file: &FileRef,
         range: Range<u64>,
+        is_continued: bool,
         mut take: impl FnMut(Bytes),
     ) -> Result<()> {
         let mut at = range.start;
@@ -240,7 +246,10 @@ impl Inner {
                 let Some(home) = homes.next() else { break };
                 let extent_end = (at / EXTENT_SIZE + 1) * EXTENT_SIZE;
                 let part = at..range.end.min(extent_end);
-                match self.stream(file, &part, home, &mut at, &mut take).await {
+                match self
+                    .stream(file, &part, is_continued, home, &mut at, &mut take)
+                    .await
+                {
                     // The next extent has homes of its own.
                     Ok(()) => homes = topology.sources(file, at).into_iter(),
                     Err(error) if error.code == Code::Stale => return Err(error),
@@ -272,6 +281,7 @@ impl Inner {
         &self,
         file: &FileRef,
         part: &Range<u64>,
+        is_continued: bool,
         home: &WorkerInfo,
         at: &mut u64,
         take: &mut impl FnMut(Bytes),
@@ -281,7 +291,8 @@ impl Inner {
             file: Some(file.clone().into()),
             offset: part.start,
             length: part.end - part.start,
-            from_peer: false,
+            is_continued,
+            ..v1::ReadRequest::default()
         };
         let mut worker = self.workers.get(&home.address);
         let answer = in_time(home, worker.read(request)).await?;

@@ -73,6 +73,7 @@ impl FakeWorker {
             id,
             address: format!("unix:{}", self.socket.display()),
             capacity: 1 << 30,
+            joined_s: 0,
         }
     }
 }
@@ -119,6 +120,15 @@ impl WorkerData for Service {
 
     async fn load(&self, _: Request<Streaming<v1::LoadFile>>) -> Answer<Self::LoadStream> {
         Err(status(Code::Unsupported, "not needed"))
+    }
+
+    type ListStream = futures::stream::Empty<Result<v1::ListResponse, Status>>;
+
+    async fn list(
+        &self,
+        _: Request<v1::ListRequest>,
+    ) -> Result<Response<Self::ListStream>, Status> {
+        Err(Status::unimplemented("as in version 0.2"))
     }
 
     async fn free(&self, _: Request<v1::FilesRequest>) -> Answer<v1::FilesResponse> {

@@ -304,6 +304,9 @@ impl<B: Backing> Fs<B> {
             confirmed.map_err(Failure::from)
         };
         let inode = self.inodes.open(ino, decide, confirm).await?;
+        if let Some((lease, worker)) = inode.end_idle().zip(self.vfs.local_worker()) {
+            worker.reuse(lease);
+        }
         match inode.handle().source() {
             Source::Passthrough => self.metrics.opens_passthrough.inc(),
             Source::Cached { .. } => self.metrics.opens_cached.inc(),

@@ -5,6 +5,7 @@ use forebay_client::LeaseId;
 use forebay_types::{FileRef, Ino};
 use forebay_vfs::{ReadHandle, Source};
 use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// What keeps a backing file registered with the kernel.
 pub trait Backing: Clone + Send + Sync + 'static {
@@ -28,6 +29,8 @@ struct Passthrough<B> {
     /// Keeps the file from eviction. None while it is lost with a worker or a predecessor of this process:
     /// the kernel keeps the bytes of what it reads.
     lease: Mutex<Option<LeaseId>>,
+    /// Nobody has opened it since its last release.
+    is_idle: AtomicBool,
 }
 
 impl<B> Inode<B> {
@@ -44,7 +47,11 @@ impl<B> Inode<B> {
         let lease = Mutex::new(lease);
         Inode {
             handle: ReadHandle::new(file, Source::Passthrough),
-            passthrough: Some(Passthrough { backing, lease }),
+            passthrough: Some(Passthrough {
+                backing,
+                lease,
+                is_idle: AtomicBool::new(false),
+            }),
         }
     }
 
@@ -70,6 +77,18 @@ impl<B> Inode<B> {
             Some(passthrough) => *passthrough.lease.lock(),
             None => self.handle.lease(),
         }
+    }
+
+    pub(super) fn set_idle(&self) {
+        if let Some(passthrough) = &self.passthrough {
+            passthrough.is_idle.store(true, Relaxed);
+        }
+    }
+
+    /// Its lease, for the first open after it was idle. The worker does not see that open.
+    pub(crate) fn end_idle(&self) -> Option<LeaseId> {
+        let was_idle = self.passthrough.as_ref()?.is_idle.swap(false, Relaxed);
+        self.lease().filter(|_| was_idle)
     }
 
     /// Whether the kernel reads it by itself and no lease protects it.

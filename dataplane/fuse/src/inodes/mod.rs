@@ -208,6 +208,7 @@ impl<B: Backing> Inodes<B> {
                 self.revoked.fetch_sub(1, Ordering::Relaxed);
                 table.remove(ino)
             } else if keeps_backing && !slot.recalled {
+                slot.cell.get().inspect(|inode| inode.set_idle());
                 table.make_idle(ino, self.most_idle)
             } else {
                 table.remove(ino)

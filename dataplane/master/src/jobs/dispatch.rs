@@ -1,12 +1,12 @@
 //! Decides which worker loads which file next. Pure.
 //!
-//! Every file is sent to its home worker first, and then to the next workers that should have a copy, so that
-//! the under store is read once. A worker has at most [`WINDOW`] files at a time. When it is lost, its files go
-//! to their next homes.
+//! A file with a number of copies goes to one home after the other, so that the under store is read once. One for every
+//! worker goes to all at once, which then get it from each other; with a bandwidth limit, its home loads it first. A
+//! worker has at most [`WINDOW`] files at a time. When it is lost, its files go to their next homes.
 
-use forebay_client::{Topology, WorkerInfo};
+use forebay_client::{Topology, WorkerInfo, placement::homes};
 use forebay_types::{Code, FileRef, Ino};
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Unanswered files of a worker.
 pub(crate) const WINDOW: usize = 256;
@@ -34,53 +34,56 @@ impl Copies {
     }
 }
 
+/// Whether a worker had the file before, or why it cannot load it.
+pub(crate) type Answer = Result<bool, (Code, String)>;
+
 /// A file that is being loaded.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Item {
-    pub(crate) file: FileRef,
-    /// Whether all workers with a copy had it before.
-    pub(crate) cached_before: bool,
+#[derive(Debug)]
+struct Item {
+    file: FileRef,
+    /// How often it was found under another name.
+    twins: u64,
+    cached_before: bool,
     /// Why the last worker could not load it.
-    pub(crate) fault: Option<(Code, String)>,
+    fault: Option<(Code, String)>,
     /// Workers with a copy.
     placed: usize,
-    trail: Trail,
+    /// Lanes that have yet to answer.
+    pending: usize,
+    /// Lanes that have got it on its own.
+    tried: Vec<usize>,
+    /// All other lanes have got it, too.
+    is_spread: bool,
 }
 
-/// The lanes that were tried.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Trail {
-    /// For a number of copies.
-    Lanes(Vec<usize>),
-    /// For a copy on every worker: `passed` lanes from `first` on, in a circle.
-    Circle { first: usize, passed: usize },
+/// A file that needs no further worker.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Ended {
+    pub(crate) file: FileRef,
+    /// How often it was added.
+    pub(crate) times: u64,
+    /// Whether all workers with a copy had it before, or why it lacks copies.
+    pub(crate) result: Answer,
 }
 
-impl Item {
-    pub(crate) fn new(file: FileRef) -> Item {
-        Item {
-            file,
-            cached_before: true,
-            fault: None,
-            placed: 0,
-            trail: Trail::Lanes(Vec::new()),
-        }
-    }
-
-    pub(crate) fn is_first(&self) -> bool {
-        self.placed == 0
-    }
-
-    pub(crate) fn placed(&mut self, cached_before: bool) {
-        self.placed += 1;
-        self.cached_before &= cached_before;
-    }
+/// A file to be sent to a worker.
+pub(crate) struct Order<'a> {
+    pub(crate) lane: usize,
+    pub(crate) file: &'a FileRef,
+    /// No worker has it yet, and only this one is asked.
+    pub(crate) is_first: bool,
+    /// All workers are asked.
+    pub(crate) is_spread: bool,
 }
 
 pub(crate) struct Dispatch {
     topology: Topology,
     copies: Copies,
+    /// The first copy must be complete before others are made.
+    is_paced: bool,
+    items: HashMap<Ino, Item>,
     lanes: Vec<Lane>,
+    /// Files in lanes.
     held: usize,
     /// The lane to look at next.
     turn: usize,
@@ -89,17 +92,19 @@ pub(crate) struct Dispatch {
 #[derive(Default)]
 struct Lane {
     lost: bool,
-    waiting: VecDeque<Item>,
-    sent: HashMap<Ino, Item>,
+    waiting: VecDeque<Ino>,
+    sent: HashSet<Ino>,
 }
 
 impl Dispatch {
     /// Creates a lane for each worker, in the order of the topology.
-    pub(crate) fn new(topology: Topology, copies: Copies) -> Dispatch {
+    pub(crate) fn new(topology: Topology, copies: Copies, is_paced: bool) -> Dispatch {
         let lanes = topology.workers.iter().map(|_| Lane::default()).collect();
         Dispatch {
             topology,
             copies,
+            is_paced,
+            items: HashMap::new(),
             lanes,
             held: 0,
             turn: 0,
@@ -124,64 +129,85 @@ impl Dispatch {
         self.held == 0
     }
 
-    /// Queues a file for its next worker; returns it if there is none left to try.
+    /// Queues a file for its first workers; returns it if there are none.
     #[must_use]
-    pub(crate) fn add(&mut self, mut item: Item) -> Option<Item> {
-        let Some(lane) = self.lane_of(&mut item) else {
-            return Some(item);
+    pub(crate) fn add(&mut self, file: FileRef) -> Option<Ended> {
+        let ino = file.id.ino;
+        if let Some(item) = self.items.get_mut(&ino) {
+            item.twins += 1;
+            return None;
+        }
+        let item = Item {
+            file,
+            twins: 0,
+            cached_before: true,
+            fault: None,
+            placed: 0,
+            pending: 0,
+            tried: Vec::new(),
+            is_spread: false,
         };
-        self.lanes[lane].waiting.push_back(item);
-        self.held += 1;
-        None
+        self.advance(item, None)
     }
 
-    /// Whether the file has all its copies. If not, it must be added again, or has failed.
-    pub(crate) fn is_done(&self, item: &Item) -> bool {
-        match self.copies {
+    /// Queues a file for its next workers once the last ones have answered, or ends it. `loss` says which worker was lost.
+    fn advance(&mut self, mut item: Item, loss: Option<&str>) -> Option<Ended> {
+        let ino = item.file.id.ino;
+        if item.pending == 0 {
+            for lane in self.next_lanes(&mut item) {
+                self.lanes[lane].waiting.push_back(ino);
+                item.pending += 1;
+            }
+            self.held += item.pending;
+        }
+        if item.pending > 0 {
+            self.items.insert(ino, item);
+            return None;
+        }
+        let is_done = match self.copies {
             Copies::Some(copies) => item.placed >= copies,
-            Copies::All => {
-                let at_the_end = match item.trail {
-                    Trail::Circle { passed, .. } => passed >= self.lanes.len(),
-                    Trail::Lanes(_) => false,
-                };
-                at_the_end && item.placed > 0 && item.fault.is_none()
-            }
-        }
-    }
-
-    fn lane_of(&self, item: &mut Item) -> Option<usize> {
-        let homes = || {
-            let homes = self.topology.homes(item.file.id, 0).into_iter();
-            homes.filter_map(|home| self.topology.workers.iter().position(|w| w.id == home.id))
+            Copies::All => item.placed > 0 && item.fault.is_none(),
         };
-        let is_free = |lane: &usize| !self.lanes[*lane].lost;
-        match (self.copies, &mut item.trail) {
-            (Copies::Some(_), Trail::Lanes(tried)) => {
-                let lane = homes().find(|lane| is_free(lane) && !tried.contains(lane))?;
-                tried.push(lane);
-                Some(lane)
-            }
-            (_, Trail::Lanes(_)) => {
-                let first = homes().next()?;
-                item.trail = Trail::Circle { first, passed: 0 };
-                self.lane_of(item)
-            }
-            (_, Trail::Circle { first, passed }) => {
-                let lanes = self.lanes.len();
-                while *passed < lanes {
-                    let lane = (*first + *passed) % lanes;
-                    *passed += 1;
-                    if is_free(&lane) {
-                        return Some(lane);
-                    }
-                }
-                None
-            }
-        }
+        let vacancy = || {
+            let text = loss.unwrap_or("there are fewer workers than copies");
+            (Code::Unavailable, text.to_owned())
+        };
+        Some(Ended {
+            file: item.file,
+            times: 1 + item.twins,
+            result: if is_done {
+                Ok(item.cached_before)
+            } else {
+                Err(item.fault.unwrap_or_else(vacancy))
+            },
+        })
     }
 
-    /// The next file to send, and its lane.
-    pub(crate) fn next(&mut self) -> Option<(usize, &Item)> {
+    fn next_lanes(&self, item: &mut Item) -> Vec<usize> {
+        let is_all = self.copies == Copies::All;
+        // Other workers may have space.
+        let may_pass = |code: Code| code.is_transient() || is_all && code == Code::NoSpace;
+        let is_hopeless = item
+            .fault
+            .as_ref()
+            .is_some_and(|(code, _)| !may_pass(*code));
+        if is_hopeless || item.is_spread || item.placed >= self.copies.of(usize::MAX) {
+            return Vec::new();
+        }
+        let is_free = |lane: &usize| !self.lanes[*lane].lost && !item.tried.contains(lane);
+        if is_all && (item.placed > 0 || !self.is_paced) {
+            let lanes = (0..self.lanes.len()).filter(is_free).collect();
+            item.is_spread = true;
+            return lanes;
+        }
+        let homes = homes(item.file.id, 0, self.topology.candidates());
+        let lane = homes.into_iter().find(is_free);
+        item.tried.extend(lane);
+        lane.into_iter().collect()
+    }
+
+    /// The next file to send.
+    pub(crate) fn next(&mut self) -> Option<Order<'_>> {
         for _ in 0..self.lanes.len() {
             let at = self.turn % self.lanes.len();
             self.turn = at + 1;
@@ -189,20 +215,45 @@ impl Dispatch {
             if lane.lost || lane.sent.len() >= WINDOW {
                 continue;
             }
-            if let Some(item) = lane.waiting.pop_front() {
-                let ino = item.file.id.ino;
-                return Some((
-                    at,
-                    self.lanes[at].sent.entry(ino).insert_entry(item).into_mut(),
-                ));
+            if let Some(ino) = lane.waiting.pop_front() {
+                lane.sent.insert(ino);
+                let item = &self.items[&ino];
+                return Some(Order {
+                    lane: at,
+                    file: &item.file,
+                    is_first: item.placed == 0 && !item.is_spread,
+                    is_spread: item.is_spread,
+                });
             }
         }
         None
     }
 
-    /// The worker has answered. `None` if it was not asked, or is lost.
-    pub(crate) fn answered(&mut self, lane: usize, ino: Ino) -> Option<Item> {
-        let item = self.lanes[lane].sent.remove(&ino)?;
+    /// The file that a worker was sent. `None` if it was not, or the worker is lost.
+    pub(crate) fn sent(&self, lane: usize, ino: Ino) -> Option<&FileRef> {
+        let item = self.items.get(&ino);
+        item.filter(|_| self.lanes[lane].sent.contains(&ino))
+            .map(|item| &item.file)
+    }
+
+    /// Takes in the answer of a worker, and returns the file if that was its last one.
+    pub(crate) fn answered(&mut self, lane: usize, ino: Ino, answer: Answer) -> Option<Ended> {
+        self.lanes[lane].sent.take(&ino)?;
+        let mut item = self.take(ino)?;
+        match answer {
+            Ok(cached_before) => {
+                item.placed += 1;
+                item.cached_before &= cached_before;
+            }
+            Err(fault) => item.fault = Some(fault),
+        }
+        self.advance(item, None)
+    }
+
+    /// A file that has left a lane.
+    fn take(&mut self, ino: Ino) -> Option<Item> {
+        let mut item = self.items.remove(&ino)?;
+        item.pending -= 1;
         self.held -= 1;
         Some(item)
     }
@@ -211,182 +262,127 @@ impl Dispatch {
         self.lanes[lane].lost
     }
 
-    /// Moves the files of a lost worker to their next homes; returns those that have none.
-    pub(crate) fn lost(&mut self, lane: usize) -> Vec<Item> {
+    /// Moves the files of a lost worker to their next homes; returns those that need or have none.
+    pub(crate) fn lost(&mut self, lane: usize, reason: &str) -> Vec<Ended> {
         let lane = &mut self.lanes[lane];
         lane.lost = true;
-        let mut items: Vec<Item> = lane.waiting.drain(..).collect();
-        items.extend(lane.sent.drain().map(|(_, item)| item));
-        self.held -= items.len();
-        items
-            .into_iter()
-            .filter_map(|item| self.add(item))
-            .collect()
+        let files: Vec<Ino> = lane.waiting.drain(..).chain(lane.sent.drain()).collect();
+        let pass_on = |ino| {
+            let item = self.take(ino)?;
+            self.advance(item, Some(reason))
+        };
+        files.into_iter().filter_map(pass_on).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::{ContentVersion, FileId, Fingerprint, MountId, WorkerId};
-    use std::collections::{BTreeMap, BTreeSet};
+    use forebay_types::{ContentVersion, FileId, WorkerId};
 
-    fn topology(workers: u64) -> Topology {
+    fn dispatch(workers: u64, copies: Copies, is_paced: bool, files: u64) -> Dispatch {
         let worker = |id| WorkerInfo {
             id: WorkerId(id * 7919),
             address: format!("127.0.0.1:{id}").parse().unwrap(),
             capacity: 100,
+            joined_s: 0,
         };
-        Topology::new(String::new(), vec![], (1..=workers).map(worker).collect())
+        let topology = Topology::new(String::new(), vec![], (1..=workers).map(worker).collect());
+        let mut dispatch = Dispatch::new(topology, copies, is_paced);
+        for ino in 0..files {
+            assert_eq!(dispatch.add(file(ino)), None);
+        }
+        dispatch
     }
 
-    fn item(ino: u64) -> Item {
+    fn file(ino: u64) -> FileRef {
         let id = FileId {
             ino: Ino(ino),
             version: ContentVersion(1),
         };
-        let fingerprint = Fingerprint::default();
-        Item::new(FileRef::new(id, MountId(1), "k".into(), fingerprint))
+        FileRef::unlocated(id, 1)
     }
 
-    fn fill(dispatch: &mut Dispatch, files: u64) {
-        for ino in 0..files {
-            assert_eq!(dispatch.add(item(ino)), None);
+    fn send(dispatch: &mut Dispatch) -> Vec<(usize, Ino)> {
+        let next = || dispatch.next().map(|order| (order.lane, order.file.id.ino));
+        std::iter::from_fn(next).collect()
+    }
+
+    /// Answers until nothing is left. Returns the results, and the number of files sent in each wave.
+    fn finish(
+        dispatch: &mut Dispatch,
+        answer: impl Fn(usize) -> Answer,
+    ) -> (Vec<Answer>, Vec<usize>) {
+        let (mut results, mut waves) = (Vec::new(), Vec::new());
+        while !dispatch.is_idle() {
+            let sent = send(dispatch);
+            waves.push(sent.len());
+            for (lane, ino) in sent {
+                let ended = dispatch.answered(lane, ino, answer(lane));
+                results.extend(ended.map(|ended| ended.result));
+            }
         }
+        (results, waves)
     }
 
     #[test]
     fn files_go_to_their_homes_and_windows_hold() {
-        let mut dispatch = Dispatch::new(topology(3), Copies::Some(1));
-        fill(&mut dispatch, 3000);
-        let mut sent = [0usize; 3];
-        while let Some((lane, item)) = dispatch.next() {
-            let home = topology(3).homes(item.file.id, 0)[0].id;
-            assert_eq!(home, dispatch.worker(lane).id);
-            sent[lane] += 1;
+        let mut dispatch = dispatch(3, Copies::Some(1), false, 3000);
+        let sent = send(&mut dispatch);
+        assert_eq!(sent.len(), 3 * WINDOW);
+        for (lane, ino) in &sent {
+            let home = dispatch.topology.homes(file(ino.0).id, 0)[0].id;
+            assert_eq!(home, dispatch.worker(*lane).id);
         }
-        assert_eq!(sent, [WINDOW; 3]);
-        let some = *dispatch.lanes[1].sent.keys().next().unwrap();
-        assert!(dispatch.answered(1, some).is_some());
-        assert!(dispatch.answered(1, some).is_none(), "answered twice");
-        assert_eq!(dispatch.next().map(|(lane, _)| lane), Some(1));
+        let (lane, ino) = sent[1];
+        assert!(dispatch.answered(lane, ino, Ok(false)).is_some());
+        assert!(
+            dispatch.answered(lane, ino, Ok(false)).is_none(),
+            "answered twice"
+        );
+        assert_eq!(dispatch.next().map(|order| order.lane), Some(lane));
+    }
+
+    #[test]
+    fn copies_are_made_in_turn_and_a_broadcast_at_once() {
+        for (copies, is_paced, waves) in [
+            (Copies::Some(3), false, &[10, 10, 10][..]),
+            (Copies::All, false, &[50]),
+            (Copies::All, true, &[10, 40]),
+        ] {
+            let mut dispatch = dispatch(5, copies, is_paced, 10);
+            let done = (vec![Ok(false); 10], waves.to_vec());
+            assert_eq!(finish(&mut dispatch, |_| Ok(false)), done, "{copies:?}");
+        }
     }
 
     #[test]
     fn a_lost_workers_files_go_to_the_next_home() {
-        let mut dispatch = Dispatch::new(topology(2), Copies::Some(1));
-        fill(&mut dispatch, 100);
-        while dispatch.next().is_some() {}
-        assert_eq!(dispatch.lost(0), []);
-        assert!(dispatch.is_lost(0) && !dispatch.is_lost(1));
-        let mut done = BTreeSet::new();
-        loop {
-            while dispatch.next().is_some() {}
-            let Some(ino) = dispatch.lanes[1].sent.keys().next().copied() else {
-                break;
-            };
-            assert!(dispatch.answered(1, ino).is_some());
-            done.insert(ino);
-        }
-        assert_eq!(done.len(), 100);
-        assert!(dispatch.is_idle());
-    }
-
-    #[test]
-    fn with_the_last_worker_the_files_come_back() {
-        let mut dispatch = Dispatch::new(topology(2), Copies::Some(1));
-        fill(&mut dispatch, 10);
-        dispatch.lost(0);
-        assert_eq!(dispatch.lost(1).len(), 10);
-        assert!(dispatch.is_idle());
-        assert!(dispatch.add(item(77)).is_some());
-    }
-
-    #[test]
-    fn a_file_is_tried_once_on_each_worker() {
-        let mut dispatch = Dispatch::new(topology(3), Copies::Some(1));
-        let mut next = Some(item(5));
-        let mut lanes = BTreeSet::new();
-        while let Some(item) = next.take() {
-            if dispatch.add(item).is_some() {
-                break;
-            }
-            let (lane, item) = dispatch.next().unwrap();
-            assert!(lanes.insert(lane));
-            let ino = item.file.id.ino;
-            next = dispatch.answered(lane, ino);
-        }
-        assert_eq!(lanes.len(), 3);
-    }
-
-    /// Everything is loaded where it is sent; on which workers each file is then.
-    fn placed(mut dispatch: Dispatch) -> BTreeMap<u64, BTreeSet<usize>> {
-        let mut placed = BTreeMap::<u64, BTreeSet<usize>>::new();
-        while let Some((lane, item)) = dispatch.next() {
-            let ino = item.file.id.ino;
-            assert!(placed.entry(ino.0).or_default().insert(lane));
-            let mut item = dispatch.answered(lane, ino).unwrap();
-            assert_eq!(item.is_first(), placed[&ino.0].len() == 1);
-            item.placed(false);
-            if !dispatch.is_done(&item)
-                && let Some(item) = dispatch.add(item)
-            {
-                assert!(dispatch.is_done(&item));
-            }
-        }
-        assert!(dispatch.is_idle());
-        placed
-    }
-
-    #[test]
-    fn copies_go_to_different_workers() {
-        let mut dispatch = Dispatch::new(topology(4), Copies::Some(2));
-        fill(&mut dispatch, 100);
-        let placed = placed(dispatch);
-        assert_eq!(placed.len(), 100);
-        for (ino, lanes) in placed {
-            let homes = topology(4);
-            let homes = homes.homes(item(ino).file.id, 0);
-            let homes = homes[..2].iter().map(|home| home.id.0 / 7919 - 1);
-            assert_eq!(lanes, homes.map(|lane| lane as usize).collect());
+        for copies in [Copies::Some(1), Copies::All] {
+            let mut dispatch = dispatch(2, copies, false, 100);
+            assert_eq!(dispatch.lost(0, "lost"), []);
+            assert!(dispatch.is_lost(0) && !dispatch.is_lost(1));
+            assert_eq!(finish(&mut dispatch, |_| Ok(true)).0, vec![Ok(true); 100]);
+            assert_eq!(dispatch.add(file(0)), None);
+            assert_eq!(dispatch.add(file(0)), None);
+            let ended = dispatch.lost(1, "none is left").pop().unwrap();
+            assert_eq!(
+                ended.result,
+                Err((Code::Unavailable, "none is left".to_owned()))
+            );
+            assert_eq!(ended.times, 2);
         }
     }
 
     #[test]
-    fn a_copy_goes_to_every_worker_that_is_left() {
-        let mut dispatch = Dispatch::new(topology(4), Copies::All);
-        fill(&mut dispatch, 100);
-        assert_eq!(dispatch.lost(2), []);
-        let placed = placed(dispatch);
-        assert_eq!(placed.len(), 100);
-        assert!(placed.values().all(|lanes| lanes.iter().eq(&[0, 1, 3])));
-    }
-
-    #[test]
-    fn too_few_workers_for_the_copies_are_reported() {
-        let mut dispatch = Dispatch::new(topology(2), Copies::Some(3));
-        fill(&mut dispatch, 1);
-        let mut rest = None;
-        for _ in 0..2 {
-            let (lane, item) = dispatch.next().unwrap();
-            let ino = item.file.id.ino;
-            let mut item = dispatch.answered(lane, ino).unwrap();
-            item.placed(true);
-            assert!(!dispatch.is_done(&item));
-            rest = dispatch.add(item);
-        }
-        assert!(rest.is_some());
-        assert!(dispatch.is_idle());
-    }
-
-    #[test]
-    fn what_is_held_is_bounded() {
-        let mut dispatch = Dispatch::new(topology(1), Copies::Some(1));
-        let mut held = 0;
-        while dispatch.has_room() {
-            assert_eq!(dispatch.add(item(held)), None);
-            held += 1;
-        }
-        assert_eq!(held, HELD as u64);
+    fn a_file_fails_without_all_its_copies() {
+        let full = || (Code::NoSpace, "full".to_owned());
+        let answer = |lane| if lane == 1 { Err(full()) } else { Ok(false) };
+        let mut all = dispatch(3, Copies::All, false, 1);
+        assert_eq!(finish(&mut all, answer), (vec![Err(full())], vec![3]));
+        let mut more = dispatch(2, Copies::Some(3), false, 1);
+        assert!(finish(&mut more, |_| Ok(false)).0[0].is_err());
+        let mut refused = dispatch(3, Copies::Some(1), false, 1);
+        assert_eq!(finish(&mut refused, |_| Err(full())).1, [1]);
     }
 }

@@ -5,7 +5,7 @@
 
 use super::{
     context::JobContext,
-    dispatch::{Copies, Dispatch, Item, WINDOW},
+    dispatch::{Copies, Dispatch, Ended, WINDOW},
     progress::Progress,
     table::{Job, Kind, Spec, Work},
     walk::{File, Filter, Found, Unlisted, walk},
@@ -17,7 +17,7 @@ use crate::{
     workers::fleet::{Client, FILES},
 };
 use bytes::Bytes;
-use forebay_client::Topology;
+use forebay_client::{Topology, placement::BROADCAST_SIZE};
 use forebay_proto::v1;
 use forebay_types::{Code, FileId, Ino, WorkerId, policy::is_within};
 use parking_lot::Mutex;
@@ -174,7 +174,7 @@ impl Load {
         );
         tasks.spawn(walking);
         let (events, mut happened) = mpsc::channel(WINDOW);
-        let dispatch = Dispatch::new(topology, self.copies);
+        let dispatch = Dispatch::new(topology, self.copies, self.bandwidth > 0);
         let mut running = Running {
             load: self,
             dispatch,
@@ -257,7 +257,10 @@ impl Running<'_> {
             && let Some(ino) = self.waiting.pop_front()
         {
             match self.load.context.namespace.file(ino, true) {
-                Ok(file) => self.add(Item::new(file)),
+                Ok(file) => {
+                    let ended = self.dispatch.add(file);
+                    self.count(ended);
+                }
                 Err(error) => self.fail(ino, error.code, &error.message),
             }
         }
@@ -266,10 +269,13 @@ impl Running<'_> {
             0 => 0,
             all => all.div_ceil(self.dispatch.live() as u64),
         };
-        while let Some((lane, item)) = self.dispatch.next() {
+        while let Some(order) = self.dispatch.next() {
+            let lane = order.lane;
             let request = v1::LoadFile {
-                bandwidth: if item.is_first() { share } else { 0 },
-                file: Some(item.file.clone().into()),
+                file: Some(order.file.clone().into()),
+                bandwidth: if order.is_first { share } else { 0 },
+                is_broadcast: order.is_spread && order.file.size() > BROADCAST_SIZE,
+                ..v1::LoadFile::default()
             };
             // The channel has room for a whole window, so it is full or closed only after the stream has ended.
             if self.lane(lane).requests.try_send(request).is_err() {
@@ -278,25 +284,23 @@ impl Running<'_> {
         }
     }
 
-    /// Sends a file to its next worker, or ends it.
-    fn add(&mut self, item: Item) {
-        if let Some(item) = self.dispatch.add(item) {
-            self.ended(item);
-        }
-    }
-
-    fn ended(&mut self, mut item: Item) {
-        if self.dispatch.is_done(&item) {
-            let size = item.file.size();
-            self.progress.done(size, item.cached_before);
-            self.load.context.metrics.load_files.inc();
-            self.load.context.metrics.load_bytes.inc_by(size);
-        } else {
-            let (code, reason) = item.fault.take().unwrap_or_else(|| {
-                let text = "there are fewer workers than copies";
-                (Code::Unavailable, text.to_owned())
-            });
-            self.fail(item.file.id.ino, code, &reason);
+    fn count(&mut self, ended: impl IntoIterator<Item = Ended>) {
+        for Ended {
+            file,
+            times,
+            result,
+        } in ended
+        {
+            for _ in 0..times {
+                match &result {
+                    Ok(cached_before) => {
+                        self.progress.done(file.size(), *cached_before);
+                        self.load.context.metrics.load_files.inc();
+                        self.load.context.metrics.load_bytes.inc_by(file.size());
+                    }
+                    Err((code, reason)) => self.fail(file.id.ino, *code, reason),
+                }
+            }
         }
     }
 
@@ -306,26 +310,21 @@ impl Running<'_> {
             Event::Lost(lane, reason) => return self.lost(lane, &reason),
         };
         // A lost worker may answer late; its files were sent to others.
-        let Some(mut item) = self.dispatch.answered(lane, Ino(answer.ino)) else {
+        let Some(file) = self
+            .dispatch
+            .sent(lane, Ino(answer.ino))
+            .map(|file| file.id)
+        else {
             return;
         };
-        let code = Code::from_number(answer.code as u8);
-        if answer.code == 0 {
-            item.placed(answer.cached_before);
-            self.pin(lane, item.file.id);
+        let answer = if answer.code == 0 {
+            self.pin(lane, file);
+            Ok(answer.cached_before)
         } else {
-            item.fault = Some((code, answer.reason));
-            // Other workers may have space.
-            let others = self.load.copies == Copies::All && code == Code::NoSpace;
-            if !code.is_transient() && !others {
-                return self.ended(item);
-            }
-        }
-        if self.dispatch.is_done(&item) {
-            self.ended(item);
-        } else {
-            self.add(item);
-        }
+            Err((Code::from_number(answer.code as u8), answer.reason))
+        };
+        let ended = self.dispatch.answered(lane, file.ino, answer);
+        self.count(ended);
     }
 
     fn fail(&mut self, ino: Ino, code: Code, reason: &str) {
@@ -404,12 +403,8 @@ impl Running<'_> {
         if let Some(lane) = self.lanes.remove(&lane) {
             lane.task.abort();
         }
-        for mut item in self.dispatch.lost(lane) {
-            if item.fault.is_none() && !self.dispatch.is_done(&item) {
-                item.fault = Some((Code::Unavailable, reason.clone()));
-            }
-            self.ended(item);
-        }
+        let ended = self.dispatch.lost(lane, &reason);
+        self.count(ended);
     }
 
     /// The stream to a dead machine does not end, but its heartbeats do.

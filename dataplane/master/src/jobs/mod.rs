@@ -2,7 +2,9 @@
 
 pub(crate) mod context;
 pub(crate) mod dispatch;
+pub(crate) mod drain;
 pub(crate) mod free;
+mod hand_over;
 pub(crate) mod load;
 pub(crate) mod location;
 pub(crate) mod pin;
@@ -10,6 +12,7 @@ pub(crate) mod progress;
 pub(crate) mod quota;
 pub(crate) mod reap;
 pub(crate) mod refresh;
+pub(crate) mod replicate;
 pub(crate) mod table;
 pub(crate) mod volume;
 pub(crate) mod walk;

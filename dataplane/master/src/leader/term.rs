@@ -7,7 +7,10 @@
 use crate::{
     access::changes::for_workers,
     error::{Error, Result},
-    jobs::{context::JobContext, quota::QuotaCounter, reap, table::Jobs, volume, warmup::Warmups},
+    jobs::{
+        context::JobContext, pin, quota::QuotaCounter, reap, replicate, table::Jobs, volume,
+        warmup::Warmups,
+    },
     metrics::Metrics,
     namespace::{
         mounts::{Mounts, OpenUnderStore, Opened},
@@ -145,6 +148,8 @@ impl MasterContext {
             proposer: proposer.clone(),
             metrics: self.metrics.clone(),
         };
+        shutdown.spawn(replicate::run(context.clone()));
+        shutdown.spawn(pin::sweep(context.clone()));
         Ok(LeaderTerm {
             cluster,
             copy_room: volume::copy_room(),

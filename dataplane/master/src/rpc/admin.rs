@@ -5,7 +5,7 @@ use crate::{
     access::{Authorizer, changes},
     error::{Error, Result, blocking},
     jobs::{
-        dispatch::Copies, free::free, load::Load, location::location, pin, refresh::refresh,
+        dispatch::Copies, drain, free::free, load::Load, location::location, pin, refresh::refresh,
         volume, walk::Filter,
     },
     leader::{leadership::Leadership, term::LeaderTerm},
@@ -424,6 +424,18 @@ impl Admin for AdminService {
         self.metrics.call("Jobs");
         let jobs = self.leadership.confirmed_term().await?.context.jobs.list();
         Ok(Response::new(v1::JobsResponse { jobs }))
+    }
+
+    async fn drain(
+        &self,
+        request: Request<v1::DrainRequest>,
+    ) -> std::result::Result<Response<v1::Job>, Status> {
+        self.metrics.call("Drain");
+        let term = self.settled_term().await?;
+        Ok(Response::new(drain::ensure(
+            &term.context,
+            request.get_ref(),
+        )?))
     }
 
     async fn cancel_job(

@@ -6,6 +6,7 @@ use crate::{
     error::Error,
     leader::leadership::Leadership,
     metrics::Metrics,
+    raft::proposer::now_ns,
 };
 use forebay_client::first_release;
 use forebay_proto::v1::{self, registry_server::Registry};
@@ -29,7 +30,7 @@ impl Registry for RegistryService {
     ) -> Result<Response<v1::RegisterResponse>, Status> {
         self.metrics.call("Register");
         let node = worker_of(&request);
-        let request = request.into_inner();
+        let mut request = request.into_inner();
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
         if !request.cluster.is_empty() && request.cluster != term.cluster {
@@ -42,6 +43,14 @@ impl Registry for RegistryService {
                 ),
             )
             .into());
+        }
+        if let Some(worker) = request
+            .worker
+            .as_mut()
+            .filter(|_| request.cluster.is_empty())
+        {
+            let joins = term.workers().have_files(Instant::now());
+            worker.joined_s = u64::from(joins) * (now_ns() / 1_000_000_000).cast_unsigned();
         }
         let worker = request.worker.clone().unwrap_or_default();
         let level = Level(request.level);
@@ -69,6 +78,7 @@ impl Registry for RegistryService {
             cluster: term.cluster.clone(),
             heartbeat_ms: millis(interval),
             level: Level::HIGHEST.0,
+            joined_s: worker.joined_s,
         }))
     }
 

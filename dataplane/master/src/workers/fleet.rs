@@ -16,14 +16,14 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tonic::{Response, Status, transport::Channel};
+use tonic::{Response, Status, Streaming, transport::Channel};
 
 /// Most files of a request.
 pub(crate) const FILES: usize = 4_096;
 
 /// Timeout for a request with [`FILES`] files.
 const LIMIT: Duration = Duration::from_secs(30);
-/// The pause between checks for a first worker.
+/// The pause between checks whether a worker is there.
 const VACANCY_PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) type Client = WorkerDataClient<Channel>;
@@ -33,6 +33,24 @@ pub(crate) type Client = WorkerDataClient<Channel>;
 pub(crate) struct Fleet {
     workers: Arc<Workers>,
     pool: Arc<WorkerPool>,
+}
+
+/// The answer of a worker to `List`.
+pub(crate) struct Listing<'a> {
+    fleet: &'a Fleet,
+    worker: &'a WorkerInfo,
+    pub(crate) totals: v1::ListResponse,
+    messages: Streaming<v1::ListResponse>,
+}
+
+impl Listing<'_> {
+    /// The next files; `None` after the last.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<v1::list_response::File>>> {
+        let message = self
+            .fleet
+            .while_live("list", self.worker, self.messages.message());
+        Ok(message.await?.map(|message| message.files))
+    }
 }
 
 impl Fleet {
@@ -90,6 +108,46 @@ impl Fleet {
             Ok((worker, answer))
         }))
         .await
+    }
+
+    /// The cached files of a worker.
+    pub(crate) async fn list<'a>(
+        &'a self,
+        worker: &'a WorkerInfo,
+        request: v1::ListRequest,
+    ) -> Result<Listing<'a>> {
+        let mut messages = self
+            .ask("list", worker, self.client(worker).list(request))
+            .await?;
+        let totals = self.while_live("list", worker, messages.message()).await?;
+        Ok(Listing {
+            fleet: self,
+            worker,
+            totals: totals.unwrap_or_default(),
+            messages,
+        })
+    }
+
+    /// Waits for work of a worker that may take any time. A stream to a dead machine does not end, but its heartbeats do.
+    pub(crate) async fn while_live<T>(
+        &self,
+        what: &str,
+        worker: &WorkerInfo,
+        work: impl Future<Output = std::result::Result<T, Status>>,
+    ) -> Result<T> {
+        let death = async {
+            loop {
+                tokio::time::sleep(VACANCY_PAUSE).await;
+                if !self.workers.is_live(worker.id, Instant::now()) {
+                    return Error::new(Code::Unavailable, "it no longer sends heartbeats");
+                }
+            }
+        };
+        let result = tokio::select! {
+            done = work => done.map_err(|status| Error::new(code_of(&status), status.message())),
+            error = death => Err(error),
+        };
+        result.map_err(|error| error.context(format!("{what} at worker {}", worker.address)))
     }
 
     /// Waits for the answer of a worker, up to a timeout.

@@ -124,6 +124,7 @@ impl Workers {
             id: WorkerId(worker.id),
             address,
             capacity: worker.capacity,
+            joined_s: worker.joined_s,
         };
         self.extend_settling(request.heartbeat_ms, now);
         let mut known = self.known.lock();
@@ -267,6 +268,32 @@ impl Workers {
         let known = self.known.lock();
         let worker = known.values().find(|w| w.node.as_deref() == Some(node))?;
         Some(to_wire(&worker.info))
+    }
+
+    /// The live worker with this node, id or address, and the name by which people know it.
+    pub(crate) fn find(&self, name: &str, now: Instant) -> Option<(WorkerId, String)> {
+        let known = self.known.lock();
+        let found = known.values().filter(|w| w.is_live(now)).find(|w| {
+            let WorkerInfo { id, address, .. } = &w.info;
+            let names = [
+                format!("{:016x}", id.0),
+                id.0.to_string(),
+                address.to_string(),
+            ];
+            names.iter().chain(&w.node).any(|known| known == name)
+        })?;
+        let address = || found.info.address.to_string();
+        Some((found.info.id, found.node.clone().unwrap_or_else(address)))
+    }
+
+    pub(crate) fn is_live(&self, id: WorkerId, now: Instant) -> bool {
+        self.known.lock().get(&id).is_some_and(|w| w.is_live(now))
+    }
+
+    /// Whether a worker may have cached something.
+    pub(crate) fn have_files(&self, now: Instant) -> bool {
+        let has_files = |w: &Known| w.is_live(now) && w.tiers.iter().any(|tier| tier.used > 0);
+        now < self.settled_at() || self.known.lock().values().any(has_files)
     }
 
     /// As [`Workers::topology`], with only the workers of some nodes.

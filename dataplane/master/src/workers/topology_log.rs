@@ -177,6 +177,7 @@ pub(crate) fn to_wire(info: &WorkerInfo) -> v1::Worker {
         id: info.id.0,
         address: info.address.to_string(),
         capacity: info.capacity,
+        joined_s: info.joined_s,
     }
 }
 
@@ -189,6 +190,7 @@ mod tests {
             id: WorkerId(id),
             address: format!("127.0.0.1:{port}").parse().unwrap(),
             capacity: 1,
+            joined_s: 0,
         }
     }
 

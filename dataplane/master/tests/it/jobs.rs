@@ -298,6 +298,7 @@ async fn location_and_report_show_the_workers() {
             id: 9,
             address: "127.0.0.1:1".into(),
             capacity: 1,
+            joined_s: 0,
         }),
         cluster: "another".into(),
         ..v1::RegisterRequest::default()

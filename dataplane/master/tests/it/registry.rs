@@ -15,6 +15,7 @@ async fn register(registry: &mut Registry, id: u64) {
             id,
             address: format!("127.0.0.1:{id}"),
             capacity: 1,
+            joined_s: 0,
         }),
         ..v1::RegisterRequest::default()
     };

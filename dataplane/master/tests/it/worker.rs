@@ -89,6 +89,7 @@ impl Worker {
             id,
             address,
             capacity: 1 << 30,
+            joined_s: 0,
         };
         let request = v1::RegisterRequest {
             worker: Some(known),
@@ -189,6 +190,15 @@ impl WorkerData for Worker {
             worker.script.lock().unwrap().abandoned = true;
         });
         Ok(Response::new(ReceiverStream::new(answers).boxed()))
+    }
+
+    type ListStream = futures::stream::Empty<Result<v1::ListResponse, Status>>;
+
+    async fn list(
+        &self,
+        _: Request<v1::ListRequest>,
+    ) -> Result<Response<Self::ListStream>, Status> {
+        Err(Status::unimplemented("as in version 0.2"))
     }
 
     async fn free(

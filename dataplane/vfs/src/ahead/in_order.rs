@@ -4,7 +4,7 @@
 //! A file that had to be fetched may be the first of many: its next neighbours are remembered, and nothing
 //! is loaded. Only when one of them is opened, too, the following files are loaded ahead, and twice as many
 //! with each further one. Among many unrelated opens one such hit may be chance, so there it takes several in
-//! close succession.
+//! close succession, and more after each reader that was proven and then got lost among them.
 //!
 //! Read-ahead leaves a directory only after the reader has gone on to the next one by itself. From then on the
 //! window grows by one with each file, so a reader that stops leaves hardly more unread than it has read.
@@ -15,8 +15,12 @@ use std::collections::VecDeque;
 
 /// Neighbours that are remembered of a file that may be the first.
 const FIRST: usize = 4;
-/// Hits that prove an order among unrelated opens.
+/// Hits that prove an order among unrelated opens, …
 const PROOF: usize = 3;
+/// … and as many as it takes after many errors.
+const MAX_PROOF: usize = 8;
+/// A reader must prove its order anew after this many unrelated fetches: among more, it finds its next file by chance.
+const GAP: u64 = READERS as u64;
 /// After this many unrelated opens at the latest, another one is taken for the first of many.
 const MAX_BACKOFF: u32 = 256;
 /// Most files that are loaded ahead of a reader in a directory …
@@ -42,6 +46,10 @@ pub(super) struct InOrder {
     clock: u64,
     /// Fetched files in a row that belonged to no reader.
     strangers: u32,
+    /// All such files.
+    unrelated: u64,
+    /// Hits that are needed beyond [`PROOF`].
+    distrust: usize,
     /// The latest opens with their numbers: a reader may be faster than the answer about its next files.
     recent: VecDeque<(u64, Ino)>,
 }
@@ -66,6 +74,8 @@ struct Reader {
     opened_bytes: u64,
     skipped_bytes: u64,
     seen: u64,
+    /// [`InOrder::unrelated`] at its last open.
+    unrelated: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -120,6 +130,12 @@ impl InOrder {
         self.recent.push_back((self.clock, ino));
         self.readers
             .retain(|reader| reader.window > 0 || self.clock - reader.seen <= REMEMBERED as u64);
+        let is_lost = |reader: &mut Reader| self.unrelated - reader.unrelated > GAP;
+        for lost in self.readers.extract_if(.., is_lost) {
+            if lost.window > 0 && lost.opened_files < 2 * MAX_PROOF {
+                self.distrust = (self.distrust + 1).min(MAX_PROOF - PROOF);
+            }
+        }
         let is_noisy = self.strangers as usize > FIRST;
         // Readers that expect the same file are one.
         let same = self
@@ -135,12 +151,20 @@ impl InOrder {
             };
         };
         let is_prompt = !is_noisy && self.clock - reader.seen <= FIRST as u64;
-        if reader.window > 0 || is_prompt || reader.opened_files + 1 >= PROOF {
+        let is_proven =
+            is_prompt && self.distrust == 0 || reader.opened_files + 1 >= PROOF + self.distrust;
+        if reader.window > 0 || is_proven {
             reader.window = reader.window.max(FIRST);
-            self.strangers = 0;
+            if self.unrelated == reader.unrelated {
+                self.strangers = 0;
+            }
         }
-        reader.seen = self.clock;
-        reader.open(ino);
+        if reader.opened_files == MAX_FILES {
+            self.distrust = 0;
+        }
+        let is_alone = self.unrelated == reader.unrelated;
+        (reader.seen, reader.unrelated) = (self.clock, self.unrelated);
+        reader.open(ino, is_alone || reader.opened_files >= 2 * MAX_PROOF);
         let advice = reader.advise();
         self.readers.push(reader);
         advice
@@ -158,6 +182,7 @@ impl InOrder {
             }
         }
         self.strangers = self.strangers.wrapping_add(1);
+        self.unrelated += 1;
         if self.strangers <= 8
             || self.strangers.is_power_of_two()
             || self.strangers.is_multiple_of(MAX_BACKOFF)
@@ -165,7 +190,7 @@ impl InOrder {
             if self.readers.len() >= READERS {
                 self.readers.remove(0);
             }
-            let reader = Reader::new(self.clock, ino);
+            let reader = Reader::new(self.clock, ino, self.unrelated);
             advice
                 .questions
                 .push(reader.question(ino, FIRST, Scope::Directory));
@@ -193,7 +218,7 @@ impl InOrder {
         reader.expect(files);
         if reader.walks_tree {
             for (_, ino) in self.recent.iter().filter(|(at, _)| *at >= question.since) {
-                reader.open(*ino);
+                reader.open(*ino, true);
             }
         }
         reader.advise()
@@ -201,7 +226,7 @@ impl InOrder {
 }
 
 impl Reader {
-    fn new(id: u64, last: Ino) -> Reader {
+    fn new(id: u64, last: Ino, unrelated: u64) -> Reader {
         Reader {
             id,
             last,
@@ -215,6 +240,7 @@ impl Reader {
             opened_bytes: 0,
             skipped_bytes: 0,
             seen: id,
+            unrelated,
         }
     }
 
@@ -266,8 +292,8 @@ impl Reader {
         }
     }
 
-    /// Counts the open of a file, if it is expected.
-    fn open(&mut self, ino: Ino) {
+    /// Counts the open of a file, if it is expected. The window grows only if that `is_telling`.
+    fn open(&mut self, ino: Ino, is_telling: bool) {
         if let Some(position) = self.next.iter().position(|file| file.ino == ino) {
             for file in self.next.drain(..=position) {
                 self.withheld.retain(|withheld| withheld.id.ino != file.ino);
@@ -278,7 +304,9 @@ impl Reader {
             if let Supply::Probed(_) = self.supply {
                 self.supply = Supply::Ended;
             }
-            self.window = if self.walks_tree {
+            self.window = if !is_telling {
+                self.window
+            } else if self.walks_tree {
                 (self.window + 1).min(MAX_TREE_FILES)
             } else {
                 (self.window * 2).min(MAX_FILES)
@@ -400,6 +428,22 @@ mod tests {
                 unread < 200,
                 "{unread} for 10,000 files with {fan} to a directory"
             );
+        }
+    }
+
+    #[test]
+    fn a_shuffled_epoch_loads_less_than_one_percent_ahead() {
+        for files in [250, 1000] {
+            let loaded = |seed: u64| {
+                let mut order: Vec<u64> = (1..=files).collect();
+                order.sort_by_key(|file| {
+                    BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, file))
+                });
+                let (hits, unread) = read(order.into_iter(), files, 100);
+                (hits + unread) as u64
+            };
+            let loaded: u64 = (0..100).map(loaded).sum();
+            assert!(loaded < files, "{loaded} in 100 epochs of {files} files");
         }
     }
 

@@ -1,17 +1,21 @@
 //! The gRPC service `WorkerData`, for other nodes and the master.
 
-use super::{put::put, read_stream::ReadStream, verifier::Verifier};
-use crate::{bandwidth::BandwidthLimiter, engine::Engine, source::Reach};
-use forebay_client::Error;
+use super::{crowd::Crowds, list::list, put::put, read_stream::ReadStream, verifier::Verifier};
+use crate::{bandwidth::BandwidthLimiter, engine::Engine, load::Load, source::Reach};
+use forebay_client::{
+    Error,
+    placement::{BROADCAST_SIZE, EXTENT_SIZE},
+};
 use forebay_proto::{
     convert::status,
     v1::{
-        FilesRequest, FilesResponse, Fingerprint, LoadFile, LoadFileResult, PutRequest,
-        ReadRequest, ReadResponse, StatResponse, stat_response, worker_data_server::WorkerData,
+        FilesRequest, FilesResponse, Fingerprint, ListRequest, ListResponse, LoadFile,
+        LoadFileResult, PutRequest, ReadRequest, ReadResponse, StatResponse, stat_response,
+        worker_data_server::WorkerData,
     },
 };
 use forebay_rpc::{Transport, caller};
-use forebay_types::{Code, FileId, FileRef};
+use forebay_types::{Code, FileId, FileRef, WorkerId};
 use futures::{Stream, StreamExt};
 use std::{pin::Pin, sync::Arc};
 use tonic::{Request, Response, Status, Streaming};
@@ -23,6 +27,7 @@ const MAX_LOADS: usize = 64;
 pub struct WorkerService {
     engine: Arc<Engine>,
     verifier: Verifier,
+    crowds: Crowds,
 }
 
 impl WorkerService {
@@ -30,6 +35,7 @@ impl WorkerService {
         WorkerService {
             engine,
             verifier: Verifier::new(transport),
+            crowds: Crowds::default(),
         }
     }
 
@@ -78,6 +84,7 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 #[tonic::async_trait]
 impl WorkerData for WorkerService {
     type ReadStream = Answers<ReadResponse>;
+    type ListStream = Answers<ListResponse>;
     type LoadStream = Answers<LoadFileResult>;
 
     async fn read(
@@ -91,17 +98,53 @@ impl WorkerData for WorkerService {
         }
         let request = request.into_inner();
         let range = request.offset..request.offset.saturating_add(request.length);
-        let reach = if request.from_peer {
-            Reach::Origin
-        } else {
-            Reach::Peers
+        let reach = match request.hops {
+            0 if request.from_peer => Reach::Origin,
+            0 => Reach::Peers,
+            hops => Reach::Tree { hops },
         };
-        let stream = ReadStream::new(self.engine.clone(), file, range, reach).await;
-        let pieces = stream.pieces().map(|piece| match piece {
-            Ok(data) => Ok(ReadResponse { data }),
-            Err(Error { code, message, .. }) => Err(status(code, message)),
+        let worker = (request.worker != 0).then_some(WorkerId(request.worker));
+        let member =
+            if file.size() > BROADCAST_SIZE && (worker.is_some() || request.hops > 0) {
+                let member = self
+                    .crowds
+                    .join((file.id, range.start / EXTENT_SIZE), worker);
+                Some(member.ok_or_else(|| {
+                    status(Code::Busy, "many workers read the file: use the tree")
+                })?)
+            } else {
+                None
+            };
+        let engine = self.engine.clone();
+        let stream = if request.cached_only {
+            let stream = ReadStream::cached(engine, file, range).await;
+            stream.map_err(|error| status(error.code, error.message))?
+        } else {
+            ReadStream::new(engine, file, range, reach, !request.is_continued).await
+        };
+        let pieces = stream.pieces().map(move |piece| {
+            let _member = &member;
+            match piece {
+                Ok(data) => Ok(ReadResponse { data }),
+                Err(Error { code, message, .. }) => Err(status(code, message)),
+            }
         });
         Ok(Response::new(pieces.boxed()))
+    }
+
+    async fn list(
+        &self,
+        request: Request<ListRequest>,
+    ) -> Result<Response<Self::ListStream>, Status> {
+        let (store, request) = (self.engine.store.clone(), request.into_inner());
+        let messages = self
+            .engine
+            .disk
+            .blocking(move || list(&store, request))
+            .await;
+        Ok(Response::new(
+            futures::stream::iter(messages).map(Ok).boxed(),
+        ))
     }
 
     async fn load(
@@ -191,10 +234,23 @@ async fn load(
     limiter: Arc<BandwidthLimiter>,
     file: Result<LoadFile, Status>,
 ) -> Result<LoadFileResult, Status> {
-    let LoadFile { file, bandwidth } = file?;
-    let file = file_of(file)?;
-    let ino = file.id.ino.0;
-    Ok(match engine.load(file, &limiter, bandwidth).await {
+    let request = file?;
+    let mut load = Load {
+        reach: match request.holder {
+            0 if request.is_broadcast => Reach::Tree { hops: 0 },
+            0 => Reach::Peers,
+            holder => Reach::Holder(WorkerId(holder)),
+        },
+        bandwidth: request.bandwidth,
+        is_requested: !request.is_on_trial,
+        pin: request.pin,
+        ..Load::of(file_of(request.file)?)
+    };
+    if !request.pages.is_empty() {
+        load.pages = request.pages.iter().map(|it| it.start..it.end).collect();
+    }
+    let ino = load.file.id.ino.0;
+    Ok(match engine.load(load, &limiter).await {
         Ok(loaded) => LoadFileResult {
             ino,
             bytes: loaded.bytes,

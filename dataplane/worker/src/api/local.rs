@@ -56,6 +56,10 @@ impl LocalWorker for LocalSession {
         self.engine.load_ahead(files);
     }
 
+    fn reuse(&self, lease: LeaseId) {
+        self.engine.reuse(self.owner, lease);
+    }
+
     async fn create_draft(&self, mount: MountId) -> Result<File> {
         self.engine.create_draft(mount).await
     }

@@ -10,8 +10,8 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::Lease;
-use forebay_client::{Ensured, Result};
-use forebay_types::FileRef;
+use forebay_client::{Ensured, Error, Result};
+use forebay_types::{Code, FileRef, page::pages_of};
 use futures::Stream;
 use rustix::io::{ReadWriteFlags, preadv2};
 use std::{
@@ -42,6 +42,8 @@ enum Origin {
         file: Arc<File>,
         _lease: Lease,
     },
+    /// Only the pages that are cached.
+    Held { file: Arc<File>, lease: Lease },
     /// A source directly: the cache cannot take the bytes.
     Source(Box<Fetch>),
     /// The content of a scratch file that this worker holds.
@@ -49,12 +51,13 @@ enum Origin {
 }
 
 impl ReadStream {
-    /// Streams the bytes `range`, cut at the end of the file.
+    /// Streams the bytes `range`, cut at the end of the file. `is_use`: it is the first request of its reader.
     pub(crate) async fn new(
         engine: Arc<Engine>,
         file_ref: FileRef,
         range: Range<u64>,
         reach: Reach,
+        is_use: bool,
     ) -> ReadStream {
         let file_ref = Arc::new(file_ref);
         let end = range.end.min(file_ref.size());
@@ -68,11 +71,19 @@ impl ReadStream {
             Origin::Scratch(engine.open_scratch(content, file_ref.size()).await)
         } else {
             match engine.join_fill(&file_ref).await {
-                Ok((lease, file, fill)) => Origin::Cache {
-                    fill,
-                    file,
-                    _lease: lease,
-                },
+                Ok((mut lease, file, fill)) => {
+                    if !lease.file().treatment().is_admitted {
+                        // So that it is dropped afterwards.
+                        lease.open();
+                    } else if is_use {
+                        engine.store.record_use(lease.file());
+                    }
+                    Origin::Cache {
+                        fill,
+                        file,
+                        _lease: lease,
+                    }
+                }
                 Err(error) => {
                     tracing::debug!(%error, "bypassing the cache");
                     past_the_cache(&engine, &file_ref, &range, reach)
@@ -86,6 +97,28 @@ impl ReadStream {
             access,
             origin,
         }
+    }
+
+    /// Streams a range as far as it is cached. `NotFound`: the next page is not.
+    pub(crate) async fn cached(
+        engine: Arc<Engine>,
+        file_ref: FileRef,
+        range: Range<u64>,
+    ) -> Result<ReadStream> {
+        let file = engine.store.get(file_ref.id);
+        let file = file.filter(|file| file.size() == file_ref.size() && file.cached_bytes() > 0);
+        let file = file.ok_or_else(not_cached)?;
+        let lease = engine.store.lease(&file);
+        let descriptor = engine.disk.run(move || file.file()).await;
+        let file = descriptor.map_err(|_| not_cached())?;
+        let end = range.end.min(file_ref.size());
+        Ok(ReadStream {
+            engine,
+            file_ref: Arc::new(file_ref),
+            range: range.start.min(end)..end,
+            access: Access::LOCAL,
+            origin: Origin::Held { file, lease },
+        })
     }
 
     pub(crate) fn pieces(self) -> impl Stream<Item = Result<Bytes>> + Send {
@@ -103,6 +136,25 @@ impl ReadStream {
             self.range.start = piece.end;
             let bytes = read(&self.engine.disk, &file.clone()?, piece).await;
             return bytes.map(Some).map_err(|error| unreadable(&error));
+        }
+        if let Origin::Held { file, lease } = &self.origin {
+            let piece = self.range.start..step(self.range.start, self.range.end, CHUNK);
+            let (cached, pages) = (lease.file(), pages_of(piece.clone(), self.file_ref.size()));
+            if !cached.is_verified() {
+                let (store, cached, pages) =
+                    (self.engine.store.clone(), cached.clone(), pages.clone());
+                let verified = self
+                    .engine
+                    .disk
+                    .blocking(move || store.verify(&cached, pages));
+                verified.await.map_err(|_| not_cached())?;
+            }
+            if !cached.missing(pages).is_empty() {
+                return Err(not_cached());
+            }
+            self.range.start = piece.end;
+            let bytes = read(&self.engine.disk, file, piece).await;
+            return bytes.map(Some).map_err(|_| not_cached());
         }
         if let Origin::Cache { fill, file, .. } = &self.origin {
             let chunk = if fill.file().is_whole() {
@@ -148,6 +200,10 @@ impl ReadStream {
         }
         Ok(None)
     }
+}
+
+fn not_cached() -> Error {
+    Error::new(Code::NotFound, "the bytes are not cached here")
 }
 
 fn past_the_cache(

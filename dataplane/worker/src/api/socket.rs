@@ -125,6 +125,12 @@ impl Connection {
                     .load_ahead(files.filter_map(std::result::Result::ok).collect());
                 return None;
             }
+            Some(Call::Reuse(reuse)) => {
+                for lease in reuse.leases {
+                    self.session.reuse(LeaseId(lease));
+                }
+                return None;
+            }
             Some(Call::Writes(_)) => {
                 self.writer
                     .get_or_init(|| self.session.engine.writers.subscribe());

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use forebay_cache::{CachedFile, PageWriter, Store};
 use forebay_client::{Error, Result};
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE};
+use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE, page::EXTENT_SIZE};
 use futures::{
     TryFutureExt,
     future::{BoxFuture, try_join},
@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use prefetch::Streams;
 use quick_cache::sync::Cache;
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     fmt,
     sync::Arc,
     time::{Duration, Instant},
@@ -120,6 +120,8 @@ struct FillState {
     fills: Vec<Arc<PageFill>>,
     streams: Streams,
     stale_until: Option<Instant>,
+    /// The extents from which something was fetched. Their homes count the first request as a use.
+    extents: BTreeSet<u64>,
 }
 
 /// A reference to the fill of a file; the fill ends with the last one.
@@ -228,9 +230,12 @@ impl Filler {
     async fn run(&self, file_fill: &FileFill, fill: &PageFill, reach: Reach) -> FillOutcome {
         let _lease = self.store.lease(&file_fill.file);
         let mut file_ref = self.located(&file_fill.file_ref);
+        let extent = fill.bytes.start / EXTENT_SIZE;
+        let is_use = file_fill.state.lock().extents.insert(extent);
         loop {
             let (range, urgency) = (fill.bytes.clone(), fill.urgency.clone());
-            let mut fetch = self.sources.fetch(file_ref.clone(), range, reach, urgency);
+            let fetch = self.sources.fetch(file_ref.clone(), range, reach, urgency);
+            let mut fetch = fetch.counted(is_use);
             let written = match self.begin(&mut fetch, file_fill, fill).await {
                 Ok(writer) => self.transfer(&mut fetch, writer, fill).await,
                 Err(error) => Err(error),

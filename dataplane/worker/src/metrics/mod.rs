@@ -45,6 +45,11 @@ pub struct Metrics {
     pub peer_failures: Counter,
     /// Fills that found the file changed in the under store.
     pub stale_fills: Counter,
+    /// Files freed because their TTL had passed.
+    pub expired_files: Counter,
+    /// Bytes that the scrub has read.
+    pub scrubbed_bytes: Counter,
+    pub scrub_passes: Counter,
     /// Live workers in the cluster, including this one, as far as this worker knows.
     pub cluster_workers: Gauge,
 }
@@ -80,6 +85,11 @@ impl Metrics {
             "opened_whole",
             "Bytes of completely cached files that were opened",
             &self.bytes_opened_whole,
+        );
+        bytes(
+            "scrubbed",
+            "Bytes that the scrub has compared with their checksums",
+            &self.scrubbed_bytes,
         );
         let mut count =
             |name, help, counter: &Counter| worker.register(name, help, counter.clone());
@@ -122,6 +132,16 @@ impl Metrics {
             "stale_fills",
             "Fills that found the file changed in the under store",
             &self.stale_fills,
+        );
+        count(
+            "expired_files",
+            "Files freed because their TTL had passed",
+            &self.expired_files,
+        );
+        count(
+            "scrub_passes",
+            "Completed passes of the scrub",
+            &self.scrub_passes,
         );
         worker.register_collector(Box::new(Tiers(store.clone())));
     }

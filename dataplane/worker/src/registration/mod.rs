@@ -50,6 +50,9 @@ pub trait Registrant: Send + Sync + 'static {
     fn cluster(&self) -> Option<String>;
     /// Binds it to a cluster. Fails if it belongs to another.
     fn bind(&self, cluster: &str) -> anyhow::Result<()>;
+    /// Takes what the masters answer to its first registration, for [`Registrant::worker`].
+    fn set_joined_s(&self, _joined_s: u64) {}
+
     fn tiers(&self) -> Vec<Tier>;
     fn counters(&self) -> WorkerCounters;
     /// Counters per mount, ordered by ID.
@@ -211,6 +214,9 @@ impl<N: Registrant> Registration<N> {
             .into_inner();
         if Level(answer.level) == Level::BASE {
             self.master.refuse_first_release().await?;
+        }
+        if answer.joined_s != worker.joined_s {
+            self.worker.set_joined_s(answer.joined_s);
         }
         self.worker.bind(&answer.cluster)?;
         tracing::info!(worker = %format_args!("{:016x}", worker.id), cluster = answer.cluster, "registered");

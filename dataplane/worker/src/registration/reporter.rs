@@ -3,6 +3,8 @@
 use super::{Registrant, homes::HomeTracker};
 use crate::{
     engine::Engine,
+    identity,
+    rules::{RuleKeeper, quotas},
     source::{
         View,
         mounted_store::{MountedStore, OpenStore},
@@ -19,7 +21,10 @@ use forebay_types::{Address, FileRef, MountId, ShownMount, WorkerId};
 use futures::{FutureExt, future::BoxFuture};
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 use tokio::time::timeout;
@@ -55,6 +60,8 @@ pub(crate) fn report_stale(
 
 pub(crate) struct Reporter {
     pub(crate) id: WorkerId,
+    pub(crate) joined_s: AtomicU64,
+    pub(crate) rules: Arc<RuleKeeper>,
     /// The address for other nodes.
     pub(crate) address: Address,
     pub(crate) data_dir: DataDir,
@@ -70,7 +77,13 @@ impl Registrant for Reporter {
             id: self.id.0,
             address: self.address.to_string(),
             capacity: self.engine.store.tiers().iter().map(|t| t.quota).sum(),
+            joined_s: self.joined_s.load(Relaxed),
         }
+    }
+
+    fn set_joined_s(&self, joined_s: u64) {
+        self.joined_s.store(joined_s, Relaxed);
+        identity::set_joined_s(self.data_dir.path(), joined_s);
     }
 
     fn cluster(&self) -> Option<String> {
@@ -146,14 +159,17 @@ impl Registrant for Reporter {
         let mounts = mounted_stores(&view.mounts, &topology.mounts, &self.open);
         let first = view.topology.cluster.is_empty();
         let removed = view.mounts.keys().any(|id| !mounts.contains_key(id));
-        let (store, tenants) = (self.engine.store.clone(), tenants(topology));
+        let settings = self.rules.apply(&self.engine, &view, topology);
+        let store = self.engine.store.clone();
+        let (tenants, quotas) = (tenants(topology), quotas(&settings));
         self.engine
             .disk
-            .blocking(move || store.set_tenants(tenants))
+            .blocking(move || store.set_tenants(tenants, quotas))
             .await;
         self.engine.sources.set_view(View {
             topology: topology.clone(),
             mounts,
+            settings,
         });
         self.homes.follow(topology);
         let workers = topology.workers.len() as i64;

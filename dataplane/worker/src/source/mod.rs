@@ -1,55 +1,54 @@
-//! Fetches bytes that the cache lacks: from the file's home workers, then from the under store. A scratch file has
-//! one source, the worker that holds it.
+//! Fetches bytes that the cache lacks: from other workers, then from the under store. A scratch file has one source, the
+//! worker that holds it.
 //!
-//! One [`Fetch`] serves fills and uncached reads alike. When a source fails, it continues with the
-//! next one at the same offset. Permits are separate for each kind of source: a request to another
-//! worker may wait there for a request to the under store, but never the other way round, so two
-//! workers cannot deadlock.
+//! [`route`] chooses the sources, and one [`Fetch`] serves fills and uncached reads alike. A request that waits at
+//! another worker holds a permit here, so each [`Lane`] has its own, and a worker answers a request only with permits of
+//! a lower lane. Otherwise two workers could deadlock.
 
-use crate::{metrics::Metrics, upload};
-use bytes::Bytes;
+use crate::{clock, metrics::Metrics, upload};
 use forebay_client::{Error, Result, Topology, WorkerPool};
-use forebay_proto::{convert::code_of, v1};
 use forebay_rpc::Dialer;
-use forebay_types::{Address, Code, FileRef, MountId, WorkerId};
+use forebay_types::{Code, FileId, FileRef, MountId, WorkerId, caching::CacheSettings};
 use forebay_ufs::UnderStore;
-use futures::{Stream, StreamExt};
-use limiter::{Permit, RequestLimiter, Unanswered};
+use limiter::RequestLimiter;
 use mounted_store::MountedStore;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
+use route::{Ask, Lane, RELAY_LANES, Step};
 use schedule::{Limits, Urgency};
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     fmt,
-    future::Future,
     ops::Range,
-    pin::Pin,
     sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{
     sync::{Notify, Semaphore, watch},
-    time::{sleep, timeout},
+    time::timeout,
 };
 
+mod fetch;
 pub mod limiter;
 pub mod mounted_store;
+mod route;
 pub mod schedule;
 
-/// Home workers tried before the under store.
-const MAX_HOMES: usize = 2;
-/// A worker that sends nothing for this long has failed for this request …
-const PEER_SILENCE: Duration = Duration::from_secs(5);
-/// … and is avoided for this long.
+pub use fetch::Fetch;
+pub use route::Reach;
+
+/// Files are fetched through the broadcast tree for this long after their home was busy, …
+const CROWDED_FOR: Duration = Duration::from_mins(1);
+/// … and this many are remembered.
+const CROWDED_FILES: usize = 1024;
+/// A worker that has failed is avoided for this long.
 const PEER_PENALTY: Duration = Duration::from_secs(5);
-/// How long the holder of a scratch file is retried, which is enough for its restart, …
-const HOLDER_WAIT: Duration = Duration::from_secs(10);
-/// … and how often.
-const HOLDER_RETRY: Duration = Duration::from_millis(250);
 /// How long to wait for the mount of a file to appear in the topology.
 const MOUNT_WAIT: Duration = Duration::from_secs(3);
-/// Each kind of source gets one part in this many of the memory budget.
+/// Requests to homes get one part in this many of the memory budget, as do those to under stores, …
 const LIMITER_SHARE: u64 = 4;
+/// … and each other lane gets this. Hardly ever are more than a few of them in use.
+const SMALL_SHARE: u64 = 32;
 /// Concurrent requests to each kind of source, of which one mount gets at most 64.
 pub const MAX_REQUESTS: usize = 80;
 /// Memory that one request may hold: bytes received and not yet written.
@@ -59,15 +58,7 @@ pub const REQUEST_MEMORY: u64 = 1 << 20;
 pub struct View {
     pub topology: Arc<Topology>,
     pub mounts: HashMap<MountId, Arc<MountedStore>>,
-}
-
-/// Which sources a request may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
-    /// Home workers, then the under store.
-    Peers,
-    /// Only the under store, because another worker asks this one as the file's home.
-    Origin,
+    pub settings: BTreeMap<MountId, Arc<CacheSettings>>,
 }
 
 pub struct Sources {
@@ -77,8 +68,10 @@ pub struct Sources {
     /// Workers to avoid, per mount: one that waits for the under store of a mount still serves the
     /// others.
     avoid: Mutex<HashMap<(WorkerId, MountId), Instant>>,
-    peers: RequestLimiter,
-    origin: RequestLimiter,
+    /// By [`Lane::index`].
+    limiters: Vec<RequestLimiter>,
+    /// When the homes of files were busy.
+    crowded: Cache<FileId, Instant>,
     metrics: Metrics,
     outdated: Notify,
     /// Parts of uploads that may be in memory.
@@ -94,19 +87,29 @@ impl fmt::Debug for Sources {
 }
 
 impl Sources {
-    /// The sources of worker `own`. Their requests hold at most half of `memory` bytes.
+    /// The sources of worker `own`. Their requests share `memory` bytes with the rest of the worker.
     pub fn new(dialer: &Dialer, own: WorkerId, memory: u64, metrics: Metrics) -> Sources {
-        let limits = Limits {
-            requests: MAX_REQUESTS,
-            bytes: memory / LIMITER_SHARE,
+        let lanes = [Lane::Origin, Lane::Cached, Lane::Home].into_iter();
+        let limiter = |lane| {
+            let share = match lane {
+                Lane::Origin | Lane::Home => LIMITER_SHARE,
+                Lane::Cached | Lane::Relay(_) => SMALL_SHARE,
+            };
+            RequestLimiter::new(Limits {
+                requests: MAX_REQUESTS,
+                bytes: memory / share,
+            })
         };
         Sources {
             own,
             view: watch::Sender::default(),
             workers: WorkerPool::new(dialer),
             avoid: Mutex::default(),
-            peers: RequestLimiter::new(limits),
-            origin: RequestLimiter::new(limits),
+            limiters: lanes
+                .chain((1..=RELAY_LANES).map(Lane::Relay))
+                .map(limiter)
+                .collect(),
+            crowded: Cache::new(CROWDED_FILES),
             metrics,
             outdated: Notify::new(),
             upload_room: upload::room(memory),
@@ -118,7 +121,7 @@ impl Sources {
     }
 
     pub fn set_view(&self, view: View) {
-        for limiter in [&self.peers, &self.origin] {
+        for limiter in &self.limiters {
             limiter.retain_mounts(|mount| view.mounts.contains_key(&mount));
         }
         self.view.send_replace(Arc::new(view));
@@ -143,56 +146,56 @@ impl Sources {
         reach: Reach,
         urgency: Arc<Urgency>,
     ) -> Fetch {
-        let steps = self.steps(&file, range.start, reach);
-        Fetch {
-            sources: self.clone(),
-            file,
-            range,
-            urgency,
-            steps,
-            permit: None,
-            current: None,
-            failed: None,
-            deadline: None,
-        }
+        Fetch::new(self.clone(), file, range, reach, urgency)
     }
 
     /// To be called when a waiting request has become urgent.
     pub fn reprioritize(&self) {
-        self.peers.reprioritize();
-        self.origin.reprioritize();
+        self.limiters.iter().for_each(RequestLimiter::reprioritize);
     }
 
-    /// Better home workers than this one, except those to avoid, then the under store.
+    /// The sources of the bytes at an offset, in the order in which they are asked.
     fn steps(&self, file: &FileRef, offset: u64, reach: Reach) -> VecDeque<Step> {
-        let mut steps = VecDeque::new();
         let view = self.view();
-        if let Some(content) = file.scratch_content() {
-            let holder = view
-                .topology
-                .workers
-                .iter()
-                .find(|w| w.id == content.worker);
-            steps.extend(holder.map(|w| Step::Peer(w.id, w.address.clone())));
-            return steps;
-        }
-        if reach == Reach::Peers && !file.is_isolated && view.topology.workers.len() > 1 {
-            let homes = view.topology.homes(file.id, offset);
-            let now = Instant::now();
-            let mut avoid = self.avoid.lock();
-            avoid.retain(|_, until| *until > now);
-            let homes = homes
+        let topology = &view.topology;
+        let only = |id: WorkerId, ask| {
+            let worker = topology.workers.iter().find(|worker| worker.id == id);
+            worker
+                .map(|worker| Step::peer(worker, ask))
                 .into_iter()
-                .take(MAX_HOMES)
-                .take_while(|w| w.id != self.own);
-            steps.extend(
-                homes
-                    .filter(|w| !avoid.contains_key(&(w.id, file.mount)))
-                    .map(|w| Step::Peer(w.id, w.address.clone())),
-            );
+                .collect()
+        };
+        if let Some(content) = file.scratch_content() {
+            return only(content.worker, Ask::Scratch);
         }
-        steps.push_back(Step::Origin);
-        steps
+        let is_refused = || {
+            let settings = view.settings.get(&file.mount);
+            settings.is_some_and(|it| !it.treatment(&file.key, file.size()).is_admitted)
+        };
+        let is_crowded = || {
+            self.crowded
+                .get(&file.id)
+                .is_some_and(|at| at.elapsed() < CROWDED_FOR)
+        };
+        let reach = match reach {
+            Reach::Holder(holder) => return only(holder, Ask::Cached),
+            _ if file.is_isolated || topology.workers.len() <= 1 => Reach::Store,
+            Reach::Peers if is_refused() => Reach::Store,
+            Reach::Peers if is_crowded() => Reach::Tree { hops: 0 },
+            reach => reach,
+        };
+        let now_s = u64::from(clock::now_s());
+        let is_new = |worker: &Arc<_>| route::is_new(worker, now_s) && worker.id == self.own;
+        if reach == Reach::Store || reach == Reach::Origin && !topology.workers.iter().any(is_new) {
+            return [Step::Origin].into();
+        }
+        route::route(&topology.homes(file.id, offset), self.own, reach, now_s)
+    }
+
+    fn is_avoided(&self, worker: WorkerId, mount: MountId) -> bool {
+        let (mut avoid, now) = (self.avoid.lock(), Instant::now());
+        avoid.retain(|_, until| *until > now);
+        avoid.contains_key(&(worker, mount))
     }
 
     /// The workers for the replicas of a dirty file: the successors of this one on the ring of ids, so that one holder
@@ -260,214 +263,6 @@ impl Sources {
     }
 }
 
-#[derive(Clone, Debug)]
-enum Step {
-    Peer(WorkerId, Address),
-    Origin,
-}
-
-type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes>> + Send>>;
-
-/// A range of a file, being fetched.
-pub struct Fetch {
-    sources: Arc<Sources>,
-    file: Arc<FileRef>,
-    /// The bytes not received yet.
-    range: Range<u64>,
-    urgency: Arc<Urgency>,
-    /// The remaining sources.
-    steps: VecDeque<Step>,
-    /// For the current source; before there is one, for the first of `steps`.
-    permit: Option<Permit>,
-    current: Option<(Step, Pieces)>,
-    failed: Option<Error>,
-    /// Until when the holder of a scratch file is retried.
-    deadline: Option<Instant>,
-}
-
-impl Fetch {
-    /// Waits for the permit to ask the first source, but does not ask it yet.
-    pub async fn admit(&mut self) -> Result<()> {
-        while self.permit.is_none()
-            && let Some(step) = self.steps.front()
-        {
-            let limiter = match step {
-                Step::Peer(..) => &self.sources.peers,
-                Step::Origin => &self.sources.origin,
-            };
-            let memory = (self.range.end - self.range.start).min(REQUEST_MEMORY);
-            match limiter
-                .acquire(self.file.mount, &self.urgency, memory)
-                .await
-            {
-                Ok(permit) => self.permit = Some(permit),
-                Err(Unanswered) if matches!(step, Step::Peer(..)) => {
-                    self.steps.retain(|step| matches!(step, Step::Origin));
-                }
-                Err(Unanswered) => {
-                    let text = format!(
-                        "the under store of mount {} is not responding",
-                        self.file.mount
-                    );
-                    return Err(Error::new(Code::Timeout, text));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The next bytes; `None` at the end of the range.
-    pub async fn next(&mut self) -> Result<Option<Bytes>> {
-        while !self.range.is_empty() {
-            let Some((step, pieces)) = &mut self.current else {
-                self.open().await?;
-                continue;
-            };
-            if let Some(permit) = &mut self.permit {
-                permit.ask();
-            }
-            let piece = match step {
-                Step::Peer(..) => in_time(pieces.next()).await,
-                Step::Origin => Ok(pieces.next().await),
-            };
-            let failure = match piece {
-                Ok(Some(Ok(mut bytes))) => {
-                    if let Some(permit) = &mut self.permit {
-                        permit.answered();
-                    }
-                    let left = self.range.end - self.range.start;
-                    bytes.truncate(left.min(bytes.len() as u64) as usize);
-                    self.range.start += bytes.len() as u64;
-                    self.deadline = None;
-                    match step {
-                        Step::Peer(..) => &self.sources.metrics.bytes_from_peers,
-                        Step::Origin => &self.sources.metrics.bytes_from_ufs,
-                    }
-                    .inc_by(bytes.len() as u64);
-                    if self.range.is_empty() && matches!(step, Step::Peer(..)) {
-                        // Dropping an answer before its end resets the stream, and `h2` closes a connection, with all
-                        // requests on it, when it has counted 1,024 resets.
-                        let _end = in_time(pieces.next()).await;
-                    }
-                    return Ok(Some(bytes));
-                }
-                Ok(Some(Err(error))) | Err(error) => error,
-                Ok(None) => Error::new(
-                    Code::Unavailable,
-                    "the source sent fewer bytes than requested",
-                ),
-            };
-            let step = step.clone();
-            self.failed(&step, failure)?;
-        }
-        self.current = None;
-        self.permit = None;
-        Ok(None)
-    }
-
-    /// Asks the next source, and waits for the head of its answer. [`Fetch::next`] does so when it has to.
-    pub(crate) async fn open(&mut self) -> Result<()> {
-        if self.steps.is_empty() {
-            let none = || Error::new(Code::Unavailable, "no reachable source has the file");
-            let error = self.failed.take().unwrap_or_else(none);
-            let now = Instant::now();
-            let is_late = now >= *self.deadline.get_or_insert(now + HOLDER_WAIT);
-            if self.file.scratch_content().is_none() || !error.code.is_transient() || is_late {
-                return Err(error);
-            }
-            self.permit = None;
-            self.sources.suspect();
-            sleep(HOLDER_RETRY).await;
-            self.steps = self
-                .sources
-                .steps(&self.file, self.range.start, Reach::Peers);
-            return Ok(());
-        }
-        self.admit().await?;
-        let Some(step) = self.steps.pop_front() else {
-            return Ok(());
-        };
-        if let Some(permit) = &mut self.permit {
-            permit.ask();
-        }
-        let opened = match &step {
-            Step::Peer(_, address) => Box::pin(self.ask_peer(address)).await,
-            Step::Origin => self.ask_origin().await,
-        };
-        match opened {
-            Ok(pieces) => self.current = Some((step, pieces)),
-            Err(error) => self.failed(&step, error)?,
-        }
-        Ok(())
-    }
-
-    /// Handles the failure of a source. Returns the error if there is no other source to try.
-    fn failed(&mut self, step: &Step, error: Error) -> Result<()> {
-        self.current = None;
-        if let Some(permit) = &mut self.permit {
-            if error.code.is_transient() {
-                permit.failed();
-            } else {
-                permit.answered();
-            }
-        }
-        if let Step::Peer(worker, _) = step
-            && error.code != Code::Stale
-        {
-            self.sources.avoid(*worker, self.file.mount, &error);
-            self.failed = Some(error);
-            if self
-                .steps
-                .front()
-                .is_some_and(|next| matches!(next, Step::Origin))
-            {
-                self.permit = None;
-            }
-            return Ok(());
-        }
-        self.permit = None;
-        Err(error)
-    }
-
-    async fn ask_peer(&mut self, address: &Address) -> Result<Pieces> {
-        let request = v1::ReadRequest {
-            file: Some(v1::FileRef::from((*self.file).clone())),
-            offset: self.range.start,
-            length: self.range.end - self.range.start,
-            from_peer: true,
-        };
-        let mut worker = self.sources.workers.get(address);
-        let address = address.clone();
-        let wrong = move |status: tonic::Status| {
-            let text = format!("worker {address}: {}", status.message());
-            Error::new(code_of(&status), text)
-        };
-        let answer = in_time(worker.read(request)).await?.map_err(&wrong)?;
-        Ok(answer
-            .into_inner()
-            .map(move |r| r.map(|r| r.data).map_err(&wrong))
-            .boxed())
-    }
-
-    async fn ask_origin(&mut self) -> Result<Pieces> {
-        let store = self.sources.store_of(self.file.mount).await?;
-        self.sources.metrics.ufs_requests.inc();
-        let body = store
-            .read(&self.file.key, self.range.clone(), &self.file.fingerprint)
-            .await;
-        Ok(body
-            .map_err(|error| from_ufs(&error))?
-            .bytes
-            .map(|piece| piece.map_err(|error| from_ufs(&error)))
-            .boxed())
-    }
-}
-
 pub(crate) fn from_ufs(error: &forebay_ufs::Error) -> Error {
     Error::new(error.code, forebay_types::error::chain(error))
-}
-
-async fn in_time<T>(answer: impl Future<Output = T>) -> Result<T> {
-    let late = |_| Error::new(Code::Timeout, "the worker sent nothing for some seconds");
-    timeout(PEER_SILENCE, answer).await.map_err(late)
 }

@@ -1,13 +1,14 @@
 //! Aborts the multipart uploads that nobody will complete, because stores keep and bill their parts.
 //!
-//! Each upload has a record in the data directory before its first part is sent. Whoever works on the upload holds
+//! Each upload has a record before its first part is sent: in the data directory, or on a tier in memory if its key must not
+//! reach a disk. Whoever works on the upload holds
 //! a lock on that file. An unlocked record was left by a killed process, a cancelled call or a failed abort.
 
 use super::writer_of;
 use crate::{engine::Engine, pending::table::random_id, source::from_ufs};
 use forebay_client::Result;
 use forebay_proto::v1::UploadRecord;
-use forebay_types::MountId;
+use forebay_types::{Media, MountId};
 use forebay_ufs::{StoreWriter, Upload};
 use prost::Message as _;
 use std::{
@@ -71,13 +72,21 @@ impl Engine {
             key: upload.key.clone(),
             id: upload.id.clone(),
         };
-        let dir = self.upload_records.clone();
-        let written = self.disk.run(move || write_record(&dir, &record)).await;
+        let dir = match self.store.media(mount) {
+            Media::MEMORY => self.records_in_memory(),
+            _ => Some(self.upload_records.clone()),
+        };
+        let write = move || write_record(&dir.ok_or(io::ErrorKind::NotFound)?, &record);
+        let written = self.disk.run(write).await;
         // On a full disk, uploads are what frees space.
         let record = written
             .inspect_err(|error| tracing::warn!(%error, "cannot record an upload"))
             .ok();
         Ok(Incomplete { upload, record })
+    }
+
+    fn records_in_memory(&self) -> Option<PathBuf> {
+        Some(self.store.memory_dir()?.join("uploads"))
     }
 
     /// To be called when the store has completed or aborted the upload.
@@ -104,9 +113,11 @@ impl Engine {
     /// Never ends. To be called once the topology is known.
     pub(crate) async fn abort_abandoned_uploads(self: Arc<Self>) {
         loop {
-            let dir = self.upload_records.clone();
+            let dirs = [self.upload_records.clone()]
+                .into_iter()
+                .chain(self.records_in_memory());
             let find = move || -> Vec<_> {
-                let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+                let entries = dirs.flat_map(fs::read_dir).flatten().flatten();
                 entries
                     .filter_map(|entry| Some((entry.path(), abandoned(&entry.path())?)))
                     .collect()

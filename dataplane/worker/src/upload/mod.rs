@@ -86,24 +86,24 @@ impl Engine {
             return Err(Error::new(Code::ReadOnly, text));
         }
         let store = self.store.clone();
-        let created = self.disk.run(move || store.create_draft()).await;
+        let created = self.disk.run(move || store.create_draft(mount)).await;
         if !mounted.spec().is_scratch() {
-            self.prepare_draft();
+            self.prepare_draft(mount);
         }
         created.map_err(|error| Error::new(error.code(), chain(&error)))
     }
 
-    fn prepare_draft(&self) {
+    fn prepare_draft(&self, mount: MountId) {
         let store = self.store.clone();
-        self.disk.start(move || store.prepare_draft());
+        self.disk.start(move || store.prepare_draft(mount));
     }
 
     /// Makes what was written a cached file.
     pub(crate) async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
-        let (store, id, mount) = (self.store.clone(), file.id, file.mount);
+        let (store, file) = (self.store.clone(), file.clone());
         let adopted = self
             .disk
-            .blocking(move || store.adopt(&content, id, mount))
+            .blocking(move || store.adopt(&content, &file, crate::clock::now_s()))
             .await;
         adopted.map_err(|error| Error::new(error.code(), chain(&error)))
     }
@@ -121,7 +121,7 @@ impl Engine {
         if mounted.spec().is_scratch() {
             let kept = self.keep_scratch(content, &to).await;
             // Now, because the writer is about to wait for a commit and needs no core.
-            self.prepare_draft();
+            self.prepare_draft(to.mount);
             return kept;
         }
         let store = &*mounted.store().await?;

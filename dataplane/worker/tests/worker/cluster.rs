@@ -54,6 +54,7 @@ impl RegistryService for Master {
             level: forebay_types::Level::HIGHEST.0,
             cluster: "loop".into(),
             heartbeat_ms: 100,
+            ..Default::default()
         }))
     }
 
@@ -232,6 +233,7 @@ fn config(dir: &Path, master: &Address) -> WorkerConfig {
             path_on_disk: None,
         }],
         eviction: Eviction::default(),
+        scrub: Default::default(),
         high_watermark: 0.95,
         low_watermark: 0.9,
         seal_key: None,
@@ -295,7 +297,7 @@ async fn other_nodes_read_load_pin_and_free_over_grpc_and_registration_is_repeat
         file: Some(file.clone().into()),
         offset,
         length,
-        from_peer: false,
+        ..Default::default()
     };
     let pieces = client.read(request).await.unwrap().into_inner();
     let pieces: Vec<v1::ReadResponse> = pieces.try_collect().await.unwrap();
@@ -315,7 +317,7 @@ async fn other_nodes_read_load_pin_and_free_over_grpc_and_registration_is_repeat
     std::fs::remove_file(cluster.dir.path().join("remote/s8")).unwrap();
     let all = small.iter().chain([&file]).map(|f| v1::LoadFile {
         file: Some(f.clone().into()),
-        bandwidth: 0,
+        ..Default::default()
     });
     let all: Vec<_> = all.collect();
     let results = client

@@ -71,9 +71,10 @@ async fn small_files() {
     let rig = Rig::new(Arc::new(store), 4 * GIB);
     let begun = Instant::now();
     let limiter = BandwidthLimiter::default();
-    let loads = files
-        .iter()
-        .map(|file| rig.engine.load(file.clone(), &limiter, 0));
+    let loads = files.iter().map(|file| {
+        rig.engine
+            .load(forebay_worker::load::Load::of(file.clone()), &limiter)
+    });
     let done = futures::stream::StreamExt::buffer_unordered(futures::stream::iter(loads), 64);
     let done: Vec<_> = futures::StreamExt::collect(done).await;
     assert!(done.iter().all(Result::is_ok));

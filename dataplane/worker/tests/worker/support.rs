@@ -78,6 +78,7 @@ impl Rig {
         sources.set_view(View {
             topology: Arc::new(topology),
             mounts,
+            ..View::default()
         });
         let stale: Arc<Mutex<Vec<FileId>>> = Arc::default();
         let told = stale.clone();
@@ -161,7 +162,7 @@ pub(crate) fn open_store(dir: &Path, quota: u64, index: Arc<dyn Kv>) -> Arc<Stor
             quota,
             min_free_percent: 0,
         }],
-        policy: PolicyKind::S3Fifo,
+        policy: PolicyKind::Steady,
         high_watermark: 0.95,
         low_watermark: 0.9,
     };

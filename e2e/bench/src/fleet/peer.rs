@@ -76,6 +76,7 @@ impl Registrant for SimulatedWorker {
             id: (self.id + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15),
             address: format!("10.{a}.{b}.{c}:7100"),
             capacity: 3_840_000_000_000,
+            joined_s: 0,
         }
     }
 

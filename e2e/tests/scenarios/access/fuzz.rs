@@ -163,6 +163,7 @@ fn fuzz_tickets_and_registrations() {
             id: 1,
             address: "127.0.0.1:1".into(),
             capacity: 1 << 60,
+            joined_s: 0,
         }),
         tiers: vec![
             v1::Tier {

@@ -155,7 +155,7 @@ impl Scene {
             file: Some(file.clone()),
             offset: 0,
             length: u64::MAX,
-            from_peer: false,
+            ..Default::default()
         };
         self.call(async || {
             let mut pieces = workers.get(worker).read(request).await?.into_inner();

@@ -90,6 +90,7 @@ pub fn worker(names: &Names, group: &WorkerGroup, setup: &Setup<'_>) -> ConfigFi
             forebay_crds::Eviction::Lfu => Eviction::Lfu,
             forebay_crds::Eviction::S3Fifo => Eviction::S3Fifo,
         },
+        scrub: forebay_config::ScrubConfig::default(),
         high_watermark: f64::from(group.watermarks.high) / 100.0,
         low_watermark: f64::from(group.watermarks.low) / 100.0,
         seal_key: Some(SEAL_KEY.into()),

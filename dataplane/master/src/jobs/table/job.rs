@@ -39,6 +39,9 @@ pub(crate) enum Kind {
     /// Checks, copies or deletes the directory of a volume.
     Volume,
     Rename,
+    Drain,
+    /// Keeps the minimum number of replicas of a mount.
+    Replicate,
 }
 
 impl Kind {
@@ -50,6 +53,8 @@ impl Kind {
             Kind::Unpin => "unpin",
             Kind::Volume => "volume",
             Kind::Rename => "rename",
+            Kind::Drain => "drain",
+            Kind::Replicate => "replicate",
         }
     }
 
@@ -278,6 +283,10 @@ impl Job {
         }
     }
 
+    pub(super) fn has_ended(&self) -> bool {
+        has_ended(self.state())
+    }
+
     pub(crate) fn state(&self) -> State {
         self.status.borrow().state
     }
@@ -313,6 +322,15 @@ impl Job {
                 finished: false,
                 ..news
             };
+        });
+    }
+
+    /// Counts a file that has failed.
+    pub(crate) fn fail(&self, path: Bytes, reason: String) {
+        self.update(|progress| {
+            progress.files_failed += 1;
+            progress.failures.push(v1::Failure { path, reason });
+            progress.failures.truncate(MAX_FAILURES);
         });
     }
 

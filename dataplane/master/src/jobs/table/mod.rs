@@ -111,6 +111,16 @@ impl Jobs {
         rows.current.get(&(kind, name.to_owned())).cloned()
     }
 
+    /// The names of the jobs of a kind that have not ended.
+    pub(crate) fn active(&self, kind: Kind) -> Vec<String> {
+        let rows = self.rows.lock();
+        let jobs = rows
+            .current
+            .values()
+            .filter(|job| job.spec.kind == kind && !job.has_ended());
+        jobs.map(|job| job.spec.name.clone()).collect()
+    }
+
     /// Stops the jobs of a kind that are no longer wanted.
     pub(crate) fn retain(&self, kind: Kind, is_wanted: impl Fn(&Spec) -> bool) {
         let mut rows = self.rows.lock();

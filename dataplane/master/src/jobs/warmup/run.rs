@@ -7,6 +7,7 @@ use crate::{
         context::JobContext,
         free::in_batches,
         load::Load,
+        pin::release_gone,
         table::{Job, Work},
         walk::{File, Filter},
     },
@@ -70,6 +71,9 @@ impl Run {
     async fn release_pins(&self) -> Result<()> {
         let row = &self.0.row;
         self.0.unpin_former().await?;
+        if row.spec.pin {
+            release_gone(self.0.context()).await;
+        }
         if let Some(cutoff) = cutoff(&row.spec, row.started_ns).filter(|_| row.spec.pin) {
             let aged = Filter::new(&row.spec.include)?.before(cutoff);
             self.0.unpin(&row.spec.path, aged).await?;

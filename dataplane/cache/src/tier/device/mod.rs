@@ -5,13 +5,9 @@
 //! `pending/<number>` and `pending/<number>.record` for what an under store does not have yet,
 //! `unsent/` for what no under store would take, and `scratch/` for the contents of scratch files.
 
-use crate::{
-    pending::Pending,
-    tier::{
-        exclusive::{Exclusive, UnlinkedFile},
-        renumber::renumber,
-    },
-};
+mod pending;
+
+use crate::tier::exclusive::{Exclusive, UnlinkedFile};
 use forebay_types::{ContentVersion, FileId, Ino, PAGE_SIZE};
 use parking_lot::Mutex;
 use rustix::{
@@ -277,87 +273,6 @@ impl Device {
         Ok(give_name(file, &self.files, name(id))?)
     }
 
-    /// Gives a file of [`Device::create_unnamed`] a name, unless it has one, and replaces the record beside it.
-    /// `NotFound`: it cannot get a name.
-    pub(crate) fn keep_pending(
-        &self,
-        file: &File,
-        record: &[u8],
-        is_durable: bool,
-    ) -> io::Result<()> {
-        let path = self.pending_path(file.metadata()?.ino());
-        let is_new = match give_name(file, fs::CWD, &path) {
-            Ok(()) => true,
-            Err(Errno::EXIST) => false,
-            Err(error) => return Err(error.into()),
-        };
-        let written = path.with_extension("new");
-        let write = || {
-            let mut new = File::create(&written)?;
-            new.write_all(record)?;
-            if is_durable {
-                file.sync_data()?;
-                new.sync_data()?;
-            }
-            std::fs::rename(&written, path.with_extension(RECORD))?;
-            if is_durable {
-                File::open(self.dir.join(PENDING))?.sync_all()?;
-            }
-            Ok(())
-        };
-        write().inspect_err(|_| {
-            // On a full disk, nothing may stay that nobody removes.
-            let _ = std::fs::remove_file(&written);
-            if is_new {
-                let _ = std::fs::remove_file(&path);
-            }
-        })
-    }
-
-    /// Takes the record from a file that is no longer pending. Without it, the file is deleted with the next start.
-    pub(crate) fn remove_record(&self, number: u64) -> io::Result<()> {
-        remove_if_present(&self.pending_path(number).with_extension(RECORD))
-    }
-
-    /// Takes its name, too.
-    pub(crate) fn remove_pending(&self, number: u64) -> io::Result<()> {
-        self.remove_record(number)?;
-        remove_if_present(&self.pending_path(number))
-    }
-
-    /// All pending files. Deletes what has no record, because nobody was told that it is kept.
-    pub(crate) fn pending(&self) -> io::Result<Vec<Pending>> {
-        let mut paths = Vec::new();
-        for entry in std::fs::read_dir(self.dir.join(PENDING))? {
-            let path = entry?.path();
-            match path.extension() {
-                None => {}
-                Some(extension) if extension == RECORD => continue,
-                Some(_) => {
-                    std::fs::remove_file(path)?;
-                    continue;
-                }
-            }
-            if path.with_extension(RECORD).try_exists()? {
-                paths.push(path);
-            } else {
-                std::fs::remove_file(path)?;
-            }
-        }
-        let mut all = Vec::new();
-        while let Some(path) = paths.pop() {
-            let path = renumber(&path, &mut paths)?;
-            let record = std::fs::read(path.with_extension(RECORD))?;
-            let content = File::options().read(true).write(true).open(&path)?;
-            all.push(Pending { content, record });
-        }
-        Ok(all)
-    }
-
-    pub(crate) fn pending_path(&self, number: u64) -> PathBuf {
-        self.dir.join(PENDING).join(number.to_string())
-    }
-
     /// Whether a file is on the same file system.
     pub(crate) fn is_beside(&self, file: &File) -> bool {
         file.metadata()
@@ -380,6 +295,15 @@ impl Device {
             ResolveFlags::CACHED,
         )?
         .into())
+    }
+
+    /// For reads that bypass the page cache, on file systems that can.
+    pub(crate) fn open_direct(&self, id: FileId) -> io::Result<File> {
+        let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+        match fs::openat(&self.files, name(id), flags, Mode::empty()) {
+            Err(Errno::INVAL) => self.open_read(id),
+            opened => Ok(opened?.into()),
+        }
     }
 
     pub(crate) fn open_write(&self, id: FileId) -> io::Result<File> {
@@ -435,13 +359,6 @@ pub(crate) fn give_name(file: &File, dir: impl AsFd, path: impl Arg) -> Result<(
     match fs::linkat(fs::CWD, descriptor, dir, path, AtFlags::SYMLINK_FOLLOW) {
         Err(Errno::XDEV) => Err(Errno::NOENT),
         linked => linked,
-    }
-}
-
-fn remove_if_present(path: &Path) -> io::Result<()> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
     }
 }
 

@@ -1,0 +1,240 @@
+//! Takes victims from the eviction order of a tier or tenant, and frees their space.
+//!
+//! FUSE hosts keep the leases of files that were closed, to open them faster next time. So a victim with a reader is
+//! probably not open: its lease is recalled, and its bytes count as freed for some rounds. Skipping it instead would
+//! evict files that the policy wants to keep.
+
+use crate::{
+    CachedFile, Store,
+    file::{Cause, FileState, RetiredFile},
+    index::Index,
+    policy::order::Order,
+};
+use forebay_kv::Batch;
+use forebay_types::{FileId, PageIndex, page};
+use parking_lot::Mutex;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+
+/// Rounds after which a file whose lease was recalled counts as open.
+pub(crate) const RECALL_PATIENCE: u8 = 16;
+/// Files in use that one round returns at most, beside those that it waits for.
+const MAX_LEASED: usize = 1024;
+
+impl Store {
+    /// Brings a tier below its low watermark if it is above the high one, or makes room for a
+    /// failed reservation.
+    pub(super) fn evict_tier(&self, n: usize, leased: &mut Vec<FileId>) {
+        let tier = &self.tiers[n];
+        tier.update_removed();
+        tier.refresh_limit();
+        let need = self.watermarks.excess(tier.usage(), tier.take_wanted());
+        self.evict(&tier.order, need, Some(n), leased);
+    }
+
+    /// Frees `need` bytes of the files in an order. Those of the order of tier `from` may move to a slower one. Adds files
+    /// whose leases should be recalled to `leased`.
+    pub(crate) fn evict(
+        &self,
+        order: &Mutex<Order>,
+        mut need: u64,
+        from: Option<usize>,
+        leased: &mut Vec<FileId>,
+    ) {
+        // They return to the order afterwards, or they would be chosen again at once.
+        let (mut spared, mut awaited) = (Vec::new(), Vec::new());
+        // A policy may have to visit all files several times before it finds one that is not in use.
+        let calls = 8 + order.lock().len() / 100;
+        for _ in 0..calls {
+            if need == 0 {
+                break;
+            }
+            let victims = order
+                .lock()
+                .victims(need, &mut |id| self.evictable_bytes(id, leased));
+            let mut retired = Vec::new();
+            for file in victims.files.iter().filter_map(|id| self.find(*id)) {
+                let freed = match condemn(&file, need) {
+                    Verdict::Spared => {
+                        spared.push(file);
+                        continue;
+                    }
+                    Verdict::Open => {
+                        self.enlist(&file);
+                        continue;
+                    }
+                    Verdict::Awaited => {
+                        awaited.push(file.id());
+                        spared.push(Arc::clone(&file));
+                        file.cached_bytes()
+                    }
+                    Verdict::Goes => self.shed(&file, need, from, &mut retired, &mut spared),
+                };
+                need = need.saturating_sub(freed);
+            }
+            self.clean_up(&retired);
+            if victims.files.is_empty() && !victims.more {
+                break;
+            }
+        }
+        for file in spared.iter().rev() {
+            self.enlist(file);
+            let place = file.state.lock().place(file);
+            if let Some(place) = place {
+                order.lock().spare(file.id(), place);
+            }
+        }
+        if !awaited.is_empty() {
+            leased.append(&mut awaited);
+            self.signal.raise();
+        }
+    }
+
+    /// The cached bytes of a file, unless it is in use. Then it is added to `leased`, if it has a lease.
+    fn evictable_bytes(&self, id: FileId, leased: &mut Vec<FileId>) -> Option<u64> {
+        let Some(file) = self.find(id) else {
+            return Some(0);
+        };
+        let state = file.state.lock();
+        if state.retired || state.is_evictable() || may_be_closed(&state) {
+            return Some(state.pages.bytes(file.size()));
+        }
+        if state.leases > 0 && leased.len() < MAX_LEASED && !leased.contains(&id) {
+            leased.push(id);
+        }
+        None
+    }
+
+    /// Demotes or evicts a victim, or only a part of it. Returns the bytes freed.
+    fn shed(
+        &self,
+        file: &Arc<CachedFile>,
+        need: u64,
+        from: Option<usize>,
+        retired: &mut Vec<RetiredFile>,
+        spared: &mut Vec<Arc<CachedFile>>,
+    ) -> u64 {
+        let bytes = file.cached_bytes();
+        if from.is_some_and(|n| self.demote(file, n)) {
+            return bytes;
+        }
+        let had_copies = file.state.lock().has_copies;
+        if let Some(freed) = self.truncate(file, need) {
+            if had_copies && !file.state.lock().has_copies {
+                // What is left has its home here, and is judged anew.
+                self.enlist(file);
+            } else {
+                spared.push(Arc::clone(file));
+            }
+            return freed;
+        }
+        let evicted = {
+            let mut state = file.state.lock();
+            state.is_evictable().then(|| state.retire(file)).flatten()
+        };
+        let Some(evicted) = evicted else {
+            self.enlist(file);
+            return 0;
+        };
+        let pages = u64::from(evicted.pages.count());
+        self.counters.evicted_pages.fetch_add(pages, Relaxed);
+        retired.push(evicted);
+        bytes
+    }
+
+    /// Evicts the [`least_useful`] pages of a file. `None`: evict the whole file instead.
+    fn truncate(&self, file: &Arc<CachedFile>, need: u64) -> Option<u64> {
+        let (id, size) = (file.id(), file.size());
+        let pages = {
+            let mut state = file.state.lock();
+            if !state.is_evictable() {
+                return None;
+            }
+            let pages = least_useful(file, &state, need);
+            if pages.len() as u32 == state.pages.count() {
+                return None;
+            }
+            for page in &pages {
+                state.drop_page(file, *page);
+            }
+            state.count_copies(file);
+            state.untrimmed = true;
+            // Until the rows are deleted, a new writer could lose the rows of its pages.
+            state.busy = true;
+            pages
+        };
+        let mut batch = Batch::default();
+        for page in &pages {
+            Index::delete_page(&mut batch, id, *page);
+        }
+        if let Err(error) = self.index().write(&batch) {
+            tracing::warn!(file = %id, %error, "rows of evicted pages remain in the page index");
+        }
+        self.counters
+            .evicted_pages
+            .fetch_add(pages.len() as u64, Relaxed);
+        self.no_longer_busy(file);
+        let freed = pages.iter().map(|page| page::page_len(size, *page)).sum();
+        self.trim(file).then_some(freed)
+    }
+}
+
+/// What becomes of a victim.
+enum Verdict {
+    Goes,
+    /// Its readers are asked to release it.
+    Awaited,
+    Open,
+    /// Enough was freed before its turn.
+    Spared,
+}
+
+fn condemn(file: &CachedFile, need: u64) -> Verdict {
+    if need == 0 {
+        return Verdict::Spared;
+    }
+    let (tier, has_leases) = {
+        let mut state = file.state.lock();
+        state.cause = Cause::Read;
+        (Arc::clone(&state.tier), state.leases > 0)
+    };
+    // It may be open after its lease has ended with the worker or the FUSE host. Deleting it would not free its blocks.
+    if !has_leases && !tier.is_read(file.id()) {
+        return Verdict::Goes;
+    }
+    let mut state = file.state.lock();
+    // The kernel closes a file a moment after its lease was returned.
+    let is_closing = !has_leases && (1..RECALL_PATIENCE).contains(&state.recalls);
+    if is_closing || has_leases && may_be_closed(&state) {
+        state.recalls += 1;
+        return Verdict::Awaited;
+    }
+    Verdict::Open
+}
+
+/// Whether only readers hold a file, and may have closed it. They keep the leases of complete files only.
+fn may_be_closed(state: &FileState) -> bool {
+    let is_free = !state.pinned && !state.busy && state.leases == state.readers;
+    is_free && state.pages.is_full() && state.recalls < RECALL_PATIENCE
+}
+
+/// Pages with at least `need` bytes, from the end of the file. A footer comes last. While the file has pages whose home is
+/// another worker, only those are taken.
+fn least_useful(file: &CachedFile, state: &FileState, need: u64) -> Vec<PageIndex> {
+    let has_footer = state.description.treatment.has_footer;
+    let footer = state.pages.pages().checked_sub(1).filter(|_| has_footer);
+    let body = state
+        .pages
+        .iter()
+        .rev()
+        .filter(|page| Some(*page) != footer);
+    let pages = body.chain(footer.filter(|page| state.pages.contains(*page)));
+    let mut got = 0;
+    pages
+        .filter(|page| !state.has_copies || !file.homes().has_page(*page))
+        .take_while(|page| {
+            let more = got < need;
+            got += page::page_len(file.size(), *page);
+            more
+        })
+        .collect()
+}

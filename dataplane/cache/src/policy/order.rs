@@ -1,0 +1,81 @@
+//! The eviction order of a tier or quota: one policy for each class of files, of which the lowest is emptied first.
+
+use super::{Entry, Factory, Policy, Victims};
+use crate::file::map::FileMap;
+use forebay_types::{FileId, caching::Priority};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// Cached only because it is being read.
+    Passing,
+    Kept(Priority),
+}
+
+impl Class {
+    fn index(self) -> usize {
+        match self {
+            Class::Passing => 0,
+            Class::Kept(priority) => 1 + priority as usize,
+        }
+    }
+}
+
+/// Where a file belongs in an order.
+pub(crate) type Place = (Class, Entry);
+
+pub(crate) struct Order([Box<dyn Policy>; 4]);
+
+impl Order {
+    pub(crate) fn new(factory: &Factory) -> Order {
+        Order(std::array::from_fn(|_| factory()))
+    }
+
+    /// Adds, updates or, without a place, removes a file.
+    pub(crate) fn place(&mut self, id: FileId, place: Option<Place>) {
+        for (index, policy) in self.0.iter_mut().enumerate() {
+            match place {
+                Some((class, entry)) if class.index() == index => policy.weigh(id, entry),
+                _ if policy.is_empty() => {}
+                _ => policy.remove(id),
+            }
+        }
+    }
+
+    /// See [`Policy::spare`].
+    pub(crate) fn spare(&mut self, id: FileId, (class, entry): Place) {
+        self.0[class.index()].spare(id, entry);
+    }
+
+    pub(crate) fn touch(&mut self, id: FileId, class: Class) {
+        self.0[class.index()].touch(id);
+    }
+
+    /// See [`Policy::victims`]. `weight_of` returns `None` for a file that is in use.
+    pub(crate) fn victims(
+        &mut self,
+        mut need: u64,
+        weight_of: &mut dyn FnMut(FileId) -> Option<u64>,
+    ) -> Victims {
+        let (mut all, mut weights) = (Victims::default(), FileMap::default());
+        for policy in self.0.iter_mut().filter(|policy| !policy.is_empty()) {
+            let mut is_evictable = |id| {
+                let weight = weight_of(id);
+                weights.extend(weight.map(|weight| (id, weight)));
+                weight.is_some()
+            };
+            let victims = policy.victims(need, &mut is_evictable);
+            let got = victims.files.iter().filter_map(|id| weights.get(id)).sum();
+            need = need.saturating_sub(got);
+            all.files.extend(victims.files);
+            all.more = victims.more;
+            if need == 0 || all.more {
+                break;
+            }
+        }
+        all
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.iter().map(|policy| policy.len()).sum()
+    }
+}

@@ -1,0 +1,281 @@
+//! Applies the cache settings of mounts to their files.
+//!
+//! Rules are evaluated once, when a file is [described](Store::describe) or the settings change, so an open costs the
+//! same with any number of them. The key that this needs is kept in the index, not in memory.
+
+use crate::{
+    CachedFile, Store,
+    file::Cause,
+    index::{Index, Origin},
+};
+use forebay_kv::Batch;
+use forebay_types::{
+    FileId, FileRef, Media, Medium, MountId,
+    caching::{CacheSettings, Treatment},
+    page::EXTENT_SIZE,
+};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+
+/// The place of this worker among the homes of the extent of a file at an offset; 0 is the first.
+pub type RankRule = Arc<dyn Fn(FileId, u64) -> usize + Send + Sync>;
+
+/// Extents of a file whose homes are compared with its limits on replicas.
+const RANKED_EXTENTS: u64 = 32;
+
+/// What the store knows about all mounts.
+pub(crate) struct Rules {
+    mounts: BTreeMap<MountId, Arc<CacheSettings>>,
+    rank: RankRule,
+}
+
+impl Default for Rules {
+    fn default() -> Rules {
+        Rules {
+            mounts: BTreeMap::new(),
+            rank: Arc::new(|_, _| 0),
+        }
+    }
+}
+
+/// How this worker's place among the homes of a file compares with its limits on replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Rank {
+    /// It is among the minimum, or no other worker may be asked.
+    Replica,
+    #[default]
+    Optional,
+    /// It is beyond the maximum.
+    Surplus,
+}
+
+/// What is known about a file apart from its bytes.
+#[derive(Default)]
+pub(crate) struct Description {
+    pub(crate) treatment: Treatment,
+    pub(crate) rank: Rank,
+    /// Nothing about it may reach a disk.
+    is_in_memory: bool,
+    /// Of the key; 0: the key is unknown.
+    key_hash: u32,
+    /// Seconds since the Unix epoch; 0: unknown.
+    cached_s: u32,
+    /// Unless the index has it.
+    origin: Option<Box<Origin>>,
+}
+
+fn hash(key: &[u8]) -> u32 {
+    crc32c::crc32c(key).max(1)
+}
+
+impl Description {
+    pub(crate) fn is_known(&self) -> bool {
+        self.key_hash != 0
+    }
+
+    /// Takes in a row of the index.
+    pub(crate) fn restore(&mut self, origin: &Origin) {
+        (self.key_hash, self.cached_s) = (hash(&origin.key), origin.cached_s);
+    }
+
+    /// Adds its row to a batch, if the index lacks it and may have it.
+    pub(crate) fn record(&self, id: FileId, batch: &mut Batch) {
+        if let Some(origin) = self.origin.as_ref().filter(|_| !self.is_in_memory) {
+            Index::put_origin(batch, id, origin);
+        }
+    }
+
+    /// The batch of [`Description::record`] was written.
+    pub(crate) fn set_recorded(&mut self) {
+        self.origin.take_if(|_| !self.is_in_memory);
+    }
+
+    fn assess(&mut self, file: &CachedFile, key: &[u8], rules: &Rules) {
+        let default = CacheSettings::default();
+        let settings = rules.mounts.get(&file.mount()).map_or(&default, |it| it);
+        self.treatment = settings.treatment(key, file.size());
+        self.is_in_memory = settings.media == Media::MEMORY;
+        self.rank = Rank::Optional;
+        if settings.is_isolated {
+            self.rank = Rank::Replica;
+        } else if settings.has_replicas() {
+            let extents = 0..file.size().div_ceil(EXTENT_SIZE).clamp(1, RANKED_EXTENTS);
+            let ranks = extents.map(|extent| (rules.rank)(file.id(), extent * EXTENT_SIZE));
+            let best = ranks.min().unwrap_or(0);
+            if settings
+                .max_replicas
+                .is_some_and(|max| best >= max as usize)
+            {
+                self.rank = Rank::Surplus;
+            } else if settings.min_replicas > 1 && best < settings.min_replicas as usize {
+                self.rank = Rank::Replica;
+            }
+        }
+    }
+}
+
+impl Store {
+    /// Tells the store the key of a file, before its first page and at every open, because a rename changes it. Cheap
+    /// if that is no news, and never blocks on a disk. `now_s` is in seconds since the Unix epoch.
+    pub fn describe(&self, file: &Arc<CachedFile>, reference: &FileRef, now_s: u32) {
+        let key_hash = hash(&reference.key);
+        if !reference.is_located() || file.state.lock().description.key_hash == key_hash {
+            return;
+        }
+        let rules = self.rules.read();
+        let mut state = file.state.lock();
+        let description = &mut state.description;
+        description.key_hash = key_hash;
+        if description.cached_s == 0 {
+            description.cached_s = now_s;
+        }
+        description.origin = Some(Box::new(Origin {
+            key: reference.key.to_vec(),
+            fingerprint: reference.fingerprint.clone(),
+            cached_s: description.cached_s,
+        }));
+        description.assess(file, &reference.key, &rules);
+        let is_recorded = state.recorded;
+        drop((state, rules));
+        if is_recorded {
+            self.redescribed.lock().push(file.id());
+            self.enlist(file);
+        }
+    }
+
+    /// Writes the keys of files that had their rows before.
+    pub(crate) fn record_descriptions(&self) {
+        let ids = std::mem::take(&mut *self.redescribed.lock());
+        for file in ids.into_iter().filter_map(|id| self.find(id)) {
+            let (mut state, mut batch) = (file.state.lock(), Batch::default());
+            state.description.record(file.id(), &mut batch);
+            // If the write fails, the key stays in memory.
+            if !state.retired && self.index().write(&batch).is_ok() {
+                state.description.set_recorded();
+            }
+        }
+    }
+
+    /// Where the under store has a file, if it was described. The reference is not signed. May block on a disk.
+    pub fn origin(&self, file: &CachedFile) -> Option<FileRef> {
+        let Origin {
+            key, fingerprint, ..
+        } = self.origin_of(file)?;
+        Some(FileRef::new(
+            file.id(),
+            file.mount(),
+            key.into(),
+            fingerprint,
+        ))
+    }
+
+    fn origin_of(&self, file: &CachedFile) -> Option<Origin> {
+        let in_memory = file.state.lock().description.origin.as_deref().cloned();
+        in_memory.or_else(|| self.index().origin(file.id()))
+    }
+
+    /// Replaces the settings of all mounts; new files follow them at once. Returns the mounts whose cached files have
+    /// to be [reassessed](Store::reassess). `ranks_changed`: `rank` differs from the last one.
+    pub fn set_rules(
+        &self,
+        mounts: BTreeMap<MountId, Arc<CacheSettings>>,
+        rank: RankRule,
+        ranks_changed: bool,
+    ) -> Vec<MountId> {
+        let mut rules = self.rules.write();
+        let changed = mounts.iter().filter(|(id, settings)| {
+            rules.mounts.get(id) != Some(settings) || ranks_changed && settings.has_replicas()
+        });
+        let changed = changed.map(|(id, _)| *id).collect();
+        *rules = Rules { mounts, rank };
+        changed
+    }
+
+    /// Applies the settings to the cached files of these mounts, and frees those that they exclude. Visits every file: call
+    /// it in the background, once at a time.
+    pub fn reassess(&self, mounts: &[MountId]) {
+        for file in self.files() {
+            if mounts.contains(&file.mount()) && !self.reassess_file(&file) {
+                self.free(file.id());
+            }
+        }
+    }
+
+    /// Returns whether the file may stay.
+    fn reassess_file(&self, file: &Arc<CachedFile>) -> bool {
+        let (origin, media) = (self.origin_of(file), self.media(file.mount()));
+        let rules = self.rules.read();
+        let mut state = file.state.lock();
+        let description = &mut state.description;
+        let (was_admitted, was_in_memory) =
+            (description.treatment.is_admitted, description.is_in_memory);
+        // An open in between may have told a newer key.
+        let origin = description.origin.as_deref().cloned().or(origin);
+        let key = origin.as_ref().map_or(&[][..], |origin| &origin.key);
+        description.assess(file, key, &rules);
+        let is_refused = was_admitted && !description.treatment.is_admitted;
+        let has_moved = description.is_in_memory != was_in_memory;
+        if has_moved {
+            description.origin = origin.map(Box::new);
+        }
+        let may_stay = media.contains(state.tier.medium) && (state.pinned || !is_refused);
+        let is_recorded = state.recorded;
+        drop((state, rules));
+        if has_moved && is_recorded {
+            let mut batch = Batch::default();
+            Index::delete_origin(&mut batch, file.id());
+            if let Err(error) = self.index().write(&batch) {
+                tracing::warn!(file = %file.id(), %error, "the key of a file remains in the page index");
+            }
+            self.redescribed.lock().push(file.id());
+        }
+        self.enlist(file);
+        may_stay
+    }
+
+    /// The media that may hold the files of a mount.
+    pub fn media(&self, mount: MountId) -> Media {
+        let rules = self.rules.read();
+        rules.mounts.get(&mount).map_or(Media::ALL, |it| it.media)
+    }
+
+    /// The directory of a tier in memory, for records about files that must not reach a disk.
+    pub fn memory_dir(&self) -> Option<PathBuf> {
+        let tier = self.tiers.iter().find(|tier| tier.medium == Medium::Mem)?;
+        Some(tier.dir.clone())
+    }
+
+    /// The shortest TTL in the rules of any mount.
+    pub fn shortest_ttl(&self) -> Option<Duration> {
+        let rules = self.rules.read();
+        rules
+            .mounts
+            .values()
+            .filter_map(|it| it.shortest_ttl())
+            .min()
+    }
+
+    /// Frees the files whose TTL has passed, unless they are pinned. Returns their number. Visits every file.
+    pub fn expire(&self, now_s: u32) -> usize {
+        let mut expired = self.files();
+        expired.retain(|file| {
+            let mut state = file.state.lock();
+            let is_exempt = state.pinned || state.free_on_release;
+            let description = &mut state.description;
+            if description.cached_s == 0 {
+                description.cached_s = now_s;
+            }
+            let ttl_s = description.treatment.ttl_s;
+            !is_exempt && ttl_s > 0 && now_s.saturating_sub(description.cached_s) > ttl_s
+        });
+        for file in &expired {
+            self.free(file.id());
+        }
+        expired.len()
+    }
+
+    /// Notes that somebody has asked for a file to be on this worker, so that it is kept like one that is at home here.
+    pub fn request(&self, file: &Arc<CachedFile>) {
+        file.state.lock().cause = Cause::Loaded;
+        self.enlist(file);
+    }
+}

@@ -1,0 +1,101 @@
+//! The directory `pending` of a tier: content that its under store does not have yet, each with a record.
+
+use super::{Device, PENDING, RECORD, give_name};
+use crate::{pending::Pending, tier::renumber::renumber};
+use rustix::{fs, io::Errno};
+use std::{
+    fs::File,
+    io::{self, Write as _},
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+impl Device {
+    /// Gives a file of [`Device::create_unnamed`] a name, unless it has one, and replaces the record beside it.
+    /// `NotFound`: it cannot get a name.
+    pub(crate) fn keep_pending(
+        &self,
+        file: &File,
+        record: &[u8],
+        is_durable: bool,
+    ) -> io::Result<()> {
+        let path = self.pending_path(file.metadata()?.ino());
+        let is_new = match give_name(file, fs::CWD, &path) {
+            Ok(()) => true,
+            Err(Errno::EXIST) => false,
+            Err(error) => return Err(error.into()),
+        };
+        let written = path.with_extension("new");
+        let write = || {
+            let mut new = File::create(&written)?;
+            new.write_all(record)?;
+            if is_durable {
+                file.sync_data()?;
+                new.sync_data()?;
+            }
+            std::fs::rename(&written, path.with_extension(RECORD))?;
+            if is_durable {
+                File::open(self.dir.join(PENDING))?.sync_all()?;
+            }
+            Ok(())
+        };
+        write().inspect_err(|_| {
+            // On a full disk, nothing may stay that nobody removes.
+            let _ = std::fs::remove_file(&written);
+            if is_new {
+                let _ = std::fs::remove_file(&path);
+            }
+        })
+    }
+
+    /// Takes the record from a file that is no longer pending. Without it, the file is deleted with the next start.
+    pub(crate) fn remove_record(&self, number: u64) -> io::Result<()> {
+        remove_if_present(&self.pending_path(number).with_extension(RECORD))
+    }
+
+    /// Takes its name, too.
+    pub(crate) fn remove_pending(&self, number: u64) -> io::Result<()> {
+        self.remove_record(number)?;
+        remove_if_present(&self.pending_path(number))
+    }
+
+    /// All pending files. Deletes what has no record, because nobody was told that it is kept.
+    pub(crate) fn pending(&self) -> io::Result<Vec<Pending>> {
+        let mut paths = Vec::new();
+        for entry in std::fs::read_dir(self.dir.join(PENDING))? {
+            let path = entry?.path();
+            match path.extension() {
+                None => {}
+                Some(extension) if extension == RECORD => continue,
+                Some(_) => {
+                    std::fs::remove_file(path)?;
+                    continue;
+                }
+            }
+            if path.with_extension(RECORD).try_exists()? {
+                paths.push(path);
+            } else {
+                std::fs::remove_file(path)?;
+            }
+        }
+        let mut all = Vec::new();
+        while let Some(path) = paths.pop() {
+            let path = renumber(&path, &mut paths)?;
+            let record = std::fs::read(path.with_extension(RECORD))?;
+            let content = File::options().read(true).write(true).open(&path)?;
+            all.push(Pending { content, record });
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn pending_path(&self, number: u64) -> PathBuf {
+        self.dir.join(PENDING).join(number.to_string())
+    }
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}

@@ -1,0 +1,106 @@
+//! Drains a worker: those that would be the homes of its files without it fetch them from it (decision 44).
+//!
+//! The worker stays in the topology and keeps serving, so a drain needs no undo.
+
+use super::{
+    context::JobContext,
+    hand_over::HandOver,
+    table::{Job, Kind, Spec, Work},
+};
+use crate::error::{Error, Result};
+use forebay_client::{Topology, WorkerInfo};
+use forebay_proto::v1;
+use forebay_types::{Code, WorkerId};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Limits of the lease that a caller may ask for.
+const LEASE_LIMITS: (Duration, Duration) = (Duration::from_secs(30), Duration::from_hours(24));
+/// Passes that try files which could not be copied.
+const ATTEMPTS: u32 = 3;
+
+/// Starts to drain a worker unless that is under way, and returns the job.
+pub(crate) fn ensure(context: &JobContext, request: &v1::DrainRequest) -> Result<v1::Job> {
+    let found = context
+        .fleet
+        .workers()
+        .find(&request.worker, Instant::now().into_std());
+    let Some((worker, name)) = found else {
+        let text = format!(
+            "no live worker has the node, ID or address '{:.300}': see 'forebay report'",
+            request.worker.escape_debug().to_string()
+        );
+        return Err(Error::new(Code::NotFound, text));
+    };
+    let lease = Duration::from_secs(request.lease_s.into());
+    let spec = Spec {
+        kind: Kind::Drain,
+        name: worker.to_string(),
+        revision: String::new(),
+        subject: name.into(),
+        lease: Some(lease.clamp(LEASE_LIMITS.0, LEASE_LIMITS.1)),
+    };
+    let work = || Drain {
+        context: context.clone(),
+        worker,
+    };
+    Ok(context.jobs.ensure(spec, work).to_wire())
+}
+
+struct Drain {
+    context: JobContext,
+    worker: WorkerId,
+}
+
+impl Drain {
+    /// The worker, and those that are not being drained.
+    fn parties(&self) -> Result<(WorkerInfo, Topology)> {
+        let leaving = self.context.jobs.active(Kind::Drain);
+        let mut workers = self.context.fleet.workers().live(Instant::now().into_std());
+        let source = workers.iter().find(|it| it.id == self.worker).cloned();
+        let unavailable = |text| Error::new(Code::Unavailable, text);
+        let source = source.ok_or_else(|| unavailable("the worker no longer sends heartbeats"))?;
+        workers.retain(|it| it.id != self.worker && !leaving.contains(&it.id.to_string()));
+        if workers.is_empty() {
+            return Err(unavailable(
+                "no worker is left that could take the files: add one",
+            ));
+        }
+        Ok((source, Topology::new(String::new(), Vec::new(), workers)))
+    }
+}
+
+impl Work for Drain {
+    /// Hands over all files, and then those that the worker goes on to cache.
+    async fn run(&self, job: &Job) -> Result<()> {
+        let (mut since, mut last, mut attempts) = (0, Topology::default(), 0);
+        loop {
+            let (begun, (source, homes)) = (Instant::now(), self.parties()?);
+            if homes != last {
+                (since, last) = (0, homes);
+            }
+            if since == 0 {
+                job.restart();
+            }
+            let hand_over = HandOver {
+                context: &self.context,
+                job,
+                source: &source,
+                homes: &last,
+                copies: 1,
+                is_final: true,
+            };
+            let request = v1::ListRequest {
+                since,
+                ..v1::ListRequest::default()
+            };
+            job.update(|progress| progress.listed = true);
+            let mark = hand_over.run(request).await?;
+            attempts += 1;
+            if job.progress().files_failed == 0 || since != 0 || attempts >= ATTEMPTS {
+                (since, attempts) = (mark, 0);
+                job.rest(begun).await;
+            }
+        }
+    }
+}

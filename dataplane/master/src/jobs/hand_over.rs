@@ -1,0 +1,204 @@
+//! Copies the cached pages of one worker to the homes of their extents. It only copies: nothing is freed, and no under
+//! store is read.
+
+use super::{context::JobContext, table::Job};
+use crate::{
+    error::{Result, blocking},
+    namespace::tree::Namespace,
+};
+use forebay_client::{Topology, WorkerInfo, placement::EXTENT_SIZE};
+use forebay_proto::v1::{self, PageRange, list_response::File};
+use forebay_types::{
+    Code, FileId, FileRef, Ino, PAGE_SIZE, WorkerId,
+    page::{bytes_of, page_count},
+};
+use futures::{future::try_join_all, stream};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, HashMap};
+
+const EXTENT_PAGES: u32 = (EXTENT_SIZE / PAGE_SIZE) as u32;
+
+pub(super) struct HandOver<'a> {
+    pub(super) context: &'a JobContext,
+    pub(super) job: &'a Job,
+    pub(super) source: &'a WorkerInfo,
+    /// The workers that may be homes. If the source is one, it counts as a copy.
+    pub(super) homes: &'a Topology,
+    /// Homes of each extent that get it.
+    pub(super) copies: usize,
+    /// The source is leaving, so the homes keep the files like their own, with their pins.
+    pub(super) is_final: bool,
+}
+
+/// A file whose copies are being made.
+struct Transfer {
+    /// Workers that have yet to answer.
+    pending: usize,
+    bytes: u64,
+    failure: Option<String>,
+}
+
+impl HandOver<'_> {
+    /// Hands over the files that a request lists, and adds them to the progress of the job. Returns the mark with which
+    /// the next call gets only newer ones.
+    pub(super) async fn run(&self, request: v1::ListRequest) -> Result<u64> {
+        let mut listing = self.context.fleet.list(self.source, request).await?;
+        self.job.update(|progress| {
+            progress.files_total += listing.totals.files_total;
+            progress.bytes_total = progress
+                .bytes_total
+                .saturating_add(listing.totals.bytes_total);
+        });
+        while let Some(files) = listing.next().await? {
+            let namespace = self.context.namespace.clone();
+            let locate = move |file: File| (current(&namespace, &file), file);
+            let files = blocking(move || files.into_iter().map(locate).collect()).await?;
+            self.copy(files).await?;
+        }
+        Ok(listing.totals.mark)
+    }
+
+    async fn copy(&self, files: Vec<(Option<FileRef>, File)>) -> Result<()> {
+        let mut loads = BTreeMap::<WorkerId, Vec<v1::LoadFile>>::new();
+        let mut transfers = HashMap::new();
+        for (reference, file) in files {
+            let is_shared = |it: &FileRef| !it.is_isolated && it.scratch_content().is_none();
+            let reference = reference.filter(is_shared);
+            let shares = reference
+                .as_ref()
+                .map(|it| shares(self.homes, self.copies, it, &file.pages));
+            let mut shares = shares.unwrap_or_default();
+            shares.remove(&self.source.id);
+            let transfer = Transfer {
+                pending: shares.len(),
+                bytes: file.cached_bytes,
+                failure: None,
+            };
+            let Some(reference) = reference.filter(|_| !shares.is_empty()) else {
+                self.count(Ino(0), transfer);
+                continue;
+            };
+            transfers.insert(reference.id.ino, transfer);
+            for (worker, pages) in shares {
+                loads.entry(worker).or_default().push(v1::LoadFile {
+                    file: Some(reference.clone().into()),
+                    holder: self.source.id.0,
+                    pages,
+                    is_on_trial: !self.is_final,
+                    pin: self.is_final && file.pinned,
+                    ..v1::LoadFile::default()
+                });
+            }
+        }
+        let transfers = Mutex::new(transfers);
+        let targets = self.homes.workers.iter();
+        let sends = targets.filter_map(|it| Some(self.send(it, loads.remove(&it.id)?, &transfers)));
+        try_join_all(sends.collect::<Vec<_>>()).await.map(drop)
+    }
+
+    async fn send(
+        &self,
+        target: &WorkerInfo,
+        files: Vec<v1::LoadFile>,
+        transfers: &Mutex<HashMap<Ino, Transfer>>,
+    ) -> Result<()> {
+        let fleet = &self.context.fleet;
+        let load = async {
+            let mut answers = fleet
+                .client(target)
+                .load(stream::iter(files))
+                .await?
+                .into_inner();
+            while let Some(answer) = answers.message().await? {
+                let (ino, code) = (Ino(answer.ino), Code::from_number(answer.code as u8));
+                let mut transfers = transfers.lock();
+                let Some(mut transfer) = transfers.remove(&ino) else {
+                    continue;
+                };
+                transfer.pending -= 1;
+                // What the source has evicted meanwhile is no loss.
+                if answer.code != 0 && code != Code::NotFound {
+                    let at = &target.address;
+                    transfer.failure = Some(format!("{code}: worker {at}: {}", answer.reason));
+                }
+                if transfer.pending == 0 {
+                    self.count(ino, transfer);
+                } else {
+                    transfers.insert(ino, transfer);
+                }
+            }
+            Ok(())
+        };
+        fleet.while_live("load", target, load).await
+    }
+
+    fn count(&self, ino: Ino, transfer: Transfer) {
+        if let Some(reason) = transfer.failure {
+            let path = self.context.namespace.meta().path(ino).ok().flatten();
+            self.job.fail(path.unwrap_or_default().into(), reason);
+        } else {
+            self.job.update(|progress| {
+                progress.files_done += 1;
+                progress.bytes_done = progress.bytes_done.saturating_add(transfer.bytes);
+            });
+        }
+    }
+}
+
+/// The reference of a cached file, unless it was replaced or removed.
+fn current(namespace: &Namespace, file: &File) -> Option<FileRef> {
+    let id = FileId::from(file.file?);
+    namespace.file(id.ino, false).ok().filter(|it| it.id == id)
+}
+
+/// The pages that each worker gets: those of the extents for which it is among the first `copies` homes.
+fn shares(
+    homes: &Topology,
+    copies: usize,
+    file: &FileRef,
+    pages: &[PageRange],
+) -> BTreeMap<WorkerId, Vec<PageRange>> {
+    let mut shares = BTreeMap::<WorkerId, Vec<PageRange>>::new();
+    for range in pages {
+        let (mut start, last) = (range.start, range.end.min(page_count(file.size())));
+        while start < last {
+            let end = last.min((start - start % EXTENT_PAGES).saturating_add(EXTENT_PAGES));
+            let offset = bytes_of(start..end, file.size()).start;
+            for home in homes.homes(file.id, offset).into_iter().take(copies) {
+                shares
+                    .entry(home.id)
+                    .or_default()
+                    .push(PageRange { start, end });
+            }
+            start = end;
+        }
+    }
+    shares
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use forebay_types::ContentVersion;
+
+    #[test]
+    fn each_extent_goes_to_its_own_homes() {
+        let worker = |id| WorkerInfo {
+            id: WorkerId(id),
+            address: "127.0.0.1:1".parse().unwrap(),
+            capacity: 1,
+            joined_s: 0,
+        };
+        let homes = Topology::new(String::new(), Vec::new(), (1..=50).map(worker).collect());
+        let id = FileId {
+            ino: Ino(5),
+            version: ContentVersion(1),
+        };
+        let range = |start, end| PageRange { start, end };
+        let file = FileRef::unlocated(id, EXTENT_SIZE + 9 * PAGE_SIZE);
+        let shares = shares(&homes, 1, &file, &[range(3, 5), range(1000, u32::MAX)]);
+        let of = |offset| &shares[&homes.homes(id, offset)[0].id];
+        assert_eq!(of(0), &[range(3, 5), range(1000, 1024)]);
+        assert_eq!(of(EXTENT_SIZE), &[range(1024, 1033)]);
+    }
+}

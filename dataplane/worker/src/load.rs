@@ -1,0 +1,129 @@
+//! Caches files, or parts of them, that no reader waits for.
+
+use crate::{
+    bandwidth::BandwidthLimiter,
+    engine::Engine,
+    fill::{Access, Pattern, prefetch::MAX_PIECE},
+    source::Reach,
+};
+use forebay_cache::CachedFile;
+use forebay_client::{Ensured, Error, Result};
+use forebay_types::{
+    Code, FileRef, PageIndex,
+    caching::Prefetch,
+    page::{bytes_of, page_count},
+};
+use std::{ops::Range, sync::Arc};
+use tokio_util::task::AbortOnDropHandle;
+
+/// A file is prefetched completely only if it takes at most one part in this many of its tier.
+const WHOLE_SHARE: u64 = 2;
+
+/// What to load, and how.
+#[derive(Clone, Debug)]
+pub struct Load {
+    pub file: FileRef,
+    pub pages: Vec<Range<PageIndex>>,
+    pub reach: Reach,
+    /// Most bytes per second of all loads with the same limiter; 0: no limit.
+    pub bandwidth: u64,
+    /// Somebody wants it on this worker, so eviction keeps it without any use.
+    pub is_requested: bool,
+    pub pin: bool,
+}
+
+impl Load {
+    /// All of a file, as a reader would get it.
+    pub fn of(file: FileRef) -> Load {
+        Load {
+            pages: std::iter::once(0..page_count(file.size())).collect(),
+            file,
+            reach: Reach::Peers,
+            bandwidth: 0,
+            is_requested: false,
+            pin: false,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Loaded {
+    /// Size of the file in bytes.
+    pub bytes: u64,
+    /// The pages were already there.
+    pub cached_before: bool,
+}
+
+impl Engine {
+    pub async fn load(&self, load: Load, limiter: &BandwidthLimiter) -> Result<Loaded> {
+        let (bytes, file_ref) = (load.file.size(), Arc::new(load.file));
+        let mut loaded = Loaded {
+            bytes,
+            cached_before: true,
+        };
+        if self.own_scratch(&file_ref).is_some() {
+            return Ok(loaded);
+        }
+        let lease = self.lease(&file_ref).await?;
+        let file = lease.file();
+        if load.is_requested {
+            self.store.request(file);
+        }
+        let fill = self.filler.join(file, &file_ref);
+        for pages in load.pages.into_iter().flat_map(|pages| file.missing(pages)) {
+            loaded.cached_before = false;
+            let Range { mut start, end } = bytes_of(pages, bytes);
+            while start < end {
+                let next = (start + 1).next_multiple_of(MAX_PIECE).min(end);
+                limiter.acquire(next - start, load.bandwidth).await;
+                let access = Access {
+                    pattern: Pattern::Until(if load.bandwidth == 0 { end } else { next }),
+                    reach: load.reach,
+                    urgent: false,
+                };
+                if fill.ensure(start..next, access).await? == Ensured::NotCached {
+                    let text = format!("the cache has no room for the file ({bytes} bytes)");
+                    return Err(Error::new(Code::NoSpace, text));
+                }
+                start = next;
+            }
+        }
+        if load.pin && !file.is_pinned() {
+            let (store, id) = (self.store.clone(), file.id());
+            if let Err(error) = self.disk.blocking(move || store.set_pinned(id, true)).await {
+                tracing::debug!(file = %id, %error, "a file is loaded but not pinned");
+            }
+        }
+        Ok(loaded)
+    }
+
+    /// The same where a failure only costs time later.
+    pub(crate) async fn try_load(self: Arc<Self>, load: Load) {
+        let id = load.file.id;
+        if let Err(error) = self.load(load, &BandwidthLimiter::default()).await {
+            tracing::debug!(file = %id, %error, "cannot load a file ahead");
+        }
+    }
+
+    /// Starts to fetch what the format or a rule says that the reader of a file will need.
+    pub(crate) fn prefetch(
+        self: &Arc<Self>,
+        file: &CachedFile,
+        file_ref: &FileRef,
+    ) -> Option<AbortOnDropHandle<()>> {
+        let (treatment, pages) = (file.treatment(), page_count(file.size()));
+        let fits = || file.size() <= file.tier_size() / WHOLE_SHARE;
+        let whole = (treatment.prefetch == Prefetch::Whole && fits()).then_some(0..pages);
+        let footer = treatment.has_footer.then(|| pages.saturating_sub(1)..pages);
+        let wanted: Vec<_> = footer.into_iter().chain(whole).collect();
+        if wanted.is_empty() || pages <= 1 {
+            return None;
+        }
+        let load = Load {
+            pages: wanted,
+            ..Load::of(file_ref.clone())
+        };
+        let task = self.disk.spawn(self.clone().try_load(load));
+        Some(AbortOnDropHandle::new(task))
+    }
+}

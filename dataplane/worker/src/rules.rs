@@ -1,0 +1,131 @@
+//! Hands the cache settings of mounts to the store, and frees files whose TTL has passed.
+
+use crate::{clock::now_s, engine::Engine, source::View};
+use forebay_cache::{RankRule, TenantConfig};
+use forebay_client::{Topology, placement::rank};
+use forebay_types::{MountId, ShownMount, WorkerId, caching::CacheSettings};
+use parking_lot::Mutex;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout_at},
+};
+
+/// How often TTLs are checked: four times within the shortest one, but within these limits.
+const EXPIRY_LIMITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(50));
+
+type Settings = BTreeMap<MountId, Arc<CacheSettings>>;
+
+#[derive(Default)]
+pub(crate) struct RuleKeeper {
+    /// Mounts whose files do not follow the present settings yet.
+    changed: Mutex<BTreeSet<MountId>>,
+    wake: Notify,
+}
+
+impl RuleKeeper {
+    /// Applies the settings in a topology to new files at once, and to cached ones in the background.
+    pub(crate) fn apply(
+        &self,
+        engine: &Engine,
+        before: &View,
+        topology: &Arc<Topology>,
+    ) -> Settings {
+        let known: BTreeMap<_, _> = before
+            .topology
+            .mounts
+            .iter()
+            .map(|(id, spec)| (*id, spec))
+            .collect();
+        let of = |(id, spec): &(MountId, ShownMount)| {
+            let same = before
+                .settings
+                .get(id)
+                .filter(|_| known.get(id) == Some(&spec));
+            (*id, same.cloned().unwrap_or_else(|| read(spec)))
+        };
+        let settings: Settings = topology.mounts.iter().map(of).collect();
+        let ranks_changed = before.topology.candidates() != topology.candidates();
+        let rank = rank_rule(topology.clone(), engine.sources.own);
+        let changed = engine
+            .store
+            .set_rules(settings.clone(), rank, ranks_changed);
+        if !changed.is_empty() {
+            self.changed.lock().extend(changed);
+            self.wake.notify_one();
+        }
+        settings
+    }
+
+    /// Never ends.
+    pub(crate) async fn run(self: Arc<Self>, engine: Arc<Engine>) {
+        loop {
+            let changed: Vec<_> = std::mem::take(&mut *self.changed.lock())
+                .into_iter()
+                .collect();
+            let (store, ttl, begun) = (
+                engine.store.clone(),
+                engine.store.shortest_ttl(),
+                Instant::now(),
+            );
+            let round = move || {
+                if !changed.is_empty() {
+                    store.reassess(&changed);
+                }
+                ttl.map_or(0, |_| store.expire(now_s()))
+            };
+            let expired = engine.disk.blocking(round).await;
+            engine.metrics.expired_files.inc_by(expired as u64);
+            let pause = ttl.map_or(Duration::MAX, |ttl| ttl / 4);
+            let pause = pause.clamp(EXPIRY_LIMITS.0, EXPIRY_LIMITS.1);
+            // Run a round in either case, woken or timed out.
+            let _ = timeout_at(begun + pause, self.wake.notified()).await;
+        }
+    }
+}
+
+fn read(spec: &ShownMount) -> Arc<CacheSettings> {
+    Arc::new(CacheSettings::of(spec).unwrap_or_else(|why| {
+        // The under store is refused for the same reason, so nothing is cached.
+        tracing::error!(
+            path = spec.path,
+            why,
+            "cannot read the cache settings of a mount"
+        );
+        CacheSettings::default()
+    }))
+}
+
+fn rank_rule(topology: Arc<Topology>, own: WorkerId) -> RankRule {
+    let own = topology
+        .candidates()
+        .iter()
+        .find(|it| it.id == own)
+        .cloned();
+    Arc::new(move |file, offset| {
+        own.as_ref()
+            .map_or(0, |own| rank(file, offset, own, topology.candidates()))
+    })
+}
+
+/// The groups of mounts that share a quota.
+pub(crate) fn quotas(settings: &Settings) -> Vec<TenantConfig> {
+    let mut groups = BTreeMap::<&str, TenantConfig>::new();
+    for (id, settings) in settings {
+        let Some(quota) = settings.quota else {
+            continue;
+        };
+        let group = groups.entry(&settings.root).or_insert(TenantConfig {
+            mounts: Vec::new(),
+            cache: quota,
+            pinned: u64::MAX,
+        });
+        group.mounts.push(*id);
+        group.cache = group.cache.min(quota);
+    }
+    groups.into_values().collect()
+}

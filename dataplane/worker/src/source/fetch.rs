@@ -1,0 +1,281 @@
+//! One range of a file, from the first source that delivers. When one fails, the next continues at the same offset.
+
+use super::{
+    REQUEST_MEMORY, Reach, Sources, from_ufs,
+    limiter::{Permit, Unanswered},
+    route::{Ask, Lane, Step},
+    schedule::Urgency,
+};
+use bytes::Bytes;
+use forebay_client::{Error, Result};
+use forebay_proto::{convert::code_of, v1};
+use forebay_types::{Address, Code, FileRef};
+use futures::{Stream, StreamExt};
+use std::{
+    collections::VecDeque,
+    ops::Range,
+    pin::Pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::{sleep, timeout};
+
+/// How long the holder of a scratch file is retried, which is enough for its restart, …
+const HOLDER_WAIT: Duration = Duration::from_secs(10);
+/// … and how often.
+const HOLDER_RETRY: Duration = Duration::from_millis(250);
+
+type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes>> + Send>>;
+
+/// A range of a file, being fetched.
+pub struct Fetch {
+    sources: Arc<Sources>,
+    file: Arc<FileRef>,
+    /// The bytes not received yet.
+    range: Range<u64>,
+    urgency: Arc<Urgency>,
+    /// The reader has fetched from this extent before.
+    is_continued: bool,
+    /// The remaining sources.
+    steps: VecDeque<Step>,
+    /// For the current source; before there is one, for the first of `steps`.
+    permit: Option<Permit>,
+    current: Option<(Step, Pieces)>,
+    failed: Option<Error>,
+    /// Until when the holder of a scratch file is retried.
+    deadline: Option<Instant>,
+}
+
+impl Fetch {
+    pub(super) fn new(
+        sources: Arc<Sources>,
+        file: Arc<FileRef>,
+        range: Range<u64>,
+        reach: Reach,
+        urgency: Arc<Urgency>,
+    ) -> Fetch {
+        Fetch {
+            steps: sources.steps(&file, range.start, reach),
+            is_continued: range.start > 0,
+            sources,
+            file,
+            range,
+            urgency,
+            permit: None,
+            current: None,
+            failed: None,
+            deadline: None,
+        }
+    }
+
+    /// Says whether other workers count the request as a use of the file. Without it, only one for the start does.
+    #[must_use]
+    pub(crate) fn counted(self, is_use: bool) -> Fetch {
+        let is_continued = !is_use;
+        Fetch {
+            is_continued,
+            ..self
+        }
+    }
+
+    /// Waits for the permit to ask the first source, but does not ask it yet.
+    pub async fn admit(&mut self) -> Result<()> {
+        while let Some(step) = self.steps.front() {
+            // Also after waiting for the permit, while other requests may have failed.
+            if let Step::Peer(worker, _, ask) = step
+                && *ask != Ask::Scratch
+                && self.sources.is_avoided(*worker, self.file.mount)
+            {
+                self.steps.pop_front();
+                self.permit = None;
+                continue;
+            }
+            if self.permit.is_some() {
+                break;
+            }
+            let lane = step.lane();
+            let memory = (self.range.end - self.range.start).min(REQUEST_MEMORY);
+            let limiter = &self.sources.limiters[lane.index()];
+            match limiter
+                .acquire(self.file.mount, &self.urgency, memory)
+                .await
+            {
+                Ok(permit) => self.permit = Some(permit),
+                Err(Unanswered) if lane != Lane::Origin => {
+                    self.steps.retain(|step| step.lane() != lane);
+                }
+                Err(Unanswered) => {
+                    let text = format!(
+                        "the under store of mount {} is not responding",
+                        self.file.mount
+                    );
+                    return Err(Error::new(Code::Timeout, text));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The next bytes; `None` at the end of the range.
+    pub async fn next(&mut self) -> Result<Option<Bytes>> {
+        while !self.range.is_empty() {
+            let Some((step, pieces)) = &mut self.current else {
+                self.open().await?;
+                continue;
+            };
+            if let Some(permit) = &mut self.permit {
+                permit.ask();
+            }
+            let piece = match step {
+                Step::Peer(.., ask) => in_time(*ask, pieces.next()).await,
+                Step::Origin => Ok(pieces.next().await),
+            };
+            let failure = match piece {
+                Ok(Some(Ok(mut bytes))) => {
+                    if let Some(permit) = &mut self.permit {
+                        permit.answered();
+                    }
+                    let left = self.range.end - self.range.start;
+                    bytes.truncate(left.min(bytes.len() as u64) as usize);
+                    self.range.start += bytes.len() as u64;
+                    self.deadline = None;
+                    match step {
+                        Step::Peer(..) => &self.sources.metrics.bytes_from_peers,
+                        Step::Origin => &self.sources.metrics.bytes_from_ufs,
+                    }
+                    .inc_by(bytes.len() as u64);
+                    if self.range.is_empty()
+                        && let Step::Peer(.., ask) = step
+                    {
+                        // Dropping an answer before its end resets the stream, and `h2` closes a connection, with all
+                        // requests on it, when it has counted 1,024 resets.
+                        let _end = in_time(*ask, pieces.next()).await;
+                    }
+                    return Ok(Some(bytes));
+                }
+                Ok(Some(Err(error))) | Err(error) => error,
+                Ok(None) => Error::new(
+                    Code::Unavailable,
+                    "the source sent fewer bytes than requested",
+                ),
+            };
+            let step = step.clone();
+            self.failed(&step, failure)?;
+        }
+        self.current = None;
+        self.permit = None;
+        Ok(None)
+    }
+
+    /// Asks the next source, and waits for the head of its answer. [`Fetch::next`] does so when it has to.
+    pub(crate) async fn open(&mut self) -> Result<()> {
+        if self.steps.is_empty() {
+            let none = || Error::new(Code::Unavailable, "no reachable source has the file");
+            let error = self.failed.take().unwrap_or_else(none);
+            let now = Instant::now();
+            let is_late = now >= *self.deadline.get_or_insert(now + HOLDER_WAIT);
+            if self.file.scratch_content().is_none() || !error.code.is_transient() || is_late {
+                return Err(error);
+            }
+            self.permit = None;
+            self.sources.suspect();
+            sleep(HOLDER_RETRY).await;
+            self.steps = self
+                .sources
+                .steps(&self.file, self.range.start, Reach::Peers);
+            return Ok(());
+        }
+        self.admit().await?;
+        let Some(step) = self.steps.pop_front() else {
+            return Ok(());
+        };
+        if let Some(permit) = &mut self.permit {
+            permit.ask();
+        }
+        let opened = match &step {
+            Step::Peer(_, address, ask) => Box::pin(self.ask_peer(address, *ask)).await,
+            Step::Origin => self.ask_origin().await,
+        };
+        match opened {
+            Ok(pieces) => self.current = Some((step, pieces)),
+            Err(error) => self.failed(&step, error)?,
+        }
+        Ok(())
+    }
+
+    /// Handles the failure of a source. Returns the error if there is no other source to try.
+    fn failed(&mut self, step: &Step, error: Error) -> Result<()> {
+        self.current = None;
+        let is_crowded = matches!(step, Step::Peer(.., Ask::Home)) && error.code == Code::Busy;
+        if let Some(mut permit) = self.permit.take() {
+            // A failure makes all waiting requests of the lane skip it, which would send every relay to the under store.
+            if error.code.is_transient() && !is_crowded && !matches!(step.lane(), Lane::Relay(_)) {
+                permit.failed();
+            } else {
+                permit.answered();
+            }
+        }
+        match step {
+            Step::Origin => return Err(error),
+            _ if error.code == Code::Stale => return Err(error),
+            _ if is_crowded => {
+                self.sources.crowded.insert(self.file.id, Instant::now());
+                let tree = Reach::Tree { hops: 0 };
+                self.steps = self.sources.steps(&self.file, self.range.start, tree);
+            }
+            Step::Peer(.., Ask::Cached) if error.code == Code::NotFound => {}
+            Step::Peer(worker, ..) => self.sources.avoid(*worker, self.file.mount, &error),
+        }
+        self.failed = Some(error);
+        Ok(())
+    }
+
+    async fn ask_peer(&mut self, address: &Address, ask: Ask) -> Result<Pieces> {
+        let mut request = v1::ReadRequest {
+            file: Some(v1::FileRef::from((*self.file).clone())),
+            offset: self.range.start,
+            length: self.range.end - self.range.start,
+            from_peer: true,
+            is_continued: self.is_continued,
+            ..v1::ReadRequest::default()
+        };
+        match ask {
+            Ask::Home => request.worker = self.sources.own.0,
+            // A relay that knows no tree asks the home.
+            Ask::Relay { depth, hops, .. } => {
+                (request.hops, request.from_peer) = (hops, depth == 0);
+            }
+            Ask::Cached => request.cached_only = true,
+            Ask::Scratch => {}
+        }
+        let mut worker = self.sources.workers.get(address);
+        let address = address.clone();
+        let wrong = move |status: tonic::Status| {
+            let text = format!("worker {address}: {}", status.message());
+            Error::new(code_of(&status), text)
+        };
+        let answer = in_time(ask, worker.read(request)).await?.map_err(&wrong)?;
+        Ok(answer
+            .into_inner()
+            .map(move |r| r.map(|r| r.data).map_err(&wrong))
+            .boxed())
+    }
+
+    async fn ask_origin(&mut self) -> Result<Pieces> {
+        let store = self.sources.store_of(self.file.mount).await?;
+        self.sources.metrics.ufs_requests.inc();
+        let body = store
+            .read(&self.file.key, self.range.clone(), &self.file.fingerprint)
+            .await;
+        Ok(body
+            .map_err(|error| from_ufs(&error))?
+            .bytes
+            .map(|piece| piece.map_err(|error| from_ufs(&error)))
+            .boxed())
+    }
+}
+
+async fn in_time<T>(ask: Ask, answer: impl Future<Output = T>) -> Result<T> {
+    let late = |_| Error::new(Code::Timeout, "the worker sent nothing for some seconds");
+    timeout(ask.patience(), answer).await.map_err(late)
+}
