@@ -1,10 +1,10 @@
 //! CacheCluster: a distributed cache on the nodes of a Kubernetes cluster.
 
 use crate::{
-    Access, Medium, NamespaceLimits, ObjectRef, Percent, PodSettings, Quantity, SecretRef, Tier,
+    Access, CacheClusterStatus, Duration, NamespaceLimits, PodSettings, Quantity, SecretRef, Tier,
     schema,
 };
-use k8s_openapi::apimachinery::pkg::{apis::meta::v1::Condition, util::intstr::IntOrString};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -136,6 +136,8 @@ pub struct Kerberos {
 /// Settings of the masters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!has(self.storage) || !has(self.storage.memory) || !self.storage.memory || has(self.replicas) && self.replicas >= 3")
+    .message("storage.memory needs 3 or 5 replicas: a single master would lose all metadata with its pod"))]
 pub struct Masters {
     /// Number of masters: 1, 3 or 5. Three masters tolerate the failure of one, five the failure of
     /// two. Can be changed while the cluster is in use. Defaults to 1.
@@ -169,8 +171,12 @@ fn one() -> u32 {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)")
+    validation = Rule::new("has(self.memory) && self.memory || has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)")
         .message("storageClassName cannot be changed: restore a backup into a new CacheCluster"),
+    validation = Rule::new("(has(self.memory) && self.memory) == (has(oldSelf.memory) && oldSelf.memory)")
+        .message("memory cannot be changed: create another CacheCluster"),
+    validation = Rule::new("!has(self.memory) || !self.memory || !has(self.storageClassName)")
+        .message("memory excludes storageClassName"),
 )]
 pub struct MasterStorage {
     /// Size of the volume, at least 1Gi. Can be increased if the StorageClass allows volume
@@ -186,6 +192,11 @@ pub struct MasterStorage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
+    /// Keeps journal and metadata in memory instead of a volume, so that no file name reaches a disk. `size` is added to the
+    /// memory requests and limits of the pods. If most masters lose their pods at once, the CacheCluster must be created
+    /// anew. Needs 3 or 5 replicas, and cannot be changed. Defaults to false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub memory: bool,
 }
 
 impl Default for MasterStorage {
@@ -193,6 +204,7 @@ impl Default for MasterStorage {
         MasterStorage {
             size: ten_gibibytes(),
             storage_class_name: None,
+            memory: false,
         }
     }
 }
@@ -224,10 +236,14 @@ pub struct WorkerGroup {
     /// How pods are replaced when the group changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_strategy: Option<UpdateStrategy>,
-    /// Eviction policy of full tiers: `LRU` (least recently used), `LFU` (least frequently used) or
-    /// `S3FIFO` (S3-FIFO, which resists scans). Defaults to `S3FIFO`.
-    #[serde(default)]
+    /// Eviction policy of full tiers: `STEADY` (keeps its files until another one proves to be used more, which suits
+    /// shuffled epochs), `S3FIFO`, `LRU` (least recently used) or `LFU` (least frequently used). Defaults to `STEADY`.
+    // The default is not stored, so that an operator that does not know it can read the object after a rollback.
+    #[serde(default, skip_serializing_if = "Eviction::is_default")]
     pub eviction: Eviction,
+    /// Regular check of all cached data against its checksums. Defaults to once a week at 20Mi per second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scrub: Option<Scrub>,
     /// Fill levels at which eviction starts and stops. Defaults to 95% and 90%.
     #[serde(default)]
     pub watermarks: Watermarks,
@@ -289,8 +305,34 @@ pub enum Eviction {
     /// Least frequently used, with aging.
     Lfu,
     /// S3-FIFO.
-    #[default]
     S3Fifo,
+    /// Keeps its files until another one proves to be used more.
+    #[default]
+    Steady,
+}
+
+impl Eviction {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
+    fn is_default(&self) -> bool {
+        *self == Eviction::default()
+    }
+}
+
+/// Regular check of all cached data. Damaged pages are dropped, and fetched again if their file is pinned or open.
+/// Workers of version 0.2 do not start with other values than the defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Scrub {
+    /// `false` turns it off. Defaults to true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// Time from the start of one pass to that of the next, such as `30d`. Defaults to `7d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<Duration>,
+    /// Maximum bytes per second that each worker reads for it; at least 1Mi. Defaults to `20Mi`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = Rule::new("!isQuantity(self) || quantity(self).compareTo(quantity('1Mi')) >= 0").message("must be at least 1Mi"))]
+    pub bandwidth: Option<Quantity>,
 }
 
 /// Fill levels at which eviction starts and stops, in percent of a tier's quota.
@@ -324,205 +366,4 @@ fn high() -> u8 {
 
 fn low() -> u8 {
     90
-}
-
-/// Most recently observed state of the CacheCluster.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct CacheClusterStatus {
-    /// The `metadata.generation` that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub observed_generation: Option<i64>,
-    /// `Ready`: masters and workers are available. `Progressing`: a change is being rolled out.
-    /// `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the
-    /// cluster cannot be deleted because Datasets use it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
-    pub conditions: Vec<Condition>,
-    /// State of the masters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub masters: Option<MastersStatus>,
-    /// State of each group of workers.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
-    pub workers: Vec<WorkerGroupStatus>,
-    /// Capacity and usage of each medium, summed over all ready workers.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[x_kube(merge_strategy = ListMerge::Map(vec!["medium".into()]))]
-    pub tiers: Vec<TierStatus>,
-    /// Datasets that use this cluster. The cluster is not deleted while there are any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub used_by: Option<UsedBy>,
-    /// Summary for `kubectl get`. Its format may change: programs should read the other fields.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub summary: Option<CacheClusterSummary>,
-}
-
-/// State of the masters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(inline)]
-pub struct MastersStatus {
-    /// Desired number of masters.
-    pub replicas: u32,
-    /// Number of ready masters.
-    pub ready: u32,
-    /// Pod of the leader. Absent while no leader is elected; metadata cannot be changed until then.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub leader: Option<String>,
-    /// Raft term of the leader. Every election increases it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub term: Option<u64>,
-}
-
-/// State of a group of workers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(inline)]
-pub struct WorkerGroupStatus {
-    /// Name of the group.
-    pub name: String,
-    /// Desired number of workers: one for each selected node.
-    pub replicas: u32,
-    /// Number of ready workers.
-    pub ready: u32,
-}
-
-/// Capacity and usage of a medium.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(inline)]
-pub struct TierStatus {
-    /// Medium of the tiers: `MEM`, `SSD` or `HDD`.
-    pub medium: Medium,
-    /// Total capacity in bytes.
-    pub capacity_bytes: u64,
-    /// Bytes in use.
-    pub used_bytes: u64,
-}
-
-/// Objects that refer to an object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct UsedBy {
-    /// Number of Datasets.
-    count: u32,
-    /// The first 100 Datasets, ordered by namespace and name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 100))]
-    #[x_kube(merge_strategy = ListMerge::Map(vec!["namespace".into(), "name".into()]))]
-    first: Vec<ObjectRef>,
-}
-
-impl UsedBy {
-    /// Counts the users, which can be in any order.
-    pub fn new(mut users: Vec<ObjectRef>) -> UsedBy {
-        users.sort();
-        users.dedup();
-        let count = users.len() as u32;
-        users.truncate(100);
-        UsedBy {
-            count,
-            first: users,
-        }
-    }
-
-    /// Number of users.
-    pub fn count(&self) -> u32 {
-        self.count
-    }
-
-    /// The first 100 users, ordered by namespace and name.
-    pub fn first(&self) -> &[ObjectRef] {
-        &self.first
-    }
-}
-
-/// Summary for `kubectl get`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(inline)]
-pub struct CacheClusterSummary {
-    /// Ready and desired masters, such as `3/3`.
-    pub masters: String,
-    /// Ready and desired workers, such as `12/12`.
-    pub workers: String,
-    /// Total capacity of all tiers, such as `1.20Ti`.
-    pub capacity: String,
-    /// Share of the capacity in use, such as `87%`. Absent if there is no capacity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub used: Option<String>,
-}
-
-impl CacheClusterSummary {
-    /// Summarizes the rest of `status`.
-    pub fn of(status: &CacheClusterStatus) -> CacheClusterSummary {
-        let masters = status.masters.clone().unwrap_or_default();
-        let sum =
-            |count: fn(&WorkerGroupStatus) -> u32| status.workers.iter().map(count).sum::<u32>();
-        let bytes = |of: fn(&TierStatus) -> u64| {
-            let tiers = status.tiers.iter().map(of);
-            tiers.fold(0, u64::saturating_add)
-        };
-        let capacity = bytes(|t| t.capacity_bytes);
-        let used = bytes(|t| t.used_bytes);
-        CacheClusterSummary {
-            masters: format!("{}/{}", masters.ready, masters.replicas),
-            workers: format!("{}/{}", sum(|g| g.ready), sum(|g| g.replicas)),
-            capacity: Quantity::rounded(capacity),
-            used: Percent::of(used, capacity).map(|percent| percent.to_string()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_summary_adds_up() {
-        let status = CacheClusterStatus {
-            masters: Some(MastersStatus {
-                replicas: 3,
-                ready: 2,
-                ..MastersStatus::default()
-            }),
-            workers: [("a", 4, 4), ("b", 2, 1)]
-                .map(|(name, replicas, ready)| WorkerGroupStatus {
-                    name: name.to_owned(),
-                    replicas,
-                    ready,
-                })
-                .into(),
-            tiers: [(Medium::Mem, 1, 1), (Medium::Ssd, 3, 2)]
-                .map(|(medium, capacity, used)| TierStatus {
-                    medium,
-                    capacity_bytes: capacity << 40,
-                    used_bytes: used << 40,
-                })
-                .into(),
-            ..CacheClusterStatus::default()
-        };
-        let text = |text: &str| text.to_owned();
-        let expected = CacheClusterSummary {
-            masters: text("2/3"),
-            workers: text("5/6"),
-            capacity: text("4.00Ti"),
-            used: Some(text("75%")),
-        };
-        assert_eq!(CacheClusterSummary::of(&status), expected);
-        let nothing = CacheClusterSummary::of(&CacheClusterStatus::default());
-        assert_eq!((nothing.masters, nothing.used), (text("0/0"), None));
-    }
-
-    #[test]
-    fn users_are_counted_all_and_named_in_part() {
-        let user = |n: u32| ObjectRef {
-            namespace: format!("ns-{:03}", n % 150),
-            name: "d".to_owned(),
-        };
-        let used = UsedBy::new((0..300).rev().map(user).collect());
-        assert_eq!((used.count(), used.first().len()), (150, 100));
-        assert_eq!(used.first()[99], user(99));
-    }
 }

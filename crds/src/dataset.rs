@@ -1,6 +1,6 @@
 //! Dataset: remote data as a directory.
 
-use crate::{Access, Auth, Mount, Percent, Quantity};
+use crate::{Access, Auth, Cache, Mount, Percent, Quantity};
 use forebay_ufs_spec::{COPIES, DIR_MODE, FILE_MODE, WRITE, WRITE_BACK, WRITE_THROUGH};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -80,6 +80,10 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.isolated) || !self.isolated || !has(self.write) || self.write.mode != 'back'")
     .message("write.mode must be through in an isolated Dataset, whose files stay on their nodes"))]
+#[x_kube(validation = Rule::new("!has(self.cache) || !has(self.cache.media) || self.cache.media.exists(medium, medium != 'MEM') || !has(self.write) || self.write.mode != 'back'")
+    .message("write.mode must be through with cache.media [MEM]: in mode back, fsync promises a disk"))]
+#[x_kube(validation = Rule::new("!has(self.isolated) || !self.isolated || !has(self.cache) || !has(self.cache.replicas)")
+    .message("cache.replicas must not be set in an isolated Dataset, whose files stay on their nodes"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.
@@ -109,6 +113,9 @@ pub struct DatasetSpec {
     /// read-only Dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write: Option<Write>,
+    /// Quota, replicas, media and rules for the cached files. Defaults to none, which suits training and model serving.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<Cache>,
     /// Keeps data and credentials on the nodes whose pods use the Dataset, so that a compromised worker
     /// elsewhere can neither read nor falsify them. Each node then reads from the under store itself,
     /// and needs a worker. Cannot be changed. Defaults to false.

@@ -15,7 +15,9 @@
 
 mod access;
 mod auth;
+mod cache;
 mod cache_cluster;
+mod cluster_status;
 mod crd;
 mod dataset;
 mod duration;
@@ -32,7 +34,9 @@ mod warmup_policy;
 
 pub use access::Access;
 pub use auth::Auth;
+pub use cache::*;
 pub use cache_cluster::*;
+pub use cluster_status::*;
 pub use crd::{crds, unobserved};
 pub use dataset::*;
 pub use duration::{Duration, SyncPolicy};

@@ -1,6 +1,6 @@
 //! What the tenants of a CacheCluster may use.
 
-use crate::Quantity;
+use crate::{Priority, Quantity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -28,4 +28,8 @@ pub struct NamespaceLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10))]
     pub requests: Option<u64>,
+    /// Highest priority that the cache rules of its Datasets get: `low`, `normal` or `high`. Defaults to `normal`, and to
+    /// `high` in the namespace of the CacheCluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<Priority>,
 }

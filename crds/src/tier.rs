@@ -20,6 +20,16 @@ pub enum Medium {
     Hdd,
 }
 
+impl From<Medium> for forebay_types::Medium {
+    fn from(medium: Medium) -> forebay_types::Medium {
+        match medium {
+            Medium::Mem => forebay_types::Medium::Mem,
+            Medium::Ssd => forebay_types::Medium::Ssd,
+            Medium::Hdd => forebay_types::Medium::Hdd,
+        }
+    }
+}
+
 /// Cache storage on one medium. Tiers of medium SSD or HDD require exactly one of `hostPath`,
 /// `emptyDir` and `volumeClaim`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]

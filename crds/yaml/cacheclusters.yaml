@@ -176,6 +176,13 @@ spec:
                         rule: >-
                           self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
                           && quantity(self).compareTo(quantity('8Ei')) < 0
+                    priority:
+                      description: The order of eviction.
+                      enum:
+                      - low
+                      - normal
+                      - high
+                      type: string
                     requests:
                       description: >-
                         Metadata requests per second that reach the masters, at least 10. Further ones
@@ -313,6 +320,13 @@ spec:
                       Volume of each master. It stores the journal and the metadata, about 1 KiB per
                       file. Defaults to 10Gi of the default StorageClass.
                     properties:
+                      memory:
+                        description: >-
+                          Keeps journal and metadata in memory instead of a volume, so that no file name
+                          reaches a disk. `size` is added to the memory requests and limits of the pods. If
+                          most masters lose their pods at once, the CacheCluster must be created anew.
+                          Needs 3 or 5 replicas, and cannot be changed. Defaults to false.
+                        type: boolean
                       size:
                         default: 10Gi
                         description: >-
@@ -343,6 +357,10 @@ spec:
                       rule: >-
                         has(self.storageClassName) == has(oldSelf.storageClassName) &&
                         (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                    - message: "memory cannot be changed: create another CacheCluster"
+                      rule: (has(self.memory) && self.memory) == (has(oldSelf.memory) && oldSelf.memory)
+                    - message: memory excludes storageClassName
+                      rule: "!has(self.memory) || !self.memory || !has(self.storageClassName)"
                   template:
                     description: What else the pods get, in the form of a pod template.
                     properties:
@@ -464,6 +482,9 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
+                x-kubernetes-validations:
+                - message: "storage.memory needs 3 or 5 replicas: a single master would lose all metadata with its pod"
+                  rule: "!has(self.storage) || !has(self.storage.memory) || !self.storage.memory || has(self.replicas) && self.replicas >= 3"
               workers:
                 description: >-
                   Groups of workers, which store cached data. One worker runs on every node that
@@ -498,11 +519,12 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     eviction:
-                      description: "Eviction policy of full tiers: `LRU` (least recently used), `LFU` (least frequently used) or `S3FIFO` (S3-FIFO, which resists scans). Defaults to `S3FIFO`."
+                      description: "Eviction policy of full tiers: `STEADY` (keeps its files until another one proves to be used more, which suits shuffled epochs), `S3FIFO`, `LRU` (least recently used) or `LFU` (least frequently used). Defaults to `STEADY`."
                       enum:
                       - LRU
                       - LFU
                       - S3FIFO
+                      - STEADY
                       type: string
                     name:
                       description: "Name of the group, such as `default` or `gpu`: at most 20 lower-case letters, digits and `-`, starting with a letter."
@@ -585,6 +607,40 @@ spec:
                       x-kubernetes-validations:
                       - message: requests.memory must not exceed limits.memory
                         rule: "!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || !isQuantity(self.requests.memory) || !isQuantity(self.limits.memory) || quantity(self.requests.memory).compareTo(quantity(self.limits.memory)) <= 0"
+                    scrub:
+                      description: >-
+                        Regular check of all cached data against its checksums. Defaults to once a week
+                        at 20Mi per second.
+                      properties:
+                        bandwidth:
+                          description: >-
+                            Maximum bytes per second that each worker reads for it; at least 1Mi. Defaults
+                            to `20Mi`.
+                          maxLength: 28
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                              8Ei
+                            rule: >-
+                              self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                              && quantity(self).compareTo(quantity('8Ei')) < 0
+                          - message: must be at least 1Mi
+                            rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1Mi')) >= 0"
+                        enabled:
+                          description: "`false` turns it off. Defaults to true."
+                          type: boolean
+                        interval:
+                          description: >-
+                            Time from the start of one pass to that of the next, such as `30d`. Defaults to
+                            `7d`.
+                          maxLength: 40
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a duration such as 500ms, 30s, 5m, 1h30m or 14d
+                            rule: >-
+                              self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                      type: object
                     template:
                       description: What else the pods get, in the form of a pod template.
                       properties:
@@ -862,7 +918,7 @@ spec:
             description: Most recently observed state of the CacheCluster.
             properties:
               conditions:
-                description: "`Ready`: masters and workers are available. `Progressing`: a change is being rolled out. `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the cluster cannot be deleted because Datasets use it."
+                description: "`Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained. `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the cluster cannot be deleted because Datasets use it."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -911,6 +967,53 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
+                x-kubernetes-list-type: map
+              drains:
+                description: >-
+                  The first 100 nodes that are cordoned or about to be removed, whose cached
+                  files are copied to other workers.
+                items:
+                  description: Progress of copying the cached files of a node to other workers.
+                  properties:
+                    bytes:
+                      description: Total size of the cached files in bytes.
+                      minimum: 0.0
+                      type: integer
+                    complete:
+                      description: >-
+                        Whether other workers have all its files, so that it can be removed without
+                        reads from the under stores.
+                      type: boolean
+                    copiedBytes:
+                      description: Bytes that other workers have.
+                      minimum: 0.0
+                      type: integer
+                    copiedFiles:
+                      description: Number of those that other workers have.
+                      minimum: 0.0
+                      type: integer
+                    files:
+                      description: Number of cached files.
+                      minimum: 0.0
+                      type: integer
+                    message:
+                      description: Why files cannot be copied, and what to do.
+                      type: string
+                    node:
+                      description: Name of the node.
+                      type: string
+                  required:
+                  - bytes
+                  - complete
+                  - copiedBytes
+                  - copiedFiles
+                  - files
+                  - node
+                  type: object
+                maxItems: 100
+                type: array
+                x-kubernetes-list-map-keys:
+                - node
                 x-kubernetes-list-type: map
               masters:
                 description: State of the masters.

@@ -119,6 +119,119 @@ spec:
                 x-kubernetes-validations:
                 - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
                   rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
+              cache:
+                description: >-
+                  Quota, replicas, media and rules for the cached files. Defaults to none, which
+                  suits training and model serving.
+                properties:
+                  media:
+                    description: >-
+                      Media of the tiers that may hold the files. With `[MEM]`, neither their
+                      contents nor their names reach the disks of workers, and a write that does not fit into
+                      memory fails. Defaults to all.
+                    items:
+                      description: Storage medium of a tier, fastest first.
+                      enum:
+                      - MEM
+                      - SSD
+                      - HDD
+                      type: string
+                    maxItems: 3
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  quota:
+                    description: >-
+                      Maximum size of the cached data on each worker, such as `200Gi`. Beyond it, the
+                      Dataset's own files are evicted. Defaults to no limit but that of the namespace.
+                    maxLength: 28
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                        8Ei
+                      rule: >-
+                        self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                        && quantity(self).compareTo(quantity('8Ei')) < 0
+                  replicas:
+                    description: >-
+                      Limits on the number of workers that cache a file. Defaults to one, and all
+                      that use it often.
+                    properties:
+                      max:
+                        description: "Copies on further workers are the first to be evicted: 1 to 64. Defaults to no limit."
+                        maximum: 64.0
+                        minimum: 1.0
+                        type: integer
+                      min:
+                        description: "Every cached file is copied to this many workers in the background: 1 to 64. Defaults to 1."
+                        maximum: 64.0
+                        minimum: 1.0
+                        type: integer
+                    type: object
+                    x-kubernetes-validations:
+                    - message: min must not exceed max
+                      rule: "!has(self.min) || !has(self.max) || self.min <= self.max"
+                  rules:
+                    description: "Exceptions for some files: at most 64. The first rule that matches a file applies, and no other. Changes apply to cached files, too."
+                    items:
+                      description: Settings for the files that match `include` and `largerThan`.
+                      properties:
+                        admit:
+                          description: "`false` reads files straight from the under store, and frees them at their last close. Defaults to true."
+                          type: boolean
+                        include:
+                          description: "Glob patterns relative to the root of the Dataset, such as `tmp/**` or `**/*.log`: at most 8. Defaults to all files."
+                          items:
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "must be a pattern such as train/** or *.{jpg,png}: not empty, without a leading /, with every [ and { closed"
+                              rule: "!self.startsWith('/') && self.matches(r'^([^\\[{}\\\\]|\\\\.|\\[[^\\]]+\\]|\\{[^{}]*\\})+$')"
+                          maxItems: 8
+                          type: array
+                        largerThan:
+                          description: Only files larger than this, such as `10Gi`. Defaults to any size.
+                          maxLength: 28
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                              8Ei
+                            rule: >-
+                              self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                              && quantity(self).compareTo(quantity('8Ei')) < 0
+                        prefetch:
+                          description: What is fetched ahead of a reader.
+                          enum:
+                          - auto
+                          - whole
+                          type: string
+                        priority:
+                          description: The order of eviction.
+                          enum:
+                          - low
+                          - normal
+                          - high
+                          type: string
+                        ttl:
+                          description: >-
+                            Frees files this long after they were cached, such as `12h` or `7d`, unless
+                            they are pinned. The under store keeps them. Defaults to never.
+                          maxLength: 40
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a duration such as 500ms, 30s, 5m, 1h30m or 14d
+                            rule: >-
+                              self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "has no effect: set admit, priority, prefetch or ttl"
+                        rule: has(self.admit) || has(self.priority) || has(self.prefetch) || has(self.ttl)
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
               clusterRef:
                 default:
                   name: default
@@ -556,6 +669,12 @@ spec:
                 write.mode must be through in an isolated Dataset, whose files stay on their
                 nodes
               rule: "!has(self.isolated) || !self.isolated || !has(self.write) || self.write.mode != 'back'"
+            - message: "write.mode must be through with cache.media [MEM]: in mode back, fsync promises a disk"
+              rule: "!has(self.cache) || !has(self.cache.media) || self.cache.media.exists(medium, medium != 'MEM') || !has(self.write) || self.write.mode != 'back'"
+            - message: >-
+                cache.replicas must not be set in an isolated Dataset, whose files stay on
+                their nodes
+              rule: "!has(self.isolated) || !self.isolated || !has(self.cache) || !has(self.cache.replicas)"
           status:
             default:
               observedGeneration: -1

@@ -1,6 +1,6 @@
 # Measurements, always with the optimized programs (docs/benchmark.md). Part of the Makefile.
 
-.PHONY: bench-build bench bench-quick rclone compare-masters scale chaos fleet operator-scale
+.PHONY: bench-build bench bench-quick rclone policies compare-masters scale chaos fleet operator-scale
 
 bench-build: deps
 	$(CARGO) build $(PROFILE) --workspace --bins
@@ -17,6 +17,10 @@ bench-quick: bench-build rclone
 rclone:
 	@if command -v micromamba >/dev/null; then scripts/install-tool rclone 1.73.3 $(TOOLS); \
 	else command -v rclone >/dev/null || echo "not measured: rclone (install it, or micromamba)"; fi
+
+# Hit ratios of the eviction policies beside the optimum, as a table and a plot. With traces: make policies TRACES="FILE…".
+policies: bench-build
+	$(BIN)/forebay-policies $(TRACES)
 
 # Metadata operations of this build against another one: make compare-masters OTHER=/path/to/forebay. Needs Python.
 compare-masters: build

@@ -13,9 +13,9 @@ rules:
   resources: [persistentvolumes]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
-  # Whether a worker that is told to stop will get a successor.
+  # Whether a worker that is told to stop will get a successor, and which workers to drain.
   resources: [nodes]
-  verbs: [get]
+  verbs: [get, list, watch]
 - apiGroups: [admissionregistration.k8s.io]
   # By it pods prefer nodes that hold what they mount. This one, and no other.
   resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings]

@@ -181,3 +181,15 @@ spec: {workers: [{name: a, updateStrategy: {rollingUpdate: {maxUnavailable: 101%
 ---
 refused: "spec.workers.0.tiers.0.minFreePercent: 95 is greater than the maximum of 90.0"
 spec: {workers: [{name: a, tiers: [{medium: SSD, quota: 1Gi, emptyDir: {}, minFreePercent: 95}]}]}
+---
+refusedEdit: "spec.masters.storage: memory cannot be changed: create another CacheCluster"
+spec: {masters: {replicas: 3, storage: {memory: true, storageClassName: null}}}
+---
+refused: "spec.masters: storage.memory needs 3 or 5 replicas: a single master would lose all metadata with its pod"
+spec: {masters: {replicas: 1, storage: {memory: true, storageClassName: null}}}
+---
+refused: "spec.masters.storage: memory excludes storageClassName"
+spec: {masters: {replicas: 3, storage: {memory: true}}}
+---
+refused: "spec.workers[0].scrub.bandwidth: must be at least 1Mi"
+spec: {workers: [{name: a, scrub: {bandwidth: 20Ki}, tiers: [{medium: MEM, quota: 1Gi}]}]}

@@ -134,3 +134,32 @@ spec: {isolated: true, write: {mode: back}}
 ---
 refused: "spec.mounts[0].options.roleArn: must be the name of a cloud resource"
 spec: {mounts: [{uri: s3://a, auth: {serviceAccountName: s}, options: {roleArn: "my role"}}]}
+---
+accepted: cache settings
+spec:
+  cache:
+    quota: 200Gi
+    replicas: {min: 2, max: 8}
+    media: [MEM]
+    rules:
+    - {include: ["tmp/**", "**/*.{log,te?t}", "[a-z]/x;y"], admit: false}
+    - {include: ["models/**"], priority: high, prefetch: whole}
+    - {largerThan: 10Gi, priority: low, ttl: 7d}
+---
+refused: "spec.cache.rules[0]: has no effect: set admit, priority, prefetch or ttl"
+spec: {cache: {rules: [{include: ["tmp/**"]}]}}
+---
+refused: "spec.cache.rules[1].include[0]: must be a pattern such as train/** or *.{jpg,png}: not empty, without a leading /, with every [ and { closed"
+spec: {cache: {rules: [{admit: false}, {include: ["*.{jpg"], ttl: 1d}]}}
+---
+refused: "spec.cache.rules[0].include[0]: must be a pattern such as train/** or *.{jpg,png}: not empty, without a leading /, with every [ and { closed"
+spec: {cache: {rules: [{include: ["/tmp/**"], ttl: 1d}]}}
+---
+refused: "spec.cache.replicas: min must not exceed max"
+spec: {cache: {replicas: {min: 3, max: 2}}}
+---
+refused: "spec: write.mode must be through with cache.media [MEM]: in mode back, fsync promises a disk"
+spec: {write: {mode: back}, cache: {media: [MEM]}}
+---
+refused: "spec: cache.replicas must not be set in an isolated Dataset, whose files stay on their nodes"
+spec: {isolated: true, cache: {replicas: {min: 2}}}

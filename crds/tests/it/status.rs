@@ -40,6 +40,15 @@ fn fits<S: Serialize + DeserializeOwned>(kind: &str, file: &str, status: &S) {
 #[test]
 fn a_cluster() {
     let mut status = CacheClusterStatus {
+        drains: vec![forebay_crds::DrainStatus {
+            node: "node-7".to_owned(),
+            complete: false,
+            files: 9,
+            copied_files: 4,
+            bytes: 900,
+            copied_bytes: 400,
+            message: Some("slow".to_owned()),
+        }],
         observed_generation: Some(3),
         conditions: conditions(),
         masters: Some(MastersStatus {

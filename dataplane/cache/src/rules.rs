@@ -5,7 +5,7 @@
 
 use crate::{
     CachedFile, Store,
-    file::Cause,
+    file::{Cause, FileState},
     index::{Index, Origin},
 };
 use forebay_kv::Batch;
@@ -53,12 +53,13 @@ pub(crate) enum Rank {
 pub(crate) struct Description {
     pub(crate) treatment: Treatment,
     pub(crate) rank: Rank,
-    /// Nothing about it may reach a disk.
-    is_in_memory: bool,
+    /// Nothing about it may reach a disk. After a restart, that holds for a file in memory whose key the index lacks, until
+    /// the settings of its mount are known.
+    pub(crate) is_in_memory: bool,
     /// Of the key; 0: the key is unknown.
     key_hash: u32,
     /// Seconds since the Unix epoch; 0: unknown.
-    cached_s: u32,
+    pub(crate) cached_s: u32,
     /// Unless the index has it.
     origin: Option<Box<Origin>>,
 }
@@ -75,6 +76,7 @@ impl Description {
     /// Takes in a row of the index.
     pub(crate) fn restore(&mut self, origin: &Origin) {
         (self.key_hash, self.cached_s) = (hash(&origin.key), origin.cached_s);
+        self.is_in_memory = false;
     }
 
     /// Adds its row to a batch, if the index lacks it and may have it.
@@ -89,11 +91,14 @@ impl Description {
         self.origin.take_if(|_| !self.is_in_memory);
     }
 
-    fn assess(&mut self, file: &CachedFile, key: &[u8], rules: &Rules) {
-        let default = CacheSettings::default();
-        let settings = rules.mounts.get(&file.mount()).map_or(&default, |it| it);
-        self.treatment = settings.treatment(key, file.size());
-        self.is_in_memory = settings.media == Media::MEMORY;
+    fn assess(&mut self, file: &CachedFile, key: Option<&[u8]>, rules: &Rules) {
+        let (default, known) = (CacheSettings::default(), rules.mounts.get(&file.mount()));
+        let settings = known.map_or(&default, |it| it);
+        // Without the key, it cannot be told which rule matches first.
+        self.treatment = key
+            .map(|key| settings.treatment(key, file.size()))
+            .unwrap_or_default();
+        self.is_in_memory = known.map_or(self.is_in_memory, |it| it.media == Media::MEMORY);
         self.rank = Rank::Optional;
         if settings.is_isolated {
             self.rank = Rank::Replica;
@@ -133,7 +138,7 @@ impl Store {
             fingerprint: reference.fingerprint.clone(),
             cached_s: description.cached_s,
         }));
-        description.assess(file, &reference.key, &rules);
+        description.assess(file, Some(&reference.key), &rules);
         let is_recorded = state.recorded;
         drop((state, rules));
         if is_recorded {
@@ -210,7 +215,7 @@ impl Store {
             (description.treatment.is_admitted, description.is_in_memory);
         // An open in between may have told a newer key.
         let origin = description.origin.as_deref().cloned().or(origin);
-        let key = origin.as_ref().map_or(&[][..], |origin| &origin.key);
+        let key = origin.as_ref().map(|origin| origin.key.as_slice());
         description.assess(file, key, &rules);
         let is_refused = was_admitted && !description.treatment.is_admitted;
         let has_moved = description.is_in_memory != was_in_memory;
@@ -256,9 +261,7 @@ impl Store {
 
     /// Frees the files whose TTL has passed, unless they are pinned. Returns their number. Visits every file.
     pub fn expire(&self, now_s: u32) -> usize {
-        let mut expired = self.files();
-        expired.retain(|file| {
-            let mut state = file.state.lock();
+        let has_expired = |state: &mut FileState| {
             let is_exempt = state.pinned || state.free_on_release;
             let description = &mut state.description;
             if description.cached_s == 0 {
@@ -266,11 +269,20 @@ impl Store {
             }
             let ttl_s = description.treatment.ttl_s;
             !is_exempt && ttl_s > 0 && now_s.saturating_sub(description.cached_s) > ttl_s
-        });
-        for file in &expired {
-            self.free(file.id());
+        };
+        let files = self.files().into_iter();
+        files
+            .filter_map(|file| self.free_if(&file, has_expired))
+            .count()
+    }
+
+    /// Gives a file the age of the copy that it is made from, or two replicas would keep each other beyond their TTL.
+    pub fn backdate(&self, file: &CachedFile, cached_s: u32) {
+        let description = &mut file.state.lock().description;
+        if let Some(origin) = description.origin.as_mut().filter(|_| cached_s > 0) {
+            origin.cached_s = origin.cached_s.min(cached_s);
+            description.cached_s = origin.cached_s;
         }
-        expired.len()
     }
 
     /// Notes that somebody has asked for a file to be on this worker, so that it is kept like one that is at home here.

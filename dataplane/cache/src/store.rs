@@ -8,7 +8,7 @@ use crate::{
     CachedFile, Counters, Error, Lease, PageWriter, StoreConfig, TierConfig, TierStatus,
     account::{Accounts, HomeExtents, HomeRule},
     file::{
-        RetiredFile,
+        FileState, RetiredFile,
         map::{self, FileMap},
     },
     index::Index,
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 use forebay_kv::{Batch, Kv};
-use forebay_types::{FileId, Media, MountId, PAGE_SIZE, PageIndex};
+use forebay_types::{FileId, Media, Medium, MountId, PAGE_SIZE, PageIndex};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -311,18 +311,30 @@ impl Store {
 
     /// Drops a file, after its last lease if it is leased. Returns its cached bytes.
     pub fn free(&self, id: FileId) -> u64 {
-        let Some(file) = self.find(id) else { return 0 };
+        let freed = self.find(id).and_then(|file| self.free_if(&file, |_| true));
+        freed.unwrap_or(0)
+    }
+
+    /// The same if a condition holds, which nothing can change in between.
+    pub(crate) fn free_if(
+        &self,
+        file: &Arc<CachedFile>,
+        holds: impl FnOnce(&mut FileState) -> bool,
+    ) -> Option<u64> {
         let retired = {
             let mut state = file.state.lock();
+            if !holds(&mut state) {
+                return None;
+            }
             if state.leases > 0 || state.busy {
                 state.free_on_release = true;
-                return state.pages.bytes(file.size());
+                return Some(state.pages.bytes(file.size()));
             }
-            state.retire(&file)
+            state.retire(file)
         };
         let bytes = retired.as_ref().map_or(0, |retired| retired.bytes);
         self.clean_up(retired.as_slice());
-        bytes
+        Some(bytes)
     }
 
     /// Drops all files of mounts other than these.
@@ -368,8 +380,9 @@ impl Store {
         state.pinned = pinned;
         if pinned {
             state.set_recorded();
-            // A pin overrides an earlier `free` that still waits for readers.
-            state.free_on_release = false;
+            // A pin overrides an earlier `free` that still waits for readers, unless the file must leave a disk.
+            state.free_on_release &=
+                state.description.is_in_memory && state.tier.medium != Medium::Mem;
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ impl FuseHost {
             if config.keep_cores_awake {
                 guard_cpu_latency(cpu_latency.clone(), Mounter::Own, shutdown);
             }
-            let link = mount::mount_countedr(&mount_point, config.allow_other, config.writable)
+            let link = mount::mount_as_user(&mount_point, config.allow_other, config.writable)
                 .map(Link::Fresh)
                 .with_context(|| format!("cannot mount at {}", mount_point.display()))?;
             let mounted = Mounted(&Mounter::Own, &mount_point);

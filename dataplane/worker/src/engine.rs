@@ -3,6 +3,7 @@
 use crate::{
     ahead::Ahead,
     clock::now_s,
+    crowd::Crowds,
     disk::Disk,
     fill::{Access, FillHandle, Filler, OnStale},
     leases::{LeasedFile, Leases},
@@ -64,6 +65,7 @@ pub struct Engine {
     verifying: Mutex<HashSet<FileId>>,
     verify_turn: tokio::sync::Semaphore,
     pub(crate) ahead: Ahead,
+    pub(crate) crowds: Crowds,
     /// The only FUSE host is in this process. After a restart, it resumes the dirty files of this node itself.
     pub(crate) is_embedded: bool,
     /// The dirty files.
@@ -118,6 +120,7 @@ impl Engine {
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
             ahead: Ahead::new(),
+            crowds: Crowds::default(),
             is_embedded,
             pending: Arc::default(),
             takeover: tokio::sync::RwLock::default(),

@@ -62,6 +62,7 @@ pub mod api;
 pub mod bandwidth;
 mod clock;
 pub mod config;
+mod crowd;
 pub mod disk;
 pub mod engine;
 pub mod fill;

@@ -9,15 +9,19 @@ use crate::{
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
 use forebay_types::{
-    Code, FileRef, PageIndex,
+    Code, FileId, FileRef, PageIndex,
     caching::Prefetch,
-    page::{bytes_of, page_count},
+    page::{EXTENT_SIZE, bytes_of, page_count, pages_of},
 };
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 /// A file is prefetched completely only if it takes at most one part in this many of its tier.
 const WHOLE_SHARE: u64 = 2;
+/// How long the root of a broadcast waits for a child to ask, and how often it looks.
+const CHILD_PATIENCE: Duration = Duration::from_secs(1);
+const CHILD_POLL: Duration = Duration::from_millis(10);
 
 /// What to load, and how.
 #[derive(Clone, Debug)]
@@ -30,6 +34,8 @@ pub struct Load {
     /// Somebody wants it on this worker, so eviction keeps it without any use.
     pub is_requested: bool,
     pub pin: bool,
+    /// When the copy that it is made from was cached; 0: unknown.
+    pub cached_s: u32,
 }
 
 impl Load {
@@ -42,6 +48,7 @@ impl Load {
             bandwidth: 0,
             is_requested: false,
             pin: false,
+            cached_s: 0,
         }
     }
 }
@@ -66,15 +73,24 @@ impl Engine {
         }
         let lease = self.lease(&file_ref).await?;
         let file = lease.file();
+        self.store.backdate(file, load.cached_s);
         if load.is_requested {
             self.store.request(file);
         }
         let fill = self.filler.join(file, &file_ref);
+        let mut has_children = matches!(load.reach, Reach::Tree { .. }) && !file_ref.is_isolated;
         for pages in load.pages.into_iter().flat_map(|pages| file.missing(pages)) {
             loaded.cached_before = false;
             let Range { mut start, end } = bytes_of(pages, bytes);
             while start < end {
                 let next = (start + 1).next_multiple_of(MAX_PIECE).min(end);
+                if has_children && self.is_root(file.id(), start) {
+                    has_children = self.await_children(file, start..next).await;
+                    if has_children {
+                        start = next;
+                        continue;
+                    }
+                }
                 limiter.acquire(next - start, load.bandwidth).await;
                 let access = Access {
                     pattern: Pattern::Until(if load.bandwidth == 0 { end } else { next }),
@@ -95,6 +111,31 @@ impl Engine {
             }
         }
         Ok(loaded)
+    }
+
+    /// Whether this worker is the root of a broadcast tree with others in it.
+    fn is_root(&self, file: FileId, offset: u64) -> bool {
+        let view = self.sources.view();
+        let homes = view.topology.homes(file, offset);
+        homes.len() > 1 && homes[0].id == self.sources.own
+    }
+
+    /// Lets the requests of children fetch a range. Whatever the root has fetched ahead of them would be lost with it, and
+    /// come from the under store twice. Returns `false` if they do not ask for it.
+    async fn await_children(&self, file: &CachedFile, range: Range<u64>) -> bool {
+        let (extent, mut seen) = ((file.id(), range.start / EXTENT_SIZE), Instant::now());
+        while !file
+            .missing(pages_of(range.clone(), file.size()))
+            .is_empty()
+        {
+            if self.crowds.has_relays(extent) {
+                seen = Instant::now();
+            } else if seen.elapsed() >= CHILD_PATIENCE {
+                return false;
+            }
+            sleep(CHILD_POLL).await;
+        }
+        true
     }
 
     /// The same where a failure only costs time later.

@@ -4,5 +4,6 @@ pub mod benchmark;
 pub mod chaos;
 pub mod fleet;
 pub mod operator_scale;
+pub mod policies;
 pub mod scale;
 pub mod soak;

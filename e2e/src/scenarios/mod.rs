@@ -29,6 +29,7 @@ mod stolen_node;
 mod story;
 mod taints;
 mod tenants;
+mod training;
 mod upgrade;
 mod volumes;
 mod warmup;
@@ -231,6 +232,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "two minutes without the API server: pods read on, then all is reconciled",
         shares: false,
         run: outage::run,
+    },
+    Scenario {
+        name: "training",
+        claim: "a dataset that fits only into all nodes is fetched once, also when a node is drained under readers",
+        shares: false,
+        run: training::run,
     },
     Scenario {
         name: "taints",

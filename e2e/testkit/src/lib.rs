@@ -1,10 +1,12 @@
 //! What tests, benchmarks and the demo run Forebay with: processes, nodes, S3 servers, disks and Kubernetes clusters.
 
+pub mod cache_nodes;
 pub mod daemon;
 pub mod disk;
 pub mod http;
 pub mod interrupt;
 pub mod kubernetes;
+pub mod link;
 pub mod node;
 pub mod port;
 pub mod proc;

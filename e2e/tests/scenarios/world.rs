@@ -62,6 +62,12 @@ impl World {
             .unwrap();
     }
 
+    /// The content of an object, if there is one.
+    pub(crate) fn stored(&self, key: &str) -> Option<Vec<u8>> {
+        let object = self.store.open(BUCKET, key).ok()?;
+        Some(object.content.bytes(0..object.content.size()).unwrap())
+    }
+
     pub(crate) fn mount_point(&self) -> PathBuf {
         self.dir.path().join("mnt")
     }

@@ -80,6 +80,9 @@ spec:
                 x-kubernetes-validations:
                 - message: "cannot be changed: create another WarmupPolicy"
                   rule: self == oldSelf
+              follow:
+                description: "Whether to go on after a run: loads new files as the `sync` setting of their mount finds them, and every hour releases pinned files that have become older than `newerThan`. Defaults to false."
+                type: boolean
               include:
                 default:
                 - "**"
@@ -129,7 +132,8 @@ spec:
                 default: false
                 description: >-
                   Whether to protect the files from eviction until the policy is changed or
-                  deleted. Defaults to false.
+                  deleted. With `newerThan`, each run releases the files that have become too old.
+                  Defaults to false.
                 type: boolean
               placement:
                 description: "Nodes on which to cache the files: `{everyNode: {}}` or `{replicas: 2}`. Defaults to one copy in the cluster."

@@ -12,20 +12,21 @@ use crate::{
         unreadable::Unreadables,
     },
     plan::{
-        cluster::{erase::ERASER, observed_pod::ObservedPod},
+        cluster::{erase::ERASER, observed_pod::ObservedPod, worker::WORKER},
         dataset::{UserVolume, storage_class, user_claim, volume},
         name::{
             CLUSTER, COMPONENT, DATASET, DATASET_NAME, DATASET_NAMESPACE, Key, MANAGED_BY, MANAGER,
             Names, cluster_of, uid,
         },
         object::Kind,
+        succession::is_leaving,
     },
 };
 use forebay_crds::{CacheCluster, Dataset, WarmupPolicy};
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, StatefulSet},
-        core::v1::{ConfigMap, PersistentVolume, PersistentVolumeClaim, Service},
+        core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Service},
         networking::v1::NetworkPolicy,
         policy::v1::PodDisruptionBudget,
         storage::v1::StorageClass,
@@ -63,6 +64,8 @@ pub(crate) struct Informers {
     pub(crate) pods: Store<ObservedPod>,
     /// Pods of users that have a node and a claim.
     pub(crate) claim_users: Store<ObservedPod>,
+    /// The names of those that are cordoned or about to be removed.
+    leaving_nodes: Store<Node>,
     /// Notified of changes that may concern an access policy.
     pub(crate) access: watch::Sender<()>,
     pub(crate) config_maps: Store<ConfigMap>,
@@ -248,6 +251,14 @@ impl Informers {
                     changed,
                 )
             },
+            // The monitor of each cluster looks at them every few seconds.
+            leaving_nodes: reflector.selected(
+                client.clone(),
+                all(),
+                is_leaving,
+                only_name,
+                |_: &Node| {},
+            ),
             access,
             config_maps: {
                 let notify = of_dataset(queues);
@@ -347,6 +358,21 @@ impl Informers {
         })
     }
 
+    /// The addresses of the workers of a cluster whose nodes are cordoned or about to be removed, by node.
+    pub(crate) fn leaving_workers(&self, cluster: &Names) -> BTreeMap<String, String> {
+        if self.leaving_nodes.is_empty() {
+            return BTreeMap::new();
+        }
+        let leaving = |pod: Arc<ObservedPod>| {
+            let node = self.leaving_nodes.get(&Ref::new(pod.node()?))?;
+            Some((node.name_any(), pod.worker_address()?)).filter(|_| pod.component() == WORKER)
+        };
+        self.pods_of(cluster)
+            .into_iter()
+            .filter_map(leaving)
+            .collect()
+    }
+
     /// Whether the cache directories of a cluster are being erased, by a DaemonSet in the
     /// operator's namespace.
     pub(crate) fn is_erased(&self, cluster: &Names, system: &str) -> bool {
@@ -438,6 +464,12 @@ impl Queues {
             self.datasets.push(&Key::of(&*dataset));
         }
     }
+}
+
+fn only_name(node: &mut Node) {
+    let name = node.metadata.name.take();
+    *node = Node::default();
+    node.metadata.name = name;
 }
 
 /// The Dataset that a policy refers to.

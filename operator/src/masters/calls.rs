@@ -19,7 +19,7 @@ use forebay_proto::{
     v1::{self, admin_client::AdminClient},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, Level};
+use forebay_types::{Code, Level, mount_option::CACHE_PREFIX};
 use forebay_ufs_spec::option_above;
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -148,7 +148,11 @@ async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
         && option_above(&spec, Level::BASE).is_some()
         && let Some(option) = option_above(&spec, highest_level(masters).await?)
     {
-        return Err(too_old(&format!("the option {}", option_name(option.key))));
+        return Err(too_old(&if option.key.starts_with(CACHE_PREFIX) {
+            "spec.cache".to_owned()
+        } else {
+            format!("the option {}", option_name(option.key))
+        }));
     }
     Err(error)
 }

@@ -11,16 +11,20 @@ use crate::{
         probe,
     },
     plan::{
+        cluster::drain,
         name::{Key, Names},
         view::{View, Warmups},
     },
 };
 use forebay_client::call::{jittered, share};
-use forebay_crds::WarmupPolicy;
-use forebay_proto::v1::{self, admin_client::AdminClient};
+use forebay_crds::{DrainStatus, WarmupPolicy};
+use forebay_proto::{
+    convert::code_of,
+    v1::{self, admin_client::AdminClient},
+};
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_service::Shutdown;
-use forebay_types::Address;
+use forebay_types::{Address, Code};
 use futures::future::join_all;
 use k8s_openapi::jiff::SignedDuration;
 use parking_lot::Mutex;
@@ -39,6 +43,9 @@ const RESPONSE: Duration = Duration::from_secs(2);
 /// Interval in which changed figures of tiers and mounts are reported if nothing else changes: each
 /// time is a write to the API server.
 const USAGE_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
+
+/// Seconds after which a drain ends once its node is no longer cordoned.
+const DRAIN_LEASE_S: u32 = 30;
 
 /// Address of the master with a number.
 pub type Dial = Arc<dyn Fn(&Names, u64) -> Result<Address, String> + Send + Sync>;
@@ -254,6 +261,17 @@ async fn ask(
     };
     if let (Some(report), Some(mut admin)) = (report, admin) {
         view.set_report(report.into_inner());
+        let leaving = monitor
+            .informers
+            .upgrade()
+            .map(|all| all.leaving_workers(masters.names()));
+        let mut leaving = leaving.unwrap_or_default();
+        let live = view.live_workers();
+        leaving.retain(|_, address| live.contains_key(address.as_str()));
+        let drains = leaving
+            .into_iter()
+            .map(|(node, address)| drain(admin.clone(), node, address, &before));
+        view.drains = join_all(drains).await;
         if with_warmups {
             match timeout(RESPONSE, admin.warmups(v1::WarmupsRequest {})).await {
                 Ok(Ok(answer)) => view.set_warmups(answer.into_inner()),
@@ -270,6 +288,32 @@ async fn ask(
     }
     view.keep_usage(&before, USAGE_INTERVAL);
     view
+}
+
+/// Starts or continues the drain of the worker at an address.
+async fn drain(
+    mut admin: AdminClient<Channel>,
+    node: String,
+    worker: String,
+    before: &View,
+) -> DrainStatus {
+    let request = v1::DrainRequest {
+        worker,
+        lease_s: DRAIN_LEASE_S,
+    };
+    let job = match timeout(RESPONSE, admin.drain(request)).await {
+        Ok(Ok(job)) => Ok(job.into_inner()),
+        Ok(Err(status)) if code_of(&status) == Code::Unsupported => {
+            Err("the masters are too old to drain a worker: upgrade them".to_owned())
+        }
+        Ok(Err(status)) if !code_of(&status).is_transient() => Err(status.message().to_owned()),
+        // The last state, until the next request.
+        _ => match before.drains.iter().find(|drain| drain.node == node) {
+            Some(last) => return last.clone(),
+            None => Ok(v1::Job::default()),
+        },
+    };
+    drain::status(node, job)
 }
 
 /// Whether a name is a uid, as the operator gives warm-ups; people give them other names.

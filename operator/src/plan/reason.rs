@@ -26,10 +26,10 @@ macro_rules! reasons {
 }
 
 reasons! {
-    Accepted AccessDenied ApiServerFailed Binding ChangingMasters CleanupDeferred ClusterNotFound
-    Copying CopyFailed DeleteFailed SourceNotUsable
-    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles FilesFailed Forbidden GroupsOverlap
-    Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
+    Accepted AccessDenied ApiServerFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
+    ClusterNotFound Copying CopyFailed DeleteFailed SourceNotUsable
+    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining FilesFailed
+    Forbidden GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MastersDown MastersStarting MastersUnavailable ModeNotSupported
     MountFailed Mounting NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady

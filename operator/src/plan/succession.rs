@@ -12,6 +12,15 @@ const ENDING: [&str; 6] = [
     "node.kubernetes.io/out-of-service",
 ];
 
+/// Whether a node is cordoned, or about to be removed.
+pub fn is_leaving(node: &Node) -> bool {
+    let spec = node.spec.as_ref();
+    let mut taints = spec.iter().flat_map(|spec| &spec.taints).flatten();
+    spec.is_some_and(|spec| spec.unschedulable == Some(true))
+        || node.metadata.deletion_timestamp.is_some()
+        || taints.any(|taint| ENDING.contains(&taint.key.as_str()))
+}
+
 #[derive(Debug, PartialEq, Eq)]
 pub enum Succession {
     Expected,

@@ -5,6 +5,7 @@ use crate::plan::{
     dataset::mount::{Row, Table},
     name::{Key, dataset_of},
 };
+use forebay_crds::DrainStatus;
 use forebay_proto::{convert::mount_from_wire, v1};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use std::{
@@ -45,6 +46,8 @@ pub struct View {
     /// Whether the leader enforces tickets.
     pub has_access_policy: bool,
     pub warmups: Warmups,
+    /// By node.
+    pub drains: Vec<DrainStatus>,
     /// Figures of mounts by path; updated less often, see [`View::keep_usage`].
     pub usage: Arc<BTreeMap<String, v1::MountUsage>>,
     /// When they were updated.
@@ -248,6 +251,7 @@ impl View {
                 view.following.clone(),
                 view.quorum.clone(),
                 view.leaderless_since,
+                view.drains.clone(),
                 workers.collect::<Vec<_>>(),
             )
         };

@@ -176,6 +176,11 @@ impl CachedFile {
         self.state.lock().description.treatment
     }
 
+    /// When it was cached, in seconds since the Unix epoch; 0: unknown.
+    pub fn cached_s(&self) -> u32 {
+        self.state.lock().description.cached_s
+    }
+
     /// Whether it is dropped when its last lease ends.
     pub fn is_leaving(&self) -> bool {
         self.state.lock().free_on_release
@@ -429,6 +434,10 @@ mod tests {
 
     #[test]
     fn a_file_is_small_in_memory() {
-        assert!(size_of::<CachedFile>() <= 96, "{}", size_of::<CachedFile>());
+        assert!(
+            size_of::<CachedFile>() <= 144,
+            "{}",
+            size_of::<CachedFile>()
+        );
     }
 }

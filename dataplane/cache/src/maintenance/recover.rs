@@ -6,7 +6,7 @@ use crate::{
     tier::Tier,
 };
 use forebay_kv::Batch;
-use forebay_types::FileId;
+use forebay_types::{FileId, Medium};
 use std::sync::Arc;
 
 /// Deletions per write.
@@ -98,6 +98,10 @@ impl Store {
 
     /// Older versions drop files without knowing these rows.
     fn load_origins(&self) -> Result<(), Error> {
+        for file in self.files() {
+            let mut state = file.state.lock();
+            state.description.is_in_memory = state.tier.medium == Medium::Mem;
+        }
         let mut batch = Batch::default();
         for row in self.index().origins() {
             let (id, origin) = row?;

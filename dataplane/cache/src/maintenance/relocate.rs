@@ -28,6 +28,9 @@ impl Store {
 
     /// Moves a victim of tier `n` to a slower one, if that has room.
     pub(super) fn demote(&self, file: &Arc<CachedFile>, n: usize) -> bool {
+        if file.state.lock().description.is_in_memory {
+            return false;
+        }
         let usages = self.usages(self.media(file.mount()));
         let to = self.watermarks.demotion(&usages, n, file.cached_bytes());
         let moved = to.is_some_and(|to| self.relocate(file, &self.tiers[n], &self.tiers[to]));

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_file_counts_countedd() {
+    fn a_refused_file_counts_as_used() {
         let mut lru = Lru::default();
         for ino in 1..=3 {
             lru.weigh(id(ino), entry(10));

@@ -23,16 +23,23 @@ impl Class {
 /// Where a file belongs in an order.
 pub(crate) type Place = (Class, Entry);
 
-pub(crate) struct Order([Box<dyn Policy>; 4]);
+pub(crate) struct Order {
+    policies: [Box<dyn Policy>; 4],
+    /// For each policy, how often it has met a file in use since it last found a victim.
+    refusals: [usize; 4],
+}
 
 impl Order {
     pub(crate) fn new(factory: &Factory) -> Order {
-        Order(std::array::from_fn(|_| factory()))
+        Order {
+            policies: std::array::from_fn(|_| factory()),
+            refusals: [0; 4],
+        }
     }
 
     /// Adds, updates or, without a place, removes a file.
     pub(crate) fn place(&mut self, id: FileId, place: Option<Place>) {
-        for (index, policy) in self.0.iter_mut().enumerate() {
+        for (index, policy) in self.policies.iter_mut().enumerate() {
             match place {
                 Some((class, entry)) if class.index() == index => policy.weigh(id, entry),
                 _ if policy.is_empty() => {}
@@ -43,11 +50,11 @@ impl Order {
 
     /// See [`Policy::spare`].
     pub(crate) fn spare(&mut self, id: FileId, (class, entry): Place) {
-        self.0[class.index()].spare(id, entry);
+        self.policies[class.index()].spare(id, entry);
     }
 
     pub(crate) fn touch(&mut self, id: FileId, class: Class) {
-        self.0[class.index()].touch(id);
+        self.policies[class.index()].touch(id);
     }
 
     /// See [`Policy::victims`]. `weight_of` returns `None` for a file that is in use.
@@ -57,18 +64,24 @@ impl Order {
         weight_of: &mut dyn FnMut(FileId) -> Option<u64>,
     ) -> Victims {
         let (mut all, mut weights) = (Victims::default(), FileMap::default());
-        for policy in self.0.iter_mut().filter(|policy| !policy.is_empty()) {
+        let classes = self.policies.iter_mut().zip(&mut self.refusals);
+        for (policy, refusals) in classes.filter(|(policy, _)| !policy.is_empty()) {
             let mut is_evictable = |id| {
                 let weight = weight_of(id);
                 weights.extend(weight.map(|weight| (id, weight)));
+                *refusals += usize::from(weight.is_none());
                 weight.is_some()
             };
             let victims = policy.victims(need, &mut is_evictable);
             let got = victims.files.iter().filter_map(|id| weights.get(id)).sum();
             need = need.saturating_sub(got);
+            if !victims.more || !victims.files.is_empty() {
+                *refusals = 0;
+            }
             all.files.extend(victims.files);
             all.more = victims.more;
-            if need == 0 || all.more {
+            // A class whose files are all in use must not hide the next.
+            if need == 0 || all.more && *refusals <= policy.len() {
                 break;
             }
         }
@@ -76,6 +89,6 @@ impl Order {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.0.iter().map(|policy| policy.len()).sum()
+        self.policies.iter().map(|policy| policy.len()).sum()
     }
 }

@@ -59,6 +59,8 @@ pub(super) struct Steady {
     /// Bytes on trial that were open when a resident had to go. Residents leave that much free, or they would come and
     /// go with every large file.
     headroom: u64,
+    /// Files on trial and residents that were in use, if the search for victims goes on in the next call.
+    refused: (usize, usize),
 }
 
 #[derive(Default)]
@@ -250,7 +252,7 @@ impl Policy for Steady {
         let rest = (self.resident_bytes() + self.trial.bytes).saturating_sub(need);
         let share = rest - self.headroom.clamp(rest / TRIAL_SHARE, rest);
         let (mut victims, mut got) = (Victims::default(), 0);
-        let (mut open, mut open_residents) = (0, 0);
+        let (mut open, mut open_residents) = std::mem::take(&mut self.refused);
         for _ in 0..VISITS {
             if got >= need {
                 return victims;
@@ -274,6 +276,7 @@ impl Policy for Steady {
                 victims.files.push(id);
             }
         }
+        self.refused = (open, open_residents);
         victims.more = true;
         victims
     }
@@ -374,6 +377,21 @@ mod tests {
         replay(&mut tier, &warm);
         replay(&mut tier, &epoch(6000..7000, 0));
         assert!(replay(&mut tier, &warm) > 0.99);
+    }
+
+    #[test]
+    fn many_open_files_on_trial_do_not_stop_eviction() {
+        let (mut steady, open) = (Steady::default(), 3 * VISITS as u64);
+        let requested = Entry {
+            is_requested: true,
+            ..entry(1)
+        };
+        steady.weigh(id(open), requested);
+        for file in 0..open {
+            steady.weigh(id(file), entry(1));
+        }
+        let calls = (0..4).flat_map(|_| inos(&steady.victims(1, &mut |it| it == id(open))));
+        assert_eq!(calls.collect::<Vec<_>>(), [open]);
     }
 
     #[test]

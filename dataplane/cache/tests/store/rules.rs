@@ -139,6 +139,44 @@ fn memory_only_files_leave_disks_and_are_neither_demoted_nor_named_in_the_index(
 }
 
 #[test]
+fn they_stay_in_memory_after_a_restart_until_their_mount_is_known() {
+    let mut fixture = Fixture::tiered(&fast(), &[(Medium::Mem, 8 * MIB), (Medium::Ssd, 80 * MIB)]);
+    let store = fixture.open();
+    configure(&store, &[("cache_media", "MEM")]);
+    for ino in 1..=3 {
+        put(&store, ino, "secret", 2 * MIB);
+    }
+    drop(store);
+    fixture.config.tiers[0].quota = 5 * MIB;
+    let store = fixture.open();
+    for ino in 1..=3 {
+        create(&store, ino, "secret", 2 * MIB);
+    }
+    store.maintain();
+    assert_eq!((cached(&store).len(), store.tiers()[1].used), (2, 0));
+    let mut rows = fixture.kv.scan(b"".as_slice()..[0xff].as_slice());
+    assert!(!rows.any(|row| row.unwrap().1.windows(6).any(|it| it == b"secret")));
+}
+
+#[test]
+fn no_rule_applies_to_a_file_of_unknown_key_and_a_replica_keeps_its_age() {
+    let fixture = Fixture::new(&fast(), 10 * MIB);
+    let store = fixture.open();
+    let old = store.get_or_create(id(1), MountId(1), MIB).unwrap();
+    fill(&store, &old, 0..1).unwrap();
+    configure(
+        &store,
+        &[("cache_rules", "models/**:ttl=1h;**:admit=false")],
+    );
+    let replica = create(&store, 2, "models/a", MIB);
+    store.backdate(&replica, NOW - 3000);
+    fill(&store, &replica, 0..1).unwrap();
+    assert_eq!(cached(&store), [1, 2]);
+    store.expire(NOW + 700);
+    assert_eq!(cached(&store), [1]);
+}
+
+#[test]
 fn a_quota_applies_within_the_limit_of_its_namespace() {
     let fixture = Fixture::new(&fast(), 100 * MIB);
     let store = fixture.open();

@@ -100,7 +100,7 @@ fn is(error: &io::Error, errno: Errno) -> bool {
 }
 
 /// Mounts at `at`, with `fusermount3` if this process lacks the privilege. The returned device has to be served.
-pub(crate) fn mount_countedr(at: &Path, allow_other: bool, writable: bool) -> io::Result<File> {
+pub(crate) fn mount_as_user(at: &Path, allow_other: bool, writable: bool) -> io::Result<File> {
     if rustix::process::geteuid().is_root() {
         match mount_at(at, allow_other, writable, None) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}

@@ -12,12 +12,16 @@ use forebay_client::{Topology, WorkerInfo};
 use forebay_proto::v1;
 use forebay_types::{Code, WorkerId};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// Limits of the lease that a caller may ask for.
 const LEASE_LIMITS: (Duration, Duration) = (Duration::from_secs(30), Duration::from_hours(24));
 /// Passes that try files which could not be copied.
 const ATTEMPTS: u32 = 3;
+/// Between them: a worker avoids another for 5 s after a failure.
+const PAUSE: Duration = Duration::from_secs(6);
+/// After them, until all is tried again.
+const LONG_PAUSE: Duration = Duration::from_mins(5);
 
 /// Starts to drain a worker unless that is under way, and returns the job.
 pub(crate) fn ensure(context: &JobContext, request: &v1::DrainRequest) -> Result<v1::Job> {
@@ -60,6 +64,16 @@ impl Drain {
         let source = workers.iter().find(|it| it.id == self.worker).cloned();
         let unavailable = |text| Error::new(Code::Unavailable, text);
         let source = source.ok_or_else(|| unavailable("the worker no longer sends heartbeats"))?;
+        if !self
+            .context
+            .fleet
+            .workers()
+            .can_hand_over(Instant::now().into_std())
+        {
+            return Err(unavailable(
+                "some workers run an older version: upgrade them first",
+            ));
+        }
         workers.retain(|it| it.id != self.worker && !leaving.contains(&it.id.to_string()));
         if workers.is_empty() {
             return Err(unavailable(
@@ -96,10 +110,17 @@ impl Work for Drain {
             };
             job.update(|progress| progress.listed = true);
             let mark = hand_over.run(request).await?;
-            attempts += 1;
-            if job.progress().files_failed == 0 || since != 0 || attempts >= ATTEMPTS {
+            if job.progress().files_failed == 0 {
                 (since, attempts) = (mark, 0);
                 job.rest(begun).await;
+                continue;
+            }
+            (since, attempts) = (0, attempts + 1);
+            if attempts < ATTEMPTS {
+                sleep(PAUSE).await;
+            } else {
+                job.rest(begun).await;
+                sleep(LONG_PAUSE).await;
             }
         }
     }

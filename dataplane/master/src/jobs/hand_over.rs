@@ -6,7 +6,10 @@ use crate::{
     error::{Result, blocking},
     namespace::tree::Namespace,
 };
-use forebay_client::{Topology, WorkerInfo, placement::EXTENT_SIZE};
+use forebay_client::{
+    Topology, WorkerInfo,
+    placement::{Candidate, EXTENT_SIZE, is_first},
+};
 use forebay_proto::v1::{self, PageRange, list_response::File};
 use forebay_types::{
     Code, FileId, FileRef, Ino, PAGE_SIZE, WorkerId,
@@ -63,28 +66,34 @@ impl HandOver<'_> {
         let mut transfers = HashMap::new();
         for (reference, file) in files {
             let is_shared = |it: &FileRef| !it.is_isolated && it.scratch_content().is_none();
-            let reference = reference.filter(is_shared);
-            let shares = reference
-                .as_ref()
-                .map(|it| shares(self.homes, self.copies, it, &file.pages));
-            let mut shares = shares.unwrap_or_default();
+            let Some(reference) = reference.filter(is_shared) else {
+                self.job.update(|progress| {
+                    progress.files_total = progress.files_total.saturating_sub(1);
+                    progress.bytes_total = progress.bytes_total.saturating_sub(file.cached_bytes);
+                });
+                continue;
+            };
+            let mut shares = shares(self.homes, self.copies, &reference, &file.pages);
             shares.remove(&self.source.id);
             let transfer = Transfer {
                 pending: shares.len(),
                 bytes: file.cached_bytes,
                 failure: None,
             };
-            let Some(reference) = reference.filter(|_| !shares.is_empty()) else {
-                self.count(Ino(0), transfer);
+            if shares.is_empty() {
+                self.count(reference.id.ino, transfer);
                 continue;
-            };
+            }
+            // The further copies of a worker that leaves must not displace what others keep.
+            let is_kept = self.is_final && (file.pinned || self.is_home(&reference));
             transfers.insert(reference.id.ino, transfer);
             for (worker, pages) in shares {
                 loads.entry(worker).or_default().push(v1::LoadFile {
                     file: Some(reference.clone().into()),
                     holder: self.source.id.0,
                     pages,
-                    is_on_trial: !self.is_final,
+                    is_on_trial: !is_kept,
+                    cached_s: file.cached_s,
                     pin: self.is_final && file.pinned,
                     ..v1::LoadFile::default()
                 });
@@ -94,6 +103,16 @@ impl HandOver<'_> {
         let targets = self.homes.workers.iter();
         let sends = targets.filter_map(|it| Some(self.send(it, loads.remove(&it.id)?, &transfers)));
         try_join_all(sends.collect::<Vec<_>>()).await.map(drop)
+    }
+
+    /// Whether the source ranks before all other homes for an extent of a file.
+    fn is_home(&self, file: &FileRef) -> bool {
+        let source = Candidate {
+            id: self.source.id,
+            capacity: self.source.capacity,
+        };
+        let mut offsets = (0..file.size()).step_by(EXTENT_SIZE as usize);
+        offsets.any(|offset| is_first(file.id, offset, &source, self.homes.candidates()))
     }
 
     async fn send(

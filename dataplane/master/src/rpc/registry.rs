@@ -49,8 +49,8 @@ impl Registry for RegistryService {
             .as_mut()
             .filter(|_| request.cluster.is_empty())
         {
-            let joins = term.workers().have_files(Instant::now());
-            worker.joined_s = u64::from(joins) * (now_ns() / 1_000_000_000).cast_unsigned();
+            let now_s = (now_ns() / 1_000_000_000).cast_unsigned();
+            worker.joined_s = term.workers().join_time(Instant::now(), now_s);
         }
         let worker = request.worker.clone().unwrap_or_default();
         let level = Level(request.level);

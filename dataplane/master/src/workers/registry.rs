@@ -290,10 +290,31 @@ impl Workers {
         self.known.lock().get(&id).is_some_and(|w| w.is_live(now))
     }
 
-    /// Whether a worker may have cached something.
-    pub(crate) fn have_files(&self, now: Instant) -> bool {
-        let has_files = |w: &Known| w.is_live(now) && w.tiers.iter().any(|tier| tier.used > 0);
-        now < self.settled_at() || self.known.lock().values().any(has_files)
+    /// Whether all live workers can take files from each other. An older one ignores the fields that ask for it.
+    pub(crate) fn can_hand_over(&self, now: Instant) -> bool {
+        let known = self.known.lock();
+        known
+            .values()
+            .all(|w| !w.is_live(now) || w.level >= Level::V0_3)
+    }
+
+    /// The `joined_s` of a worker with an empty data directory: later than that of all which may have cached something, or
+    /// 0 if it has nobody to ask.
+    pub(crate) fn join_time(&self, now: Instant, now_s: u64) -> u64 {
+        let has_files = |w: &&Known| w.is_live(now) && w.tiers.iter().any(|tier| tier.used > 0);
+        let after = |w: &Known| w.info.joined_s.saturating_add(1);
+        let after = self
+            .known
+            .lock()
+            .values()
+            .filter(has_files)
+            .map(after)
+            .max();
+        // Others may have yet to find this leader.
+        let after = after.or((now < self.settled_at()).then_some(0));
+        after
+            .filter(|_| self.can_hand_over(now))
+            .map_or(0, |after| after.max(now_s))
     }
 
     /// As [`Workers::topology`], with only the workers of some nodes.

@@ -32,7 +32,7 @@ async fn worker(cluster: &Cluster, name: &str) -> (Worker, Shutdown) {
         takeover_seconds: None,
         tiers: vec![tier],
         eviction: Eviction::default(),
-        scrub: Default::default(),
+        scrub: forebay_config::ScrubConfig::default(),
         high_watermark: 0.95,
         low_watermark: 0.9,
         seal_key: None,

@@ -1,6 +1,6 @@
 //! The gRPC service `WorkerData`, for other nodes and the master.
 
-use super::{crowd::Crowds, list::list, put::put, read_stream::ReadStream, verifier::Verifier};
+use super::{list::list, put::put, read_stream::ReadStream, verifier::Verifier};
 use crate::{bandwidth::BandwidthLimiter, engine::Engine, load::Load, source::Reach};
 use forebay_client::{
     Error,
@@ -27,7 +27,6 @@ const MAX_LOADS: usize = 64;
 pub struct WorkerService {
     engine: Arc<Engine>,
     verifier: Verifier,
-    crowds: Crowds,
 }
 
 impl WorkerService {
@@ -35,7 +34,6 @@ impl WorkerService {
         WorkerService {
             engine,
             verifier: Verifier::new(transport),
-            crowds: Crowds::default(),
         }
     }
 
@@ -107,6 +105,7 @@ impl WorkerData for WorkerService {
         let member =
             if file.size() > BROADCAST_SIZE && (worker.is_some() || request.hops > 0) {
                 let member = self
+                    .engine
                     .crowds
                     .join((file.id, range.start / EXTENT_SIZE), worker);
                 Some(member.ok_or_else(|| {
@@ -244,6 +243,7 @@ async fn load(
         bandwidth: request.bandwidth,
         is_requested: !request.is_on_trial,
         pin: request.pin,
+        cached_s: request.cached_s,
         ..Load::of(file_of(request.file)?)
     };
     if !request.pages.is_empty() {

@@ -58,5 +58,6 @@ fn describe(file: &Arc<CachedFile>) -> File {
         pages: ranges.map(range).collect(),
         cached_bytes: file.cached_bytes(),
         pinned: file.is_pinned(),
+        cached_s: file.cached_s(),
     }
 }

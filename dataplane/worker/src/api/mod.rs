@@ -1,7 +1,6 @@
 //! The interfaces of the worker: for a FUSE host in the same process, for processes of the same node, and for
 //! other nodes and the master.
 
-mod crowd;
 pub mod grpc;
 mod list;
 pub mod local;

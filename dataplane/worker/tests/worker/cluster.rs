@@ -233,7 +233,7 @@ fn config(dir: &Path, master: &Address) -> WorkerConfig {
             path_on_disk: None,
         }],
         eviction: Eviction::default(),
-        scrub: Default::default(),
+        scrub: forebay_config::ScrubConfig::default(),
         high_watermark: 0.95,
         low_watermark: 0.9,
         seal_key: None,

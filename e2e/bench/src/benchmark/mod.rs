@@ -10,6 +10,7 @@ mod cold;
 mod first_touch;
 mod masters;
 mod memory;
+mod one_cache;
 mod op;
 mod rclone;
 mod rename;
@@ -66,6 +67,18 @@ pub fn run(
     }
     if chosen(Group::Tls) {
         rows.extend(tls::run(scale, say)?);
+    }
+    if chosen(Group::Epochs) {
+        rows.extend(one_cache::epochs::run(scale, say)?);
+    }
+    if chosen(Group::Elasticity) {
+        rows.extend(one_cache::elasticity::run(scale, say)?);
+    }
+    if chosen(Group::Broadcast) {
+        rows.extend(one_cache::broadcast::run(scale, say)?);
+    }
+    if chosen(Group::Rules) {
+        rows.push(one_cache::rules::run(scale, say)?);
     }
     Ok(rows)
 }

@@ -36,6 +36,14 @@ pub enum Group {
     Masters,
     /// Certificates and encryption against clear text.
     Tls,
+    /// Hit ratios of shuffled epochs on four nodes.
+    Epochs,
+    /// What a drain and a join fetch from the store.
+    Elasticity,
+    /// One large file on every worker.
+    Broadcast,
+    /// Cached reads with the most rules that a mount may have.
+    Rules,
 }
 
 impl Group {

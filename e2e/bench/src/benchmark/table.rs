@@ -29,6 +29,8 @@ pub(super) enum Unit {
     Seconds,
     #[serde(rename = "ms")]
     Milliseconds,
+    #[serde(rename = "%")]
+    Percent,
 }
 
 impl Unit {
@@ -44,6 +46,7 @@ impl Unit {
             Unit::Count => "",
             Unit::Seconds => "s",
             Unit::Milliseconds => "ms",
+            Unit::Percent => "%",
         };
         format!("{} {unit}", thousands(figure))
             .trim_end()

@@ -40,7 +40,7 @@ fn loads_and_warm_ups_are_listed_and_can_be_cancelled() {
     let world = World::new();
     world.put("set/quick", 1, MIB);
     world.put("set/slow", 2, MIB);
-    let cluster = Cluster::start(world, 1, "64MiB", &[]);
+    let cluster = Cluster::start(world, 1, 64 * MIB, &[]);
     let mount = cluster.at(0, "");
     let hold = Fault::new(Effect::Hold).on(Op::Get).below("set/slow");
     let _hold = cluster.world.server.inject(hold);

@@ -1,59 +1,59 @@
-//! The workers of a playground as one cache.
+//! Several workers as one cache.
 
+mod broadcast;
+mod elasticity;
+mod epochs;
 pub(crate) mod jobs;
+mod media;
 mod pins;
+mod rules;
+mod scrub;
 
-use crate::{
-    world::{BUCKET, World, eventually},
-    writing::PATIENCE,
-};
+use crate::world::{BUCKET, World, assert_same};
 use forebay_client::Master;
 use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_testkit::{
-    http::{get, metric},
-    process::{Forebay, Member, Playground},
+    cache_nodes::{CacheNodes, Hardware},
+    process::Forebay,
+    s3::Content,
 };
 use forebay_types::Addresses;
-use std::path::PathBuf;
+use rustix::fs::{Advice, fadvise};
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
 
 const MIB: u64 = 1 << 20;
 
-/// Workers with a mount each.
+type Object = (String, Content);
+
 struct Cluster {
     // In the order in which they must go.
-    playground: Playground,
+    cache: CacheNodes,
     world: World,
 }
 
 impl Cluster {
-    fn start(world: World, workers: usize, tier: &str, options: &[&str]) -> Cluster {
-        let count = workers.to_string();
-        let command = world
-            .with_store("playground")
-            .arg(world.dir.path().join("pg"))
-            .args(["--workers", &count, "--mounts", &count, "--tier-size", tier])
-            .args(options.iter().flat_map(|option| ["--option", option]))
-            .arg(format!("s3://{BUCKET}"));
-        let playground = Playground::start(command).unwrap();
-        let cluster = Cluster { playground, world };
-        await_topology(cluster.playground.role("worker"), workers);
-        cluster
+    fn start(world: World, nodes: usize, disk: u64, options: &[&str]) -> Cluster {
+        Cluster::with(world, nodes, &Hardware::disk(disk), options)
     }
 
-    fn master(&self) -> &str {
-        let master = self.playground.role("master").next().unwrap();
-        master.address.as_deref().unwrap()
+    fn with(world: World, nodes: usize, hardware: &Hardware, options: &[&str]) -> Cluster {
+        let store = (world.server.endpoint.as_str(), &world.credentials);
+        let mut cache = CacheNodes::start(world.dir.path(), store, BUCKET, options).unwrap();
+        cache.join(nodes, hardware).unwrap();
+        Cluster { cache, world }
     }
 
     /// A path in the mount of a node.
     fn at(&self, node: usize, path: &str) -> PathBuf {
-        self.playground.mount_points()[node].join(path)
+        self.cache.nodes[node].at(path)
     }
 
     fn command(&self, subcommand: &str, args: &[&str]) -> Forebay {
-        let command = Forebay::new(subcommand).unwrap().args(args);
-        command.args(["--master", self.master()])
+        self.cache.command(subcommand, args).unwrap()
     }
 
     fn fs(&self, args: &[&str]) -> String {
@@ -70,6 +70,25 @@ impl Cluster {
         cached.collect()
     }
 
+    /// The bytes that the store has sent.
+    fn fetched(&self) -> u64 {
+        self.world.server.stats().bytes
+    }
+
+    /// The sum of a metric of all workers.
+    fn metric(&self, name: &str) -> u64 {
+        self.cache.nodes.iter().map(|node| node.metric(name)).sum()
+    }
+
+    /// Reads the files on the nodes in turn. Returns the bytes that this took from the store.
+    fn read(&self, objects: &[Object]) -> u64 {
+        let before = self.fetched();
+        for (node, object) in self.cache.nodes.iter().cycle().zip(objects) {
+            read(&node.at(""), object);
+        }
+        self.fetched() - before
+    }
+
     fn warm_up(&self, name: &str, run: &str, spec: v1::WarmupSpec) {
         let request = v1::StartWarmupRequest {
             name: name.to_owned(),
@@ -77,23 +96,25 @@ impl Cluster {
             spec: Some(spec),
         };
         tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let addresses: Addresses = self.master().parse().unwrap();
+            let addresses: Addresses = self.cache.master.parse().unwrap();
             let mut admin = Master::new(&Dialer::new(), addresses).admin();
             admin.start_warmup(request).await.unwrap();
         });
     }
 }
 
-fn metric_of(worker: &Member, name: &str) -> u64 {
-    let text = get(&worker.http, "/metrics").unwrap_or_default().1;
-    metric(&text, &format!("forebay_worker_{name}")) as u64
+/// Checks the content, and leaves none of it in the kernel.
+fn read(mount: &Path, (key, content): &Object) {
+    let file = File::open(mount.join(key)).unwrap();
+    assert_same(&mount.join(key), content);
+    fadvise(&file, 0, None, Advice::DontNeed).unwrap();
 }
 
-/// Until then, two workers may take the same page for theirs.
-fn await_topology<'a>(workers: impl IntoIterator<Item = &'a Member>, count: usize) {
-    for worker in workers {
-        eventually("the workers know each other", PATIENCE, || {
-            metric_of(worker, "cluster_workers") == count as u64
-        });
-    }
+fn fill(world: &World, directory: &str, count: u64, size: u64) -> Vec<Object> {
+    let put = |n| {
+        let key = format!("{directory}/{n:05}");
+        let content = world.put(&key, n, size);
+        (key, content)
+    };
+    (0..count).map(put).collect()
 }

@@ -27,7 +27,7 @@ fn a_later_run_releases_files_that_have_aged_unless_others_want_them() {
     let world = World::new();
     world.put("days/old", 1, MIB);
     world.put("days/shared", 2, MIB);
-    let cluster = Cluster::start(world, 2, "64MiB", &[]);
+    let cluster = Cluster::start(world, 2, 64 * MIB, &[]);
     let other = v1::WarmupSpec {
         include: vec!["shared".to_owned()],
         ..window(0, false)
@@ -50,7 +50,7 @@ fn a_later_run_releases_files_that_have_aged_unless_others_want_them() {
 fn follow_loads_new_files_and_releases_them_when_they_age() {
     let world = World::new();
     world.put("days/first", 1, MIB);
-    let cluster = Cluster::start(world, 2, "64MiB", &["sync=1s"]);
+    let cluster = Cluster::start(world, 2, 64 * MIB, &["sync=1s"]);
     cluster.warm_up("days", "1", window(10, true));
     jobs::when(&cluster.at(0, ""), "follow", "watching");
     cluster.world.put("days/new", 2, MIB);

@@ -18,7 +18,7 @@ use crate::{
 };
 use forebay_testkit::{
     process::{Forebay, Local},
-    s3::{Backend as _, Effect, Fault, Op},
+    s3::{Effect, Fault, Op},
 };
 use rustix::fs::{XattrFlags, getxattr, setxattr};
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
@@ -31,15 +31,10 @@ fn local(world: &World) -> Local {
     world.local_of("64MiB", &options, &[&uris[0], &uris[1]])
 }
 
-fn stored(world: &World, key: &str) -> Option<Vec<u8>> {
-    let object = world.store.open(BUCKET, key).ok()?;
-    Some(object.content.bytes(0..object.content.size()).unwrap())
-}
-
 #[track_caller]
 fn assert_stored(world: &World, key: &str, expected: &[u8]) {
     eventually(key, PATIENCE, || {
-        stored(world, key).is_some_and(|found| found == expected)
+        world.stored(key).is_some_and(|found| found == expected)
     });
 }
 

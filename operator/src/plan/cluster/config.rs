@@ -10,10 +10,10 @@ use crate::plan::{
     name::{MASTER_PORTS, Names, WORKER_PORTS, hash},
 };
 use forebay_config::{
-    Eviction, IssuerConfig, MasterConfig, Peer, TierSpec, TlsConfig, WorkerConfig,
+    Eviction, IssuerConfig, MasterConfig, Peer, ScrubConfig, TierSpec, TlsConfig, WorkerConfig,
 };
-use forebay_crds::{PodSettings, Quantity, Tier, WorkerGroup};
-use forebay_types::{Address, ByteSize, Medium};
+use forebay_crds::{PodSettings, Quantity, Scrub, Tier, WorkerGroup};
+use forebay_types::{Address, ByteSize};
 use serde::Serialize;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -62,11 +62,7 @@ pub fn worker(names: &Names, group: &WorkerGroup, setup: &Setup<'_>) -> ConfigFi
     let [grpc, http] = WORKER_PORTS;
     let tiers = group.tiers.iter().enumerate();
     let tiers = tiers.map(|(n, tier)| TierSpec {
-        medium: match tier.medium {
-            forebay_crds::Medium::Mem => Medium::Mem,
-            forebay_crds::Medium::Ssd => Medium::Ssd,
-            forebay_crds::Medium::Hdd => Medium::Hdd,
-        },
+        medium: tier.medium.into(),
         dir: format!("{}/cache", layout::tier(n)).into(),
         size: ByteSize(tier.quota.bytes()),
         min_free_percent: min_free_percent(tier),
@@ -89,8 +85,9 @@ pub fn worker(names: &Names, group: &WorkerGroup, setup: &Setup<'_>) -> ConfigFi
             forebay_crds::Eviction::Lru => Eviction::Lru,
             forebay_crds::Eviction::Lfu => Eviction::Lfu,
             forebay_crds::Eviction::S3Fifo => Eviction::S3Fifo,
+            forebay_crds::Eviction::Steady => Eviction::Steady,
         },
-        scrub: forebay_config::ScrubConfig::default(),
+        scrub: scrub(&group.scrub.clone().unwrap_or_default()),
         high_watermark: f64::from(group.watermarks.high) / 100.0,
         low_watermark: f64::from(group.watermarks.low) / 100.0,
         seal_key: Some(SEAL_KEY.into()),
@@ -112,6 +109,22 @@ pub fn worker(names: &Names, group: &WorkerGroup, setup: &Setup<'_>) -> ConfigFi
     ConfigFile {
         text: toml(&config),
         hash,
+    }
+}
+
+fn scrub(scrub: &Scrub) -> ScrubConfig {
+    let default = ScrubConfig::default();
+    let interval = scrub
+        .interval
+        .as_ref()
+        .map(|it| it.length().as_secs().max(1));
+    let bandwidth = scrub.bandwidth.as_ref().map(|it| ByteSize(it.bytes()));
+    ScrubConfig {
+        interval_seconds: match scrub.enabled {
+            Some(false) => 0,
+            _ => interval.unwrap_or(default.interval_seconds),
+        },
+        bandwidth: bandwidth.unwrap_or(default.bandwidth),
     }
 }
 
@@ -207,8 +220,11 @@ mod tests {
         assert_eq!(config.master, names.addresses());
         assert_eq!(config.eviction, Eviction::Lfu);
         assert_eq!((config.high_watermark, config.low_watermark), (0.8, 0.7));
-        let media: Vec<Medium> = config.tiers.iter().map(|tier| tier.medium).collect();
-        assert_eq!(media, [Medium::Mem, Medium::Ssd]);
+        let media: Vec<_> = config.tiers.iter().map(|tier| tier.medium).collect();
+        assert_eq!(
+            media,
+            [forebay_types::Medium::Mem, forebay_types::Medium::Ssd]
+        );
         let free: Vec<u8> = config.tiers.iter().map(|t| t.min_free_percent).collect();
         assert_eq!(free, [0, 20], "the kubelet needs space on a shared disk");
         assert_eq!(toml(&config), file.text);

@@ -4,7 +4,7 @@ use crate::plan::{
     cluster::{
         Setup, config,
         layout::MASTER_VOLUME,
-        pod::{Daemon, disk, field_variable, files, mount},
+        pod::{Daemon, disk, field_variable, files, in_memory, mount},
     },
     name::{CLUSTER, COMPONENT, MANAGED_BY, MANAGER, MASTER_PORTS, Names, labels},
     object::Object,
@@ -52,19 +52,24 @@ pub fn objects(
     };
     let pods = &cluster.spec.masters.pods;
     let file = config::master(&names, replicas, pods, setup);
+    let storage = &cluster.spec.masters.storage;
+    let memory = storage.memory.then(|| storage.size.bytes());
     let daemon = Daemon {
         name: "master",
         setup,
         ports: MASTER_PORTS,
         settings: pods,
-        memory_volumes: 0,
+        memory_volumes: memory.unwrap_or(0),
         ephemeral_storage: 0,
         env: vec![field_variable(
             "FOREBAY_ID",
             "metadata.labels['apps.kubernetes.io/pod-index']",
         )],
         mounts: vec![mount(DATA, MASTER_VOLUME)],
-        volumes: Vec::new(),
+        volumes: memory
+            .map(|bytes| in_memory(DATA.to_owned(), bytes))
+            .into_iter()
+            .collect(),
         certificates: config::certificates(MASTER_VOLUME),
         affinity: apart(&selector),
         config_map: names.master(),
@@ -104,7 +109,7 @@ pub fn objects(
             selector,
             persistent_volume_claim_retention_policy: Some(retention),
             template: daemon.template(&names, &labels),
-            volume_claim_templates: Some(vec![claim(cluster, &names, size)]),
+            volume_claim_templates: memory.is_none().then(|| vec![claim(cluster, &names, size)]),
             ..StatefulSetSpec::default()
         }),
         ..StatefulSet::default()

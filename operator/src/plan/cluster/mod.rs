@@ -2,6 +2,7 @@
 //! deletion.
 
 pub mod config;
+pub mod drain;
 pub mod erase;
 pub mod layout;
 pub mod master;

@@ -8,11 +8,11 @@ use crate::plan::{
 use forebay_crds::{Kerberos, PodSettings, Quantity, ResourceList};
 use k8s_openapi::{
     api::core::v1::{
-        Affinity, Capabilities, ConfigMapProjection, Container, ContainerPort, EnvVar,
-        EnvVarSource, HTTPGetAction, HostPathVolumeSource, KeyToPath, LocalObjectReference,
-        ObjectFieldSelector, PersistentVolumeClaimSpec, PodSecurityContext, PodSpec,
-        PodTemplateSpec, Probe, ProjectedVolumeSource, ResourceRequirements, SELinuxOptions,
-        SeccompProfile, SecretProjection, SecretVolumeSource, SecurityContext,
+        Affinity, Capabilities, ConfigMapProjection, Container, ContainerPort,
+        EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, HostPathVolumeSource, KeyToPath,
+        LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimSpec, PodSecurityContext,
+        PodSpec, PodTemplateSpec, Probe, ProjectedVolumeSource, ResourceRequirements,
+        SELinuxOptions, SeccompProfile, SecretProjection, SecretVolumeSource, SecurityContext,
         ServiceAccountTokenProjection, Toleration, Volume, VolumeMount, VolumeProjection,
         VolumeResourceRequirements,
     },
@@ -237,6 +237,25 @@ fn chown(daemon: &Container, volumes: &[Volume], image: &str) -> Option<Containe
         volume_mounts: Some(mounts),
         ..Container::default()
     })
+}
+
+pub(super) fn empty_dir(name: String, source: EmptyDirVolumeSource) -> Volume {
+    Volume {
+        name,
+        empty_dir: Some(source),
+        ..Volume::default()
+    }
+}
+
+/// A volume of `bytes` on tmpfs.
+pub(super) fn in_memory(name: String, bytes: u64) -> Volume {
+    let source = EmptyDirVolumeSource {
+        medium: Some("Memory".to_owned()),
+        size_limit: Some(k8s_openapi::apimachinery::pkg::api::resource::Quantity(
+            bytes.to_string(),
+        )),
+    };
+    empty_dir(name, source)
 }
 
 fn item(key: &str, path: &str, mode: Option<i32>) -> KeyToPath {

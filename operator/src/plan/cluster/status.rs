@@ -2,8 +2,8 @@
 
 use crate::plan::{
     cluster::{
-        master::MASTER, membership::Membership, observed::Observed, observed_pod::ObservedPod,
-        worker::WORKER,
+        drain, master::MASTER, membership::Membership, observed::Observed,
+        observed_pod::ObservedPod, worker::WORKER,
     },
     condition::{DEGRADED, Finding, PROGRESSING, READY},
     name::Names,
@@ -11,8 +11,8 @@ use crate::plan::{
     view::{self, Worker},
 };
 use forebay_crds::{
-    CacheClusterStatus, CacheClusterSummary, MastersStatus, Medium, TierStatus, UsedBy,
-    WorkerGroupStatus,
+    CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium, TierStatus,
+    UsedBy, WorkerGroupStatus,
 };
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use kube::ResourceExt;
@@ -69,6 +69,12 @@ pub fn status(facts: &Facts<'_>) -> (Vec<Finding>, CacheClusterStatus) {
         masters: Some(masters),
         workers: workers.collect(),
         tiers: tiers(alive.values().copied()),
+        drains: view
+            .drains
+            .iter()
+            .take(DrainStatus::MOST)
+            .cloned()
+            .collect(),
         used_by: Some(UsedBy::new(observed.users.clone())),
         ..CacheClusterStatus::default()
     };
@@ -348,6 +354,8 @@ fn progressing(facts: &Facts<'_>) -> Finding {
             Reason::RollingOut,
             "pods are being created or replaced",
         )
+    } else if let Some(progress) = drain::progress(&observed.view.drains) {
+        Finding::yes(PROGRESSING, Reason::Draining, progress)
     } else {
         Finding::no(PROGRESSING, Reason::Settled, "")
     }

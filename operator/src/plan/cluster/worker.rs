@@ -4,7 +4,7 @@ use crate::plan::{
     cluster::{
         Setup, config,
         layout::{self, WORKER_RUN, WORKER_VOLUME},
-        pod::{Daemon, disk, field_variable, files, host_directory, mount},
+        pod::{Daemon, disk, empty_dir, field_variable, files, host_directory, in_memory, mount},
     },
     name::{CLUSTER, COMPONENT, GROUP, Labels, Names, WORKER_PORTS},
     object::{Kind, Object},
@@ -19,7 +19,6 @@ use k8s_openapi::{
         },
     },
     apimachinery::pkg::{
-        api::resource::Quantity,
         apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
         util::intstr::IntOrString,
     },
@@ -58,8 +57,8 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
     } else {
         "$(POD_IP)"
     };
-    let in_memory = group.tiers.iter().filter(|t| t.medium == Medium::Mem);
-    let memory_volumes = in_memory.map(|tier| tier.quota.bytes() + MEMORY_OVERHEAD);
+    let memory_tiers = group.tiers.iter().filter(|t| t.medium == Medium::Mem);
+    let memory_volumes = memory_tiers.map(|tier| tier.quota.bytes() + MEMORY_OVERHEAD);
     let ephemeral = group.tiers.iter().filter(|t| t.empty_dir.is_some());
     let (volumes, mounts) = volumes(&names, group);
     let daemon = Daemon {
@@ -205,17 +204,8 @@ fn tier_volume(names: &Names, name: String, tier: &Tier) -> Volume {
             ..Volume::default()
         };
     }
-    let memory = (tier.medium == Medium::Mem).then(|| EmptyDirVolumeSource {
-        medium: Some("Memory".to_owned()),
-        size_limit: Some(Quantity((tier.quota.bytes() + MEMORY_OVERHEAD).to_string())),
-    });
-    empty_dir(name, memory.unwrap_or_default())
-}
-
-fn empty_dir(name: String, source: EmptyDirVolumeSource) -> Volume {
-    Volume {
-        name,
-        empty_dir: Some(source),
-        ..Volume::default()
+    if tier.medium == Medium::Mem {
+        return in_memory(name, tier.quota.bytes() + MEMORY_OVERHEAD);
     }
+    empty_dir(name, EmptyDirVolumeSource::default())
 }

@@ -1,6 +1,7 @@
 //! Plans of Datasets: their mounts, their volumes, and their deletion.
 
 pub mod auth;
+mod cache;
 pub mod claim;
 pub mod clone;
 mod deletion;
@@ -274,7 +275,8 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                         Reason::LimitReached,
                         status::reached_limits(dataset, usage)?,
                     ))
-                });
+                })
+                .or_else(|| cache::trouble(dataset, cluster));
             if let (Some(healthy), Some((reason, message))) = (healthy, trouble) {
                 *healthy = Finding::yes(DEGRADED, reason, message);
             }
@@ -400,6 +402,7 @@ fn implied_options(observed: &Observed<'_>, mount: &Mount) -> BTreeMap<String, S
     }
     let mut networks = vec!["public"];
     if let Some(cluster) = observed.cluster {
+        options.extend(cache::options(dataset, cluster));
         // Its own namespace reaches the same addresses with any pod.
         if cluster.namespace() == dataset.namespace() {
             networks.push("private");

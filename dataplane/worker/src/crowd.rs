@@ -29,6 +29,14 @@ pub(crate) struct Member {
 }
 
 impl Crowds {
+    /// Whether children in the tree are reading an extent.
+    pub(crate) fn has_relays(&self, extent: Extent) -> bool {
+        let crowds = self.0.lock();
+        crowds
+            .get(&extent)
+            .is_some_and(|crowd| crowd.streams.contains_key(&None))
+    }
+
     /// Counts a stream to a worker that reads without the tree, or else to one in the tree. `None`: it must use the tree.
     /// So must all others from then on, also those that came in time.
     pub(crate) fn join(&self, extent: Extent, worker: Option<WorkerId>) -> Option<Member> {

@@ -1,0 +1,51 @@
+//! Damage on a disk is found without a reader.
+
+use super::{Cluster, MIB, fill, jobs};
+use crate::{
+    world::{World, eventually},
+    writing::PATIENCE,
+};
+use forebay_proto::v1;
+use forebay_testkit::cache_nodes::Hardware;
+use std::{fs::File, os::unix::fs::FileExt};
+
+#[test]
+fn a_flipped_bit_is_found_and_a_pinned_page_is_fetched_again() {
+    let world = World::new();
+    let objects = [
+        fill(&world, "pinned", 1, 3 * MIB),
+        fill(&world, "other", 1, 3 * MIB),
+    ]
+    .concat();
+    let hardware = Hardware {
+        settings: "scrub = { interval_seconds = 1 }".to_owned(),
+        ..Hardware::disk(64 * MIB)
+    };
+    let cluster = Cluster::with(world, 1, &hardware, &[]);
+    let spec = v1::WarmupSpec {
+        path: "/pinned".into(),
+        pin: true,
+        ..v1::WarmupSpec::default()
+    };
+    cluster.warm_up("pinned", "1", spec);
+    jobs::when(&cluster.at(0, ""), "warm-up", "done");
+    cluster.fs(&["load", "/other"]);
+
+    let cache = walkdir::WalkDir::new(cluster.cache.nodes[0].dir.join("disk/cache"));
+    for entry in cache.into_iter().flatten() {
+        if entry.metadata().is_ok_and(|it| it.len() == 3 * MIB) {
+            let file = File::options()
+                .read(true)
+                .write(true)
+                .open(entry.path())
+                .unwrap();
+            let mut byte = [0];
+            file.read_exact_at(&mut byte, MIB + 5).unwrap();
+            file.write_all_at(&[byte[0] ^ 4], MIB + 5).unwrap();
+        }
+    }
+    eventually("both are found, and one is repaired", PATIENCE, || {
+        cluster.metric("corrupt_pages_total") == 2 && cluster.fetched() == 7 * MIB
+    });
+    assert_eq!(cluster.read(&objects), MIB);
+}
