@@ -42,7 +42,6 @@ mod tests {
             "master",
             "listen",
             "tiers",
-            "eviction",
             "high_watermark",
             "low_watermark",
             "memory",

@@ -48,6 +48,7 @@ spec:
         first >= files * FILE && second == 0,
         "the epochs fetched {first} and {second} bytes"
     );
+    replace_masters(trial)?;
     let took = drain(trial, &big, files)?;
     trial.delete("default", &["dataset/training", CLUSTER])?;
     Ok(format!(
@@ -66,6 +67,23 @@ fn bad_rule(trial: &Trial) -> anyhow::Result<()> {
     let refusal = format!("{:#}", patched.err().context("a bad rule was accepted")?);
     ensure!(refusal.contains("spec.cache.rules[0].ttl"), "{refusal}");
     Ok(())
+}
+
+/// They have no disks, so each must have all metadata again before the next goes. Or the cached files would be strangers.
+fn replace_masters(trial: &Trial) -> anyhow::Result<()> {
+    let patch = r#"{"spec":{"masters":{"env":[{"name":"REPLACED","value":"yes"}]}}}"#;
+    trial
+        .kubectl
+        .run(&["patch", CLUSTER, "--type=merge", "-p", patch])?;
+    let masters = "app.kubernetes.io/instance=training,app.kubernetes.io/component=master";
+    let state =
+        "jsonpath={.items[*].spec.containers[0].env[?(@.name=='REPLACED')].value} {..ready}";
+    let pods = ["get", "pods", "-l", masters, "-o", state];
+    let is_done = |state: &str| state == "yes yes yes true true true";
+    trial
+        .kubectl
+        .until("the masters are replaced", 2 * PATIENCE, &pods, is_done)
+        .map(drop)
 }
 
 /// Each node reads its share of the files in an order that depends on `seed`. Returns the bytes fetched from the store.

@@ -355,8 +355,9 @@ spec:
                     x-kubernetes-validations:
                     - message: "storageClassName cannot be changed: restore a backup into a new CacheCluster"
                       rule: >-
-                        has(self.storageClassName) == has(oldSelf.storageClassName) &&
-                        (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                        has(self.memory) && self.memory || has(self.storageClassName) ==
+                        has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName ==
+                        oldSelf.storageClassName)
                     - message: "memory cannot be changed: create another CacheCluster"
                       rule: (has(self.memory) && self.memory) == (has(oldSelf.memory) && oldSelf.memory)
                     - message: memory excludes storageClassName

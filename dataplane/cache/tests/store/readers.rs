@@ -68,7 +68,7 @@ fn a_file_that_is_read_stays_on_its_tier() {
         put(&store, id(ino), MIB).unwrap();
     }
     store.maintain();
-    assert_eq!(store.counters().demoted_files, 4, "of five that were due");
+    assert_eq!(store.counters().demoted_files, 5, "another in its place");
     assert_eq!(store.get(id(1)).unwrap().medium(), Medium::Mem);
     reader.check();
 }

@@ -185,6 +185,7 @@ impl Leadership {
             ..
         } = self.raft.status();
         let role = self.role.borrow();
+        let is_own_vote = |member: &Member| member.id == self.node && member.voter;
         if leader == 0 {
             Some("no leader".to_owned())
         } else if disk_full {
@@ -194,6 +195,9 @@ impl Leadership {
             )
         } else if let Some(fault) = &role.fault {
             Some(fault.to_string())
+        } else if !self.raft.members().iter().any(is_own_vote) {
+            // Or a rolling update of masters without disks would replace the next one, and lose the majority.
+            Some("not a voter yet".to_owned())
         } else if is_leader && role.term.is_none() {
             Some("taking over the leadership".to_owned())
         } else if committed.saturating_sub(applied) > MAX_LAG {

@@ -135,7 +135,7 @@ impl CacheSettings {
             Prefetch::Auto
         };
         let seconds = |ttl: Duration| u32::try_from(ttl.as_millis().div_ceil(1000));
-        let ttl = rule.and_then(|rule| rule.ttl);
+        let ttl = rule.and_then(lifetime);
         Treatment {
             is_admitted: rule.and_then(|rule| rule.admit).unwrap_or(true),
             priority: rule
@@ -148,13 +148,19 @@ impl CacheSettings {
     }
 
     pub fn shortest_ttl(&self) -> Option<Duration> {
-        self.rules.iter().filter_map(|rule| rule.ttl).min()
+        self.rules.iter().filter_map(lifetime).min()
     }
 
     /// Whether the rank of a worker among the homes of a file matters.
     pub fn has_replicas(&self) -> bool {
         self.min_replicas > 1 || self.max_replicas.is_some()
     }
+}
+
+/// A file that is not admitted needs a TTL, too: one that was read ahead and never opened has no last close.
+fn lifetime(rule: &Rule) -> Option<Duration> {
+    let unopened = (rule.admit == Some(false)).then_some(Duration::from_secs(40));
+    rule.ttl.into_iter().chain(unopened).min()
 }
 
 /// [`CacheSettings::min_replicas`] without compiling the rules.

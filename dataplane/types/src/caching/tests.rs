@@ -23,8 +23,8 @@ fn the_first_rule_that_matches_applies_alone() {
         let treatment = settings.treatment(key.as_bytes(), size);
         (treatment.is_admitted, treatment.priority, treatment.ttl_s)
     };
-    assert_eq!(of("tmp/a/b", 5000), (false, Priority::Normal, 0));
-    assert_eq!(of("x.log", 1), (false, Priority::Normal, 0));
+    assert_eq!(of("tmp/a/b", 5000), (false, Priority::Normal, 40));
+    assert_eq!(of("x.log", 1), (false, Priority::Normal, 40));
     assert_eq!(of("a/x.log", 1024), (true, Priority::Normal, 0));
     assert_eq!(of("a/x.log", 1025), (true, Priority::Normal, 604_800));
     assert_eq!(of("models/m", 5000), (true, Priority::High, 0));

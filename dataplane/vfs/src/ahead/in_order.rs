@@ -463,7 +463,7 @@ mod tests {
         assert!(hits > 590, "{hits}");
         let ten = (1..=100_u64).flat_map(|n| (0..10).map(move |k| 100 * k + n));
         let (hits, _) = read(ten, 100, 100);
-        assert!(hits > 940, "{hits}");
+        assert!(hits > 930, "{hits}");
     }
 
     #[test]

@@ -25,6 +25,9 @@ const HOLDER_WAIT: Duration = Duration::from_secs(10);
 /// … and how often.
 const HOLDER_RETRY: Duration = Duration::from_millis(250);
 
+/// A worker that fails sooner has refused or reset the connection.
+const SLOW_FAILURE: Duration = Duration::from_secs(1);
+
 type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes>> + Send>>;
 
 /// A range of a file, being fetched.
@@ -208,8 +211,14 @@ impl Fetch {
         self.current = None;
         let is_crowded = matches!(step, Step::Peer(.., Ask::Home)) && error.code == Code::Busy;
         if let Some(mut permit) = self.permit.take() {
-            // A failure makes all waiting requests of the lane skip it, which would send every relay to the under store.
-            if error.code.is_transient() && !is_crowded && !matches!(step.lane(), Lane::Relay(_)) {
+            // A failure makes all waiting requests of the lane skip it and ask the under store. That spares them a network
+            // that is silent, but would cost the store all that the other workers have when one is merely gone.
+            let is_lane_down = match step.lane() {
+                Lane::Origin => true,
+                Lane::Home | Lane::Cached => permit.silence() >= SLOW_FAILURE,
+                Lane::Relay(_) => false,
+            };
+            if error.code.is_transient() && is_lane_down {
                 permit.failed();
             } else {
                 permit.answered();

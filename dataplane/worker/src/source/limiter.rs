@@ -163,6 +163,11 @@ impl Permit {
         }
     }
 
+    /// For how long the source has not answered.
+    pub fn silence(&self) -> Duration {
+        self.asked.map_or(Duration::ZERO, |asked| asked.elapsed())
+    }
+
     /// The source timed out or is unreachable.
     pub fn failed(&mut self) {
         if let Some(asked) = self.asked.take() {

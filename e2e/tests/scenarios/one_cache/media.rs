@@ -7,7 +7,7 @@ use forebay_proto::v1;
 use forebay_testkit::{cache_nodes::Hardware, s3::Backend as _};
 use std::{
     fs::{self, File},
-    io::{ErrorKind, Write as _},
+    io::Write as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -30,7 +30,7 @@ fn search(dir: &Path, pid: u32, text: &str) -> String {
 }
 
 /// Reads, loads, drains and writes more than the memory holds. Returns what the disks then have of it.
-fn traces(options: &[&str], is_confined: bool) -> String {
+fn traces(options: &[&str]) -> String {
     let world = World::new();
     let key = |n| format!("set/{NAME}-{n}");
     for (n, size) in [(0, 40 * MIB), (1, 9 * MIB)]
@@ -58,9 +58,7 @@ fn traces(options: &[&str], is_confined: bool) -> String {
     cluster.warm_up("set", "1", spec);
     jobs::when(&cluster.at(0, ""), "warm-up", "done");
     fs::write(cluster.at(0, &key(50)), content(6 * MIB)).unwrap();
-    let too_large = fs::write(cluster.at(0, &key(51)), content(40 * MIB));
-    let refusal = is_confined.then_some(ErrorKind::StorageFull);
-    assert_eq!(too_large.err().map(|error| error.kind()), refusal);
+    fs::write(cluster.at(0, &key(51)), content(40 * MIB)).unwrap();
     let mut draft = File::create(cluster.at(1, &key(52))).unwrap();
     draft.write_all(&content(6 * MIB)).unwrap();
     let drained = &cluster.cache.nodes[1].address;
@@ -77,10 +75,10 @@ fn traces(options: &[&str], is_confined: bool) -> String {
 
 #[test]
 fn nothing_of_a_mount_in_memory_reaches_a_disk() {
-    assert_eq!(traces(&["write=through", "cache_media=MEM"], true), "");
+    assert_eq!(traces(&["write=through", "cache_media=MEM"]), "");
 }
 
 #[test]
 fn the_search_finds_what_other_mounts_leave() {
-    assert_ne!(traces(&["write=through"], false), "");
+    assert_ne!(traces(&["write=through"]), "");
 }

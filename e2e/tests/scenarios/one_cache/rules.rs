@@ -18,6 +18,8 @@ fn a_ttl_and_a_refused_admission_free_only_what_they_name() {
     let world = World::new();
     let objects = ["tmp", "logs", "kept"]
         .map(|name| fill(&world, name, 4, MIB))
+        // Backwards, so that nothing is read ahead.
+        .map(|objects| objects.into_iter().rev().collect::<Vec<_>>())
         .concat();
     let rules = "cache_rules=tmp/**:admit=false;logs/**:ttl=2s";
     let cluster = Cluster::start(world, 2, 64 * MIB, &[rules]);
@@ -55,7 +57,7 @@ fn no_rule_and_no_drain_drops_a_dirty_file() {
     });
     let writer = &cluster.cache.nodes[0].address;
     cluster.command("drain", &[writer]).output().unwrap();
-    assert!(fs::read(cluster.at(1, "out/dirty")).unwrap() == content);
+    assert!(fs::read(cluster.at(0, "out/dirty")).unwrap() == content);
     drop(outage);
     eventually("it is stored", 6 * PATIENCE, || {
         cluster
