@@ -190,6 +190,8 @@ class Schema:
             default = "required"
         elif wrapper:
             default = absent.removesuffix(".") or "none"
+        elif nested:
+            default = "that of each key"
         else:
             default = ZERO.get(inner) or self.default_variant(inner)
         if absent and default != absent.removesuffix("."):
@@ -238,8 +240,8 @@ class Schema:
         value = found[1] if found else ""
         if size := re.fullmatch(r"ByteSize\((\d+) << ([123])0\)", value):
             return f"`{size[1]}{'KMG'[int(size[2]) - 1]}iB`"
-        if literal := re.fullmatch(r'(true|false|[\d.]+)|"([^"\\]*)"\.into\(\)', value):
-            return f"`{literal[1] or literal[2]}`"
+        if literal := re.fullmatch(r'(true|false|[\d._]+)|"([^"\\]*)"\.into\(\)', value):
+            return f"`{literal[1].replace('_', '') if literal[1] else literal[2]}`"
         raise struct.error(f"cannot evaluate the default {function}()")
 
 

@@ -102,21 +102,31 @@ pub enum Eviction {
 
 /// Regular check of all cached pages against their checksums.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(deny_unknown_fields)]
 pub struct ScrubConfig {
-    /// Seconds from the start of one pass to that of the next; 0: never. Absent: 604800, a week.
+    /// Seconds from the start of one pass to that of the next; 0: never.
+    #[serde(default = "week")]
     pub interval_seconds: u64,
-    /// Maximum bytes read per second. Absent: 20MiB.
+    /// Maximum bytes read per second.
+    #[serde(default = "scrub_bandwidth")]
     pub bandwidth: ByteSize,
 }
 
 impl Default for ScrubConfig {
     fn default() -> ScrubConfig {
         ScrubConfig {
-            interval_seconds: 7 * 24 * 3600,
-            bandwidth: ByteSize(20 << 20),
+            interval_seconds: week(),
+            bandwidth: scrub_bandwidth(),
         }
     }
+}
+
+fn week() -> u64 {
+    604_800
+}
+
+fn scrub_bandwidth() -> ByteSize {
+    ByteSize(20 << 20)
 }
 
 /// Such values are left out, so that an older worker can read the file.

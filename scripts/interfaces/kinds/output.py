@@ -47,6 +47,8 @@ def extract(tree: Tree) -> Facts:
             if "forebay fs put" in commands:
                 writing(cluster, processes[-1]["config"])
         administration(cluster, commands)
+        if "forebay drain" in commands:
+            jobs(cluster)
     if others := commands - cluster.printed.keys() - {f"forebay {name}" for name in WITHOUT_JSON}:
         raise GenerationError(f"`{min(others)}` takes --json: run it in {__file__}")
     return shapes(cluster.printed)
@@ -100,6 +102,14 @@ def administration(cluster: Playground, commands: set[str]) -> None:
         # A master that stops in order compacts its journal, which leaves nothing to dump.
         os.kill(master["pid"], signal.SIGKILL)
     cluster.run("journal dump", cluster.directory / "alone/master-0")
+
+
+def jobs(cluster: Playground) -> None:
+    with cluster.running("pair", "--workers=2", "--mounts=0", "--tier-size=64MiB") as processes:
+        (drain,) = drained = cluster.ask("drain", processes[-1]["address"])
+        cluster.keep("drain", drained)
+        cluster.run("jobs list")
+        cluster.run("jobs cancel", str(drain["id"]))
 
 
 def writing(cluster: Playground, fuse_config: str) -> None:

@@ -24,6 +24,8 @@ const TRIAL_SHARE: u64 = 50;
 const PROOF: usize = 3;
 /// A mount is idle if none of its residents was used while one part in this many of the cache was filled.
 const IDLE_SHARE: u64 = 8;
+/// That takes this many uses at least. A few large files in a row miss by chance.
+const IDLE_USES: u64 = 100;
 /// The room that is left for open files shrinks by one byte for this many that are evicted.
 const HEADROOM_DECAY: u64 = 64;
 
@@ -63,11 +65,12 @@ pub(super) struct Steady {
     refused: (usize, usize),
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Activity {
     files: usize,
-    /// [`Steady::filled`] at the last use of a resident.
+    /// [`Steady::filled`] and [`Steady::clock`] at the last use of a resident.
     filled: u64,
+    clock: u64,
 }
 
 impl Steady {
@@ -134,7 +137,7 @@ impl Steady {
         if mark.standing == Standing::Resident
             && let Some(activity) = self.mounts.get_mut(&mark.mount)
         {
-            activity.filled = self.filled;
+            (activity.filled, activity.clock) = (self.filled, self.clock);
         }
     }
 
@@ -144,9 +147,14 @@ impl Steady {
 
     fn beats(&self, challenger: u32, resident: u32) -> bool {
         let resident = self.mark(resident);
-        let used = self.mounts.get(&resident.mount).map_or(0, |it| it.filled);
+        let used = self
+            .mounts
+            .get(&resident.mount)
+            .copied()
+            .unwrap_or_default();
         let held = self.resident_bytes() + self.trial.bytes;
-        let is_idle = self.filled - used > held / IDLE_SHARE;
+        let is_idle =
+            self.filled - used.filled > held / IDLE_SHARE && self.clock - used.clock >= IDLE_USES;
         self.mark(challenger).uses.since(resident.uses.last()) >= PROOF - usize::from(is_idle)
     }
 
@@ -335,6 +343,14 @@ mod tests {
         };
         let (steady, s3fifo) = (ratio(PolicyKind::Steady), ratio(PolicyKind::S3Fifo));
         assert!(steady > 0.43 && s3fifo < 0.35, "{steady}, {s3fifo}");
+    }
+
+    #[test]
+    fn so_do_epochs_over_few_large_files() {
+        let mut tier = SimulatedTier::new(Box::new(Steady::default()), 200);
+        replay(&mut tier, &epoch(0..40, 0));
+        let ratio = replay(&mut tier, &epochs(&(0..40), 1..20));
+        assert!(ratio >= 0.42, "{ratio}");
     }
 
     #[test]

@@ -116,12 +116,22 @@ pub(super) fn generated() -> Vec<Workload> {
             "epochs 2 to 4 of the next Dataset",
             next(&mut it, 2),
             6800,
-            &[0.36],
+            &[0.35, 0.8],
         ),
-        ("the same within one mount", next(&mut it, 1), 6800, &[0.36]),
-        ("epochs after a scan", interrupted, 7400, &[0.17]),
+        (
+            "the same within one mount",
+            next(&mut it, 1),
+            6800,
+            &[0.35, 0.8],
+        ),
+        ("epochs after a scan", interrupted, 7400, &[0.2]),
         ("Zipf", it.zipf(40_000, 0), 5000, &[0.1, 0.3]),
-        ("Zipf with changing favourites", shifting, 5000, &[0.07]),
+        (
+            "Zipf with changing favourites",
+            shifting,
+            5000,
+            &[0.05, 0.35],
+        ),
         ("Zipf during a scan", it.mix(scanned), 5000, &[0.05]),
     ];
     let workload = |(name, requests, skipped, shares): (&str, _, _, _)| Workload {

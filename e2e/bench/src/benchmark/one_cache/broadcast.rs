@@ -29,16 +29,16 @@ pub(in crate::benchmark) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Re
     say("broadcast: all workers");
     let (all, sent) = transfer(WORKERS, size)?;
     say("broadcast: simulation");
-    let model = tree_model::simulate(SIMULATED, SIMULATED / 20);
-    let real = format!("{} MiB to {WORKERS} workers", size >> 20);
-    let simulated = format!(
-        "{} GiB to {SIMULATED} simulated workers, 5 % killed",
-        tree_model::EXTENTS
-    );
-    let cases = [
-        (real, all / one, sent),
-        (simulated, model.transfers, model.sent),
-    ];
+    let mut cases = vec![(
+        format!("{} MiB to {WORKERS} workers", size >> 20),
+        all / one,
+        sent,
+    )];
+    for killed in [0, SIMULATED / 20] {
+        let (model, size) = (tree_model::simulate(SIMULATED, killed), tree_model::EXTENTS);
+        let case = format!("{size} GiB to {SIMULATED} simulated workers, {killed} killed");
+        cases.push((case, model.transfers, model.sent));
+    }
     let rows = cases.into_iter().flat_map(|(case, transfers, sent)| {
         let (time, store) = (
             format!("{case}, against one transfer"),

@@ -7,10 +7,11 @@ use rand::{SeedableRng, rngs::StdRng, seq::SliceRandom};
 pub(in crate::benchmark) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     let (count, large) = (scale.files / 5, scale.large / 64);
     let small = |count| (count, scale.file_size);
-    let datasets: [(&str, &[Part]); 4] = [
+    let datasets: [(&str, &[Part]); 5] = [
         ("small", &[small(count)]),
         ("10 x small", &[small(10 * count)]),
-        ("large", &[(128, large)]),
+        ("large", &[(512, large)]),
+        ("few large", &[(128, large)]),
         ("mixed", &[small(2 * count), (512, large / 16), (32, large)]),
     ];
     let (mut rows, mut guessed) = (Vec::new(), 0.0_f64);

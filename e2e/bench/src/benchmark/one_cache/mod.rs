@@ -37,7 +37,7 @@ impl Site {
     fn start(parts: &[Part], fill: f64) -> anyhow::Result<Site> {
         let bytes: u64 = parts.iter().map(|(count, size)| count * size).sum();
         let caches = (bytes as f64 / fill) as u64;
-        let mut stage = Stage::new(2 * caches)?;
+        let mut stage = Stage::new(caches.min(2 * bytes))?;
         let mut objects = Vec::new();
         for &(count, size) in parts {
             let directory = format!("{size}/");
