@@ -65,11 +65,13 @@ fn without_successor(trial: &Trial, node: &str, worker: &[&str]) -> anyhow::Resu
         left.trim().is_empty()
     })?;
 
-    kubectl.apply(&job("waiting", node, false))?;
+    // The reader first: the kubelet has one backoff for all mounts of a volume, which the writer would keep up.
     kubectl.apply(&job("reading", node, true))?;
+    kubectl.wait(&["pod/reading"], "condition=Ready", PATIENCE)?;
+    kubectl.apply(&job("waiting", node, false))?;
     let events = ["events", "--for=pod/waiting"];
     kubectl.until("an event names the taint", PATIENCE, &events, |events| {
         events.contains("example.com/gpu=large:NoSchedule: add a toleration")
     })?;
-    kubectl.wait(&["pod/reading"], "condition=Ready", PATIENCE)
+    Ok(())
 }

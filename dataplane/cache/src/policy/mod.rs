@@ -1,7 +1,7 @@
 //! Eviction policies: one trait, one file per algorithm.
 //!
 //! A [`Policy`] orders the files of a tier that are not pinned. To try one of your own, implement the trait, compare it
-//! with others by [`replay`], and pass it to [`Store::open_with`](crate::Store::open_with). `examples/sieve.rs` does
+//! with others by [`replay()`], and pass it to [`Store::open_with`](crate::Store::open_with). `examples/sieve.rs` does
 //! all three. To ship it, add it to [`PolicyKind`] and to `Eviction` in the configuration and the CRD.
 //!
 //! Policies are pure: they see uses and sizes, never a clock, a device or a page. They order files
