@@ -4,7 +4,7 @@
 use crate::{
     legacy,
     table::{
-        rename::RenameStep,
+        rename::{RenameStep, StoreRename},
         warmup::{Following, WarmupEnd, WarmupSpec},
     },
 };
@@ -183,6 +183,8 @@ pub enum Command {
     Legacy(Box<legacy::Change>),
     /// Makes the current run of a warm-up follow new files, or cancels that for good.
     FollowWarmup { name: String, following: Following },
+    /// A client's rename that the under store has made. Unlike with `Made`, all inodes stay.
+    Renamed(StoreRename),
 }
 
 impl Command {
@@ -191,6 +193,7 @@ impl Command {
     pub fn is_small(&self) -> bool {
         match self {
             Command::Op(_) | Command::Made { .. } | Command::SetDetails { .. } => true,
+            Command::Renamed(rename) => rename.is_of_file(),
             Command::Legacy(change) => change.successor().is_small(),
             _ => false,
         }
@@ -203,6 +206,7 @@ impl Command {
         match self {
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
+            | Command::Renamed(_)
             | Command::AdvanceRename {
                 step: RenameStep::Uncopied(_) | RenameStep::Undo,
                 ..

@@ -38,7 +38,7 @@ pub use meta::{Inspection, Meta};
 pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
     policy::StoredPolicy,
-    rename::{BackgroundRename, ObjectCopy, RenameStep},
+    rename::{BackgroundRename, Moved, ObjectCopy, RenameStep, StoreRename},
     usage::Usage,
     warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
 };

@@ -26,6 +26,7 @@ mod problem;
 mod rename;
 mod scratch;
 mod session;
+mod store_rename;
 mod tree;
 pub(crate) mod txn;
 mod warmup;
@@ -127,6 +128,7 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         }
         Command::ForgetChanges { index } => changed::forget(txn, *index),
         Command::Made { op, moved } => namespace::made(txn, op, moved.as_ref()),
+        Command::Renamed(rename) => store_rename::apply(txn, rename),
         Command::UpdatePolicy {
             changes,
             signing_key,

@@ -82,6 +82,33 @@ pub enum RenameStep {
     Undo,
 }
 
+/// A rename that the under store has made, and that the tree follows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreRename {
+    /// The old parent and name.
+    pub from: (Ino, Name),
+    /// The new ones.
+    pub to: (Ino, Name),
+    /// The inode that had the old name when the under store was asked.
+    pub ino: Ino,
+    pub moved: Moved,
+}
+
+/// What the under store has moved.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Moved {
+    /// A file, with its fingerprint under the new key.
+    File(Fingerprint),
+    /// A directory, with the objects below it. None are listed if they have kept their fingerprints.
+    Directory(Vec<ObjectCopy>),
+}
+
+impl StoreRename {
+    pub(crate) fn is_of_file(&self) -> bool {
+        matches!(self.moved, Moved::File(_))
+    }
+}
+
 /// All renames under way, by their directory. No two of them overlap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Renames(pub(crate) BTreeMap<Ino, BackgroundRename>);
