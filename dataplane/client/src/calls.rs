@@ -161,6 +161,8 @@ impl Calls {
         resolve, Resolve: v1::ResolveRequest => v1::ResolveResponse, *;
         /// Returns what a worker needs to fetch a file.
         open_file, OpenFile: v1::OpenFileRequest => v1::FileRef, *;
+        /// Returns the index by which a `Watch` stream has reported everything that was committed before.
+        catch_up, CatchUp: v1::CatchUpRequest => v1::CatchUpResponse;
     }
 
     /// Applies an operation, or repeats its first answer.

@@ -4,7 +4,7 @@ use crate::{
     Error, Result, call::after_renames, first_release, master::Master, sequence::Sequence,
 };
 use forebay_proto::{operation::operation_to_wire, v1};
-use forebay_types::{Attr, Code, Op, RequestId, SessionId};
+use forebay_types::{Attr, Code, Level, Op, RequestId, SessionId};
 use parking_lot::Mutex;
 use std::sync::{
     Arc,
@@ -23,6 +23,7 @@ struct Shared {
     master: Master,
     client: String,
     cluster: String,
+    level: Level,
     numbering: Mutex<Numbering>,
     /// A number was freed.
     ended: Notify,
@@ -43,6 +44,7 @@ impl Session {
                 master: master.clone(),
                 client: client.to_owned(),
                 cluster: opened.cluster,
+                level: Level(opened.level),
                 numbering: Mutex::new(Numbering {
                     id: SessionId(opened.session),
                     sequence: Sequence::new(),
@@ -55,6 +57,11 @@ impl Session {
     /// The cluster's identity.
     pub fn cluster(&self) -> &str {
         &self.shared.cluster
+    }
+
+    /// The feature level that the cluster had when the session was first opened.
+    pub fn first_level(&self) -> Level {
+        self.shared.level
     }
 
     /// Its number.

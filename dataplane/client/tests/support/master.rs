@@ -269,6 +269,7 @@ pub(crate) fn entry(parent: u64, name: &str) -> v1::Invalidation {
     let entry = v1::invalidation::Entry {
         parent,
         name: name.to_owned().into(),
+        own: false,
     };
     v1::Invalidation {
         entries: vec![entry],
@@ -369,6 +370,7 @@ impl Metadata for FakeMaster {
             v1::OpenSessionResponse {
                 cluster: "fake".to_owned(),
                 session: 1,
+                level: 0,
             },
         ))
     }

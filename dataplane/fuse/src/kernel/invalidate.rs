@@ -104,12 +104,12 @@ impl Invalidator {
                 },
             };
             match change {
-                Invalidation::Entry(parent, name)
+                Invalidation::Entry(parent, name) | Invalidation::OwnEntry(parent, name)
                     if self.fs.root().leads_through(parent, &name) =>
                 {
                     self.all();
                 }
-                Invalidation::Entry(parent, name) => {
+                Invalidation::Entry(parent, name) | Invalidation::OwnEntry(parent, name) => {
                     let parent = self.fs.root().kernel_ino(parent);
                     if !self.fs.is_writable() && forget_attributes(&self.device, parent) {
                         names.push(forget_name(parent, name.as_bytes()));

@@ -128,6 +128,8 @@ impl NodeAccess<'_> {
                 lookup.whole = lookup.whole && self.permits(Need::Read, &parent);
                 (Need::Traverse, join(parent, &lookup.name))
             }
+            // It concerns no path.
+            What::CatchUp(_) => return Ok(Duration::ZERO),
             What::GetAttr(asked) => (Need::Traverse, self.path(Ino(asked.ino))?),
             What::Resolve(asked) if asked.ino == 0 => (Need::Traverse, asked.path.to_vec()),
             What::Resolve(asked) => (Need::Read, self.path(Ino(asked.ino))?),

@@ -1,10 +1,14 @@
 //! The state machine that raft applies the journal to: the metadata, whose changes are published to subscribers.
 
-use super::{stored, tables::Tables, watch::Hub};
+use super::{
+    stored,
+    tables::Tables,
+    watch::{Change, Hub},
+};
 use forebay_consensus::{ApplyError, Fatal, StateMachine};
 use forebay_meta::{Command, Entry, Invalidated, Meta, Outcome, Proposal};
 use forebay_service::data_dir::DataDir;
-use forebay_types::{Op, SessionId, error::chain};
+use forebay_types::{Op, error::chain};
 use parking_lot::{Mutex, RwLock};
 use std::{
     path::Path,
@@ -13,13 +17,6 @@ use std::{
 
 /// The outcomes of the commands of an entry.
 pub(crate) type Outcomes = Vec<Outcome>;
-
-/// Anything may have changed.
-const EVERYTHING: Invalidated = Invalidated {
-    entries: Vec::new(),
-    inodes: Vec::new(),
-    all: true,
-};
 
 pub(crate) struct Machine {
     /// Replaced when a snapshot is installed.
@@ -48,11 +45,13 @@ impl Machine {
             data_dir: Arc::downgrade(data_dir),
         };
         machine.record_level();
+        machine.hub.publish_all(machine.applied());
         Ok(machine)
     }
 
-    /// Makes older versions refuse the data directory before they open its databases.
+    /// Makes older versions refuse the data directory before they open its databases, and reports the level to clients.
     fn record_level(&self) {
+        self.hub.set_level(self.meta().level());
         if let Some(data_dir) = self.data_dir.upgrade()
             && let Err(error) = data_dir.require(self.meta().level())
         {
@@ -85,15 +84,18 @@ impl StateMachine for Machine {
         let outcomes = self.meta().apply(&entries).map_err(|error| {
             if is_full(&error) {
                 // Entries may have been applied before the disk was full, and were not published.
-                self.hub.publish(&EVERYTHING, 0, None);
+                self.hub.publish_all(self.applied());
             }
             failed(first, error)
         })?;
         for (entry, outcomes) in entries.iter().zip(&outcomes) {
-            for (proposal, Outcome { invalidated, .. }) in entry.proposals.iter().zip(outcomes) {
-                self.hub
-                    .publish(invalidated, entry.index, known_to(proposal, invalidated));
-            }
+            let commands = entry.proposals.iter().zip(outcomes);
+            let changes = commands.map(|(proposal, Outcome { invalidated, .. })| Change {
+                invalidated,
+                author: proposal.request.map(|request| request.session),
+                is_known: is_known(proposal, invalidated),
+            });
+            self.hub.publish(entry.index, changes);
         }
         self.record_level();
         Ok(outcomes)
@@ -130,24 +132,23 @@ impl StateMachine for Machine {
         *self.flushed.lock() = meta.applied();
         *self.meta.write() = meta;
         self.record_level();
-        self.hub.publish(&EVERYTHING, 0, None);
+        self.hub.publish_all(self.applied());
         Ok(())
     }
 }
 
-/// The session that has published a file, if that has changed nothing but its name and directory. A client invalidates
+/// Whether a client has published a file, and that has changed nothing but its name and directory. The client invalidates
 /// those by itself.
-fn known_to(proposal: &Proposal, invalidated: &Invalidated) -> Option<SessionId> {
+fn is_known(proposal: &Proposal, invalidated: &Invalidated) -> bool {
     let Command::Op(Op::Publish { parent, name, .. }) = &proposal.command else {
-        return None;
+        return false;
     };
-    let is_known = !invalidated.all
+    !invalidated.all
         && invalidated.inodes.iter().all(|ino| ino == parent)
         && invalidated
             .entries
             .iter()
-            .all(|(dir, entry)| (dir, entry) == (parent, name));
-    Some(proposal.request.filter(|_| is_known)?.session)
+            .all(|(dir, entry)| (dir, entry) == (parent, name))
 }
 
 fn is_full(error: &forebay_meta::Error) -> bool {

@@ -4,11 +4,14 @@
 //! changes, and gets an invalidation of everything instead (`all`).
 //!
 //! Changes are sent at once. Only those that a subscriber has made itself, and knows all about, wait for others to join them.
+//!
+//! Messages say up to which index of the journal they have reported everything. A client catches up by waiting for the
+//! index of the latest change ([`Hub::catch_up`]).
 
 use forebay_meta::Invalidated;
 use forebay_proto::v1;
 use forebay_service::Shutdown;
-use forebay_types::SessionId;
+use forebay_types::{Level, SessionId};
 use futures::{Stream, stream};
 use parking_lot::Mutex;
 use std::{
@@ -37,11 +40,28 @@ const MESSAGE_MAX: usize = 4_096;
 
 #[derive(Default)]
 pub(crate) struct Hub {
-    subscribers: Mutex<Vec<Weak<Subscriber>>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    subscribers: Vec<(SessionId, Weak<Subscriber>)>,
+    /// No change that was applied here has a higher index in the journal.
+    latest: u64,
+    level: Level,
+}
+
+/// What one command has changed.
+#[derive(Clone, Copy)]
+pub(crate) struct Change<'a> {
+    pub(crate) invalidated: &'a Invalidated,
+    /// The session whose operation it was.
+    pub(crate) author: Option<SessionId>,
+    /// The author learns all of it from the response to its operation.
+    pub(crate) is_known: bool,
 }
 
 struct Subscriber {
-    session: SessionId,
     pending: Mutex<Pending>,
     arrived: Notify,
 }
@@ -58,33 +78,59 @@ impl Hub {
         Hub::default()
     }
 
-    /// Reports the changes of the journal's entry `index`. Called by the apply thread: never blocks.
-    /// `known_to`: the session that learns all of them from the response to its operation.
-    pub(crate) fn publish(
-        &self,
-        invalidated: &Invalidated,
-        index: u64,
-        known_to: Option<SessionId>,
-    ) {
-        if *invalidated == Invalidated::default() {
+    /// Reports all changes of the journal's entry `index`. Called by the apply thread: never blocks.
+    pub(crate) fn publish<'a>(&self, index: u64, changes: impl IntoIterator<Item = Change<'a>>) {
+        let changes = changes.into_iter();
+        let changes: Vec<_> = changes
+            .filter(|change| *change.invalidated != Invalidated::default())
+            .collect();
+        if changes.is_empty() {
             return;
         }
-        self.subscribers.lock().retain(|subscriber| {
-            let Some(subscriber) = subscriber.upgrade() else {
-                return false;
-            };
-            let wakes = {
-                let mut pending = subscriber.pending.lock();
-                let was_empty = pending.is_empty();
-                pending.add(invalidated, index);
-                pending.is_urgent |= known_to != Some(subscriber.session);
-                was_empty || pending.is_urgent
-            };
-            if wakes {
-                subscriber.arrived.notify_one();
+        let mut state = self.state.lock();
+        state.latest = index;
+        state.update_all(|session, pending| {
+            for change in &changes {
+                let is_own = change.author == Some(session);
+                pending.add(change.invalidated, index, is_own);
+                pending.is_urgent |= !(is_own && change.is_known);
             }
-            true
         });
+    }
+
+    /// Reports that anything may have changed up to the journal's entry `index`.
+    pub(crate) fn publish_all(&self, index: u64) {
+        let invalidated = &Invalidated {
+            all: true,
+            ..Invalidated::default()
+        };
+        let change = Change {
+            invalidated,
+            author: None,
+            is_known: false,
+        };
+        self.publish(index, [change]);
+    }
+
+    /// Reports the feature level of the cluster if it has changed.
+    pub(crate) fn set_level(&self, level: Level) {
+        let mut state = self.state.lock();
+        if std::mem::replace(&mut state.level, level) != level {
+            state.update_all(|_, pending| {
+                pending.changes.level = level.0;
+                pending.is_urgent = true;
+            });
+        }
+    }
+
+    /// The index by which a stream has reported everything that was published so far. Sends what waits for `session`.
+    pub(crate) fn catch_up(&self, session: SessionId) -> u64 {
+        let state = self.state.lock();
+        let own = state.subscribers.iter().filter(|(of, _)| *of == session);
+        for subscriber in own.filter_map(|(_, subscriber)| subscriber.upgrade()) {
+            subscriber.update(|pending| pending.is_urgent |= !pending.is_empty());
+        }
+        state.latest
     }
 
     /// Everything that is published after the call. The first message is sent at once, so that the subscriber
@@ -95,35 +141,66 @@ impl Hub {
         shutdown: Shutdown,
     ) -> impl Stream<Item = v1::Invalidation> + Send + 'static + use<> {
         let subscriber = Arc::new(Subscriber {
-            session,
             pending: Mutex::default(),
             arrived: Notify::new(),
         });
-        let many = {
-            let mut subscribers = self.subscribers.lock();
-            subscribers.retain(|subscriber| subscriber.strong_count() > 0);
-            subscribers.push(Arc::downgrade(&subscriber));
-            subscribers.len()
+        let (many, first) = {
+            let mut state = self.state.lock();
+            let first = v1::Invalidation {
+                reported: state.latest,
+                level: state.level.0,
+                ..v1::Invalidation::default()
+            };
+            let subscribers = &mut state.subscribers;
+            subscribers.retain(|(_, subscriber)| subscriber.strong_count() > 0);
+            subscribers.push((session, Arc::downgrade(&subscriber)));
+            (subscribers.len(), first)
         };
         let silence = silence(many);
         stream::unfold(
-            (subscriber, shutdown, true),
+            (subscriber, shutdown, Some(first)),
             move |(subscriber, shutdown, first)| async move {
-                let message = if first {
-                    v1::Invalidation::default()
+                let message = if let Some(first) = first {
+                    first
                 } else {
                     tokio::select! {
                         () = shutdown.begun() => return None,
                         message = subscriber.next(silence) => message,
                     }
                 };
-                Some((message, (subscriber, shutdown, false)))
+                Some((message, (subscriber, shutdown, None)))
             },
         )
     }
 }
 
+impl State {
+    /// Changes what waits for each subscriber, and forgets those that have hung up.
+    fn update_all(&mut self, change: impl Fn(SessionId, &mut Pending)) {
+        self.subscribers.retain(|(session, subscriber)| {
+            let Some(subscriber) = subscriber.upgrade() else {
+                return false;
+            };
+            subscriber.update(|pending| change(*session, pending));
+            true
+        });
+    }
+}
+
 impl Subscriber {
+    /// Changes what waits, and wakes the stream if it has to send or to start its timer.
+    fn update(&self, change: impl FnOnce(&mut Pending)) {
+        let wakes = {
+            let mut pending = self.pending.lock();
+            let was_empty = pending.is_empty();
+            change(&mut pending);
+            pending.is_urgent || (was_empty && !pending.is_empty())
+        };
+        if wakes {
+            self.arrived.notify_one();
+        }
+    }
+
     /// The next message, which may be a heartbeat.
     async fn next(&self, silence: Duration) -> v1::Invalidation {
         let due = tokio::time::sleep(silence);
@@ -152,8 +229,9 @@ impl Pending {
         self.changes == v1::Invalidation::default()
     }
 
-    fn add(&mut self, invalidated: &Invalidated, index: u64) {
+    fn add(&mut self, invalidated: &Invalidated, index: u64, own: bool) {
         let pending = &mut self.changes;
+        pending.reported = index;
         if pending.all {
             return;
         }
@@ -162,8 +240,11 @@ impl Pending {
         if invalidated.all || held + come > PENDING_MAX {
             *pending = v1::Invalidation {
                 all: true,
+                reported: index,
+                level: pending.level,
                 ..v1::Invalidation::default()
             };
+            self.is_urgent = true;
             return;
         }
         pending.index = index;
@@ -176,6 +257,7 @@ impl Pending {
                     .map(|(parent, name)| v1::invalidation::Entry {
                         parent: parent.0,
                         name: name.clone().into_bytes(),
+                        own,
                     }),
             );
         pending
@@ -194,8 +276,8 @@ impl Pending {
         v1::Invalidation {
             entries: pending.entries.drain(..entries).collect(),
             inodes: pending.inodes.drain(..inodes).collect(),
-            all: false,
             index: pending.index,
+            ..v1::Invalidation::default()
         }
     }
 }
@@ -224,14 +306,51 @@ mod tests {
         }
     }
 
+    fn publish(hub: &Hub, invalidated: &Invalidated, index: u64, author: Option<SessionId>) {
+        let change = Change {
+            invalidated,
+            author,
+            is_known: true,
+        };
+        hub.publish(index, [change]);
+    }
+
+    #[tokio::test]
+    async fn only_changes_of_the_session_are_flagged_and_catching_up_sends_them() {
+        let hub = Hub::new();
+        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        stream.next().await;
+        publish(&hub, &change(1, 1), 4, Some(OWN));
+        publish(&hub, &Invalidated::default(), 5, None);
+        assert_eq!(hub.catch_up(OWN), 4);
+        let message = stream.next().now_or_never().flatten().unwrap();
+        assert!(message.entries[0].own && message.reported == 4);
+        publish(&hub, &change(1, 1), 6, Some(SessionId(2)));
+        publish(&hub, &change(1, 1), 7, None);
+        let message = stream.next().await.unwrap();
+        assert!(message.entries.iter().all(|entry| !entry.own));
+    }
+
+    #[tokio::test]
+    async fn a_new_level_is_reported_even_if_changes_are_lost() {
+        let hub = Hub::new();
+        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        stream.next().await;
+        hub.set_level(Level::V0_3);
+        hub.publish_all(9);
+        let message = stream.next().await.unwrap();
+        assert_eq!((message.all, message.level, message.reported), (true, 1, 9));
+    }
+
     #[tokio::test]
     async fn subscribers_hear_what_is_published_after_they_came() {
         let hub = Hub::new();
-        hub.publish(&change(1, 1), 1, None);
+        publish(&hub, &change(1, 1), 1, None);
         let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
-        assert_eq!(stream.next().await.unwrap(), v1::Invalidation::default());
-        hub.publish(&change(2, 1), 7, None);
-        hub.publish(&change(3, 0), 8, None);
+        let first = stream.next().await.unwrap();
+        assert_eq!((first.inodes.len(), first.reported), (0, 1));
+        publish(&hub, &change(2, 1), 7, None);
+        publish(&hub, &change(3, 0), 8, None);
         let message = stream.next().await.unwrap();
         assert_eq!(message.inodes, [2, 3]);
         assert_eq!((message.entries.len(), message.index), (1, 8));
@@ -244,12 +363,12 @@ mod tests {
             [OWN, SessionId(2)].map(|session| Box::pin(hub.subscribe(session, Shutdown::new())));
         own.next().await;
         other.next().await;
-        hub.publish(&change(1, 1), 1, Some(OWN));
+        publish(&hub, &change(1, 1), 1, Some(OWN));
         assert_eq!(other.next().now_or_never().flatten().unwrap().inodes, [1]);
         assert!(own.next().now_or_never().is_none());
-        hub.publish(&change(2, 1), 2, Some(SessionId(2)));
+        publish(&hub, &change(2, 1), 2, Some(SessionId(2)));
         assert_eq!(own.next().now_or_never().flatten().unwrap().inodes, [1, 2]);
-        hub.publish(&change(3, 1), 3, Some(OWN));
+        publish(&hub, &change(3, 1), 3, Some(OWN));
         let late = tokio::time::timeout(silence(1) / 2, own.next()).await;
         assert_eq!(late.unwrap().unwrap().inodes, [3]);
     }
@@ -260,11 +379,11 @@ mod tests {
         let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
         stream.next().await;
         for _ in 0..3 {
-            hub.publish(&change(1, PENDING_MAX / 2), 1, None);
+            publish(&hub, &change(1, PENDING_MAX / 2), 1, None);
         }
         let message = stream.next().await.unwrap();
         assert!(message.all && message.entries.is_empty());
-        hub.publish(&change(4, 0), 1, None);
+        publish(&hub, &change(4, 0), 1, None);
         let message = stream.next().await.unwrap();
         assert_eq!((message.all, message.inodes), (false, vec![4]));
     }
@@ -274,13 +393,14 @@ mod tests {
         let hub = Hub::new();
         let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
         stream.next().await;
-        hub.publish(&change(1, MESSAGE_MAX * 2), 1, None);
+        publish(&hub, &change(1, MESSAGE_MAX * 2), 1, None);
         let mut received = 0;
         while received < MESSAGE_MAX * 2 + 1 {
             let message = stream.next().await.unwrap();
             let items = message.entries.len() + message.inodes.len();
             assert!(items > 0 && items <= MESSAGE_MAX && message.index == 1);
             received += items;
+            assert_eq!(message.reported == 1, received > MESSAGE_MAX * 2);
         }
     }
 
@@ -302,7 +422,7 @@ mod tests {
         shutdown.begin();
         assert_eq!(stream.next().await, None);
         drop(stream);
-        hub.publish(&change(1, 1), 1, None);
-        assert!(hub.subscribers.lock().is_empty());
+        publish(&hub, &change(1, 1), 1, None);
+        assert!(hub.state.lock().subscribers.is_empty());
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     leader::source::Source,
     metrics::Metrics,
     namespace::tree::{Namespace, Resolved, SmallDir},
-    raft::proposer::Proposer,
+    raft::{proposer::Proposer, watch::Hub},
 };
 use forebay_client::first_release;
 use forebay_meta::{Command, DirEntry, Reply};
@@ -21,7 +21,7 @@ use forebay_proto::{
     operation::operation_from_wire,
     v1::{self, answer::What as Response, call::What as Request},
 };
-use forebay_types::{Attr, Code, Ino, Name, Op};
+use forebay_types::{Attr, Code, Ino, Name, Op, SessionId};
 use futures::{
     FutureExt, Stream, StreamExt,
     future::BoxFuture,
@@ -56,6 +56,7 @@ pub(super) struct Calls {
     /// The caller, if it is a FUSE host with a certificate.
     node: Option<String>,
     proposer: Arc<Proposer>,
+    hub: Arc<Hub>,
     metrics: Arc<Metrics>,
     in_flight: usize,
     /// Calls that wait because their tenant has reached its request limit.
@@ -75,6 +76,7 @@ impl Calls {
         authorizer: Arc<Authorizer>,
         node: Option<String>,
         proposer: Arc<Proposer>,
+        hub: Arc<Hub>,
         metrics: Arc<Metrics>,
     ) -> Calls {
         Calls {
@@ -83,6 +85,7 @@ impl Calls {
             authorizer,
             node,
             proposer,
+            hub,
             metrics,
             in_flight: 0,
             delayed: FuturesUnordered::new(),
@@ -137,13 +140,19 @@ impl Calls {
                     self.metrics.call(op.kind());
                     let dir = directory_of(&op).filter(|_| with_directory);
                     if let Some(through) = self.source.through(&op) {
-                        let source = self.source.clone();
+                        let (source, hub) = (self.source.clone(), self.hub.clone());
+                        let may_rekey = with_directory && matches!(op, Op::Rename { .. });
                         let answer = async move {
-                            let reply = through.apply(request, op, repeated).await;
-                            to_answer(
-                                call.id,
-                                reply.and_then(|reply| outcome(reply, dir, &source)),
-                            )
+                            let answer = match through.apply(request, op, repeated).await {
+                                Ok(Reply::Done) if may_rekey => {
+                                    Ok(Response::Applied(Box::new(v1::Applied {
+                                        rekeyed: hub.catch_up(request.session),
+                                        ..v1::Applied::default()
+                                    })))
+                                }
+                                reply => reply.and_then(|reply| outcome(reply, dir, &source)),
+                            };
+                            to_answer(call.id, answer)
                         };
                         self.slow.push(answer.boxed());
                         continue;
@@ -195,6 +204,14 @@ impl Calls {
                     continue;
                 }
             };
+            if let Request::CatchUp(asked) = &what {
+                let answer = v1::CatchUpResponse {
+                    index: self.hub.catch_up(SessionId(asked.session)),
+                    level: tree.meta().level().0,
+                };
+                answers.push(to_answer(id, Ok(Response::CatchUp(answer))));
+                continue;
+            }
             match at_once(tree, &what) {
                 Ok(Some(what)) => answers.push(to_answer(id, Ok(what))),
                 Err(error) => answers.push(to_answer(id, Err(error))),
@@ -318,6 +335,7 @@ fn outcome(reply: Reply, dir: Option<Ino>, source: &Source) -> Result<Response> 
             attr,
             directory,
             index,
+            rekeyed: 0,
         })));
     }
     Ok(attr.map_or(Response::Done(v1::Done {}), Response::Attr))
@@ -331,6 +349,7 @@ fn method(what: &Request) -> &'static str {
         Request::OpenFile(_) => "OpenFile",
         Request::Operation(_) => "Operation",
         Request::Renames(_) => "Renames",
+        Request::CatchUp(_) => "CatchUp",
     }
 }
 

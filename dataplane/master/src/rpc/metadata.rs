@@ -77,6 +77,7 @@ impl MetadataService {
             self.authorizer.clone(),
             node,
             self.proposer.clone(),
+            self.hub.clone(),
             self.metrics.clone(),
         );
         let answers = calls.take_until(async move { shutdown.begun().await });
@@ -122,6 +123,7 @@ impl Metadata for MetadataService {
             Reply::Session(session) => Ok(first_release::with_level(v1::OpenSessionResponse {
                 cluster: term.cluster.clone(),
                 session: session.0,
+                level: self.proposer.level().0,
             })),
             _ => Err(status(
                 Code::Internal,
@@ -214,7 +216,7 @@ impl Metadata for MetadataService {
         let proven = changes.then(move |message| {
             let leadership = leadership.clone();
             async move {
-                if message == v1::Invalidation::default() {
+                if message.index == 0 && !message.all {
                     leadership.confirmed_term().await?;
                 }
                 Ok(message)

@@ -219,10 +219,8 @@ impl Cluster {
     pub(crate) async fn watch(&self) -> tonic::Streaming<v1::Invalidation> {
         let request = v1::WatchRequest::default();
         let mut stream = self.metadata().watch(request).await.unwrap().into_inner();
-        assert_eq!(
-            stream.message().await.unwrap(),
-            Some(v1::Invalidation::default())
-        );
+        let first = stream.message().await.unwrap().unwrap();
+        assert!(first.entries.is_empty() && first.inodes.is_empty() && !first.all);
         stream
     }
 }

@@ -6,7 +6,7 @@
 //! cached.
 //!
 //! [`cache`] keeps the answers, [`change_log`] keeps out those that a change has overtaken, [`fetch`] asks the
-//! masters, [`watch`] follows the stream; [`view`] is what they share.
+//! masters, [`watch`] follows the stream, [`progress`] knows how far; [`view`] is what they share.
 
 mod absent;
 mod bounded;
@@ -15,6 +15,7 @@ mod change_log;
 mod entries;
 mod fetch;
 mod listing;
+mod progress;
 mod reachability;
 mod view;
 mod watch;
@@ -36,7 +37,7 @@ use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
 };
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Op, Xattrs};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Op, Xattrs};
 use std::{
     future::pending,
     sync::Arc,
@@ -105,10 +106,14 @@ impl Namespace {
         let mut namespace = Namespace::new(master.patient(), cache_bytes);
         namespace.session = Some(session.clone());
         let view = namespace.view.clone();
+        view.progress.raise_level(session.first_level());
         view.cache.watched();
         tokio::spawn(async move {
             tokio::select! {
-                () = shutdown.cancelled() => view.cache.unwatched(),
+                () = shutdown.cancelled() => {
+                    view.progress.stop();
+                    view.cache.unwatched();
+                }
                 () = watch::run(view.clone(), session, stream) => {}
             }
         });
@@ -143,6 +148,50 @@ impl Namespace {
     /// The masters' addresses.
     pub fn masters(&self) -> &Addresses {
         self.view.master.addresses()
+    }
+
+    /// The client of the masters. It retries calls for a minute if the namespace has a session.
+    pub fn master(&self) -> &Master {
+        &self.view.master
+    }
+
+    /// The present feature level of the cluster. [`Level::BASE`] with masters of version 0.2, and without a session.
+    pub fn level(&self) -> Level {
+        self.view.progress.level()
+    }
+
+    /// Returns when the cache has applied every change that was committed before the call, and has sent it to the
+    /// receivers of [`Namespace::invalidations`]. Takes one call to the leader. If the `Watch` stream cannot vouch for the
+    /// changes, everything is invalidated instead. Fails if no master answers.
+    pub async fn catch_up(&self) -> Result<()> {
+        let (view, master) = (&self.view, &self.view.master);
+        let Some(session) = &self.session else {
+            // Nothing is cached, but later questions must not join earlier ones.
+            view.distrust_all();
+            return Ok(());
+        };
+        let ask = || {
+            let (calls, session) = (master.calls(), session.id().0);
+            async move { calls.catch_up(v1::CatchUpRequest { session }).await }
+        };
+        let answer = match master.retrying("catch up", ask).await {
+            Err(error) if error.code == Code::Unsupported => None,
+            answer => Some(answer?),
+        };
+        // Until the stream is open again, the last known answers would serve.
+        let reopened = timeout(Watch::SILENCE, view.reachability.changed(true)).await;
+        if reopened.is_err() {
+            let text = format!("catch up at {}: cannot watch changes", master.address());
+            return Err(Error::new(Code::Unavailable, text));
+        }
+        match answer {
+            Some(answer) => {
+                view.progress.raise_level(Level(answer.level));
+                view.reach(answer.index).await;
+            }
+            None => view.distrust_all(),
+        }
+        Ok(())
     }
 
     /// Resolves an absolute path, in one question to the masters however deep it is.
@@ -325,6 +374,7 @@ impl Namespace {
         let none = || Error::new(Code::Unsupported, "operations need a session");
         let session = self.session.as_ref().ok_or_else(none)?;
         let (changes, is_publish) = (MetadataChange::by(&op), matches!(op, Op::Publish { .. }));
+        let is_rename = matches!(op, Op::Rename { .. });
         let cache = &self.view.cache;
         let (mark, asked) = (cache.mark(), Instant::now());
         let applied = session.apply_with_directory(op).await;
@@ -345,9 +395,21 @@ impl Namespace {
         }
         if is_publish {
             // The master delays its report of a new file to the session that has published it.
-            self.view.pass_on(changes);
+            for change in changes {
+                self.view.pass_on(change, applied.is_ok());
+            }
         }
-        Ok(applied?.attr.map(Attr::from))
+        let applied = applied?;
+        let attr = applied.attr.map(Attr::from);
+        if let Some(attr) = attr.filter(|_| is_rename) {
+            // It has another key now.
+            self.distrust(attr.ino);
+        }
+        if applied.rekeyed > 0 {
+            // Only the master knows which files are below a renamed directory.
+            self.view.reach(applied.rekeyed).await;
+        }
+        Ok(attr)
     }
 
     /// The last known attributes of an inode, once no master can be reached; never resolves if there

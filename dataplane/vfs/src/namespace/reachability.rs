@@ -53,7 +53,7 @@ impl Reachability {
             return;
         }
         sleep(PATIENCE).await;
-        self.suspected.notify_one();
+        self.suspect();
         self.changed(false).await;
     }
 
@@ -62,6 +62,11 @@ impl Reachability {
         let mut lost = self.lost.subscribe();
         // The sender is ours: waiting cannot fail.
         let _ = lost.wait_for(|lost| *lost != before).await;
+    }
+
+    /// Has the stream checked.
+    pub(super) fn suspect(&self) {
+        self.suspected.notify_one();
     }
 
     /// Resolves when a caller waits for an answer longer than usual.

@@ -3,12 +3,13 @@
 use super::{
     cache::{MetaCache, Trust},
     change_log::{MetadataChange, UNKNOWN_INDEX},
+    progress::Progress,
     reachability::Reachability,
 };
 use bytes::Bytes;
 use forebay_client::{Master, Result};
 use forebay_proto::v1;
-use forebay_types::{Ino, Name};
+use forebay_types::{Ino, Level, Name};
 use std::{future::Future, time::Instant};
 use tokio::sync::broadcast;
 
@@ -20,6 +21,9 @@ const BACKLOG: usize = 4_096;
 pub enum Invalidation {
     /// A name in a directory, and the directory's listing.
     Entry(Ino, Name),
+    /// The same for a name that an operation of this session has changed. Such a change may also come as
+    /// [`Invalidation::Entry`], but a change of others never comes as this.
+    OwnEntry(Ino, Name),
     /// An inode's attributes and data.
     Inode(Ino),
     /// Everything that was ever handed out.
@@ -31,6 +35,7 @@ pub(super) struct View {
     pub(super) master: Master,
     pub(super) cache: MetaCache,
     pub(super) reachability: Reachability,
+    pub(super) progress: Progress,
     invalidations: broadcast::Sender<Invalidation>,
 }
 
@@ -41,6 +46,7 @@ impl View {
             master,
             cache: MetaCache::new(cache_bytes),
             reachability: Reachability::default(),
+            progress: Progress::new(),
             invalidations: broadcast::Sender::new(BACKLOG),
         }
     }
@@ -73,22 +79,26 @@ impl View {
 
     /// Applies changes that the master reports: first here, then at the receivers of invalidations.
     pub(super) fn apply(&self, message: v1::Invalidation) {
+        let reported = message.reported;
+        self.progress.raise_level(Level(message.level));
         if message.all {
-            self.cache.distrust_all();
-            self.invalidate(Invalidation::All);
-            return;
+            self.distrust_all();
+        } else {
+            self.apply_changes(message);
         }
+        self.progress.advance(reported);
+    }
+
+    fn apply_changes(&self, message: v1::Invalidation) {
         let entries = message.entries.into_iter().filter_map(|entry| {
-            Some(MetadataChange::Entry(
-                Ino(entry.parent),
-                Name::new(compact(&entry.name)).ok()?,
-            ))
+            let name = Name::new(compact(&entry.name)).ok()?;
+            Some((MetadataChange::Entry(Ino(entry.parent), name), entry.own))
         });
         let inodes = message
             .inodes
             .into_iter()
-            .map(|ino| MetadataChange::Inode(Ino(ino)));
-        let changes: Vec<MetadataChange> = entries.chain(inodes).collect();
+            .map(|ino| (MetadataChange::Inode(Ino(ino)), false));
+        let (changes, own): (Vec<_>, Vec<_>) = entries.chain(inodes).unzip();
         if changes.is_empty() {
             return;
         }
@@ -97,17 +107,32 @@ impl View {
             index => index,
         };
         self.cache.invalidate_up_to(&changes, index);
-        self.pass_on(changes);
+        for (change, is_own) in changes.into_iter().zip(own) {
+            self.pass_on(change, is_own);
+        }
     }
 
-    /// Tells the receivers of invalidations about changes that the cache has applied.
-    pub(super) fn pass_on(&self, changes: Vec<MetadataChange>) {
-        for change in changes {
-            self.invalidate(match change {
-                MetadataChange::Entry(parent, name) => Invalidation::Entry(parent, name),
-                MetadataChange::Inode(ino) => Invalidation::Inode(ino),
-            });
+    /// Reports a change that the cache has applied to the receivers of invalidations.
+    pub(super) fn pass_on(&self, change: MetadataChange, is_own: bool) {
+        self.invalidate(match change {
+            MetadataChange::Entry(parent, name) if is_own => Invalidation::OwnEntry(parent, name),
+            MetadataChange::Entry(parent, name) => Invalidation::Entry(parent, name),
+            MetadataChange::Inode(ino) => Invalidation::Inode(ino),
+        });
+    }
+
+    /// Returns when no answer is left, here or at the receivers, that a change up to `index` has made wrong.
+    pub(super) async fn reach(&self, index: u64) {
+        if !self.progress.reaches(index).await {
+            self.reachability.suspect();
+            self.distrust_all();
         }
+    }
+
+    /// Makes the cache and all receivers ask again for everything.
+    pub(super) fn distrust_all(&self) {
+        self.cache.distrust_all();
+        self.invalidate_all();
     }
 
     /// The stream broke: leases are void.

@@ -6,6 +6,7 @@ use forebay_client::{
     Session, Watch,
     call::{backoff, share},
 };
+use forebay_types::Level;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -14,8 +15,10 @@ const SPREAD: Duration = Duration::from_secs(1);
 
 /// Follows the stream for ever, opening it again whenever it breaks.
 pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
+    let mut left_at = None;
     loop {
-        let why = follow(&view, &mut stream).await;
+        let why = follow(&view, &mut stream, left_at).await;
+        left_at = view.progress.stop().or(left_at);
         tracing::info!(master = %view.master.address(), why, "lost the connection to the master; metadata is not cached until it is restored");
         view.lost();
         stream = reopen(&view, &session).await;
@@ -29,12 +32,21 @@ pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
     }
 }
 
-async fn follow(view: &View, stream: &mut Watch) -> String {
+/// `left_at`: the index that the previous stream has reached, if there was one.
+async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> String {
     loop {
-        match stream.next(view.reachability.suspected()).await {
-            Ok(message) => view.apply(message),
+        let message = match stream.next(view.reachability.suspected()).await {
+            Ok(message) => message,
             Err(why) => return why,
+        };
+        if let Some(left_at) = left_at.take() {
+            if left_at != message.reported {
+                // The receivers have missed the changes between the two streams.
+                view.invalidate_all();
+            }
+            view.progress.restart(Level(message.level));
         }
+        view.apply(message);
     }
 }
 

@@ -1,0 +1,61 @@
+//! How far the `Watch` stream has reported the journal, and the feature level that it has reported.
+
+use forebay_types::Level;
+use std::{
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
+use tokio::{sync::watch, time::timeout};
+
+/// How long a caller waits for the stream. A longer delay suggests a master that no longer leads.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Progress {
+    /// The index up to which the cache and the receivers have all changes. `None` while the stream is broken.
+    reported: watch::Sender<Option<u64>>,
+    level: AtomicU32,
+}
+
+impl Progress {
+    pub(super) fn new() -> Progress {
+        Progress {
+            reported: watch::Sender::new(Some(0)),
+            level: AtomicU32::new(Level::BASE.0),
+        }
+    }
+
+    pub(super) fn level(&self) -> Level {
+        Level(self.level.load(Ordering::Acquire))
+    }
+
+    /// Records a level, unless a higher one is known.
+    pub(super) fn raise_level(&self, level: Level) {
+        self.level.fetch_max(level.0, Ordering::AcqRel);
+    }
+
+    /// A new stream starts. The index and the level may fall, because the cluster may have been restored from a backup.
+    pub(super) fn restart(&self, level: Level) {
+        self.level.store(level.0, Ordering::Release);
+        self.reported.send_replace(Some(0));
+    }
+
+    /// All changes up to `index` were applied and passed on. 0 says nothing.
+    pub(super) fn advance(&self, index: u64) {
+        if index > 0 {
+            self.reported.send_replace(Some(index));
+        }
+    }
+
+    /// The stream has ended. Returns how far it got.
+    pub(super) fn stop(&self) -> Option<u64> {
+        self.reported.send_replace(None)
+    }
+
+    /// Waits for the changes up to `index`. Returns `false` if the stream is broken or slow.
+    pub(super) async fn reaches(&self, index: u64) -> bool {
+        let mut reported = self.reported.subscribe();
+        let settled = reported.wait_for(|reported| reported.is_none_or(|at| at >= index));
+        matches!(timeout(PATIENCE, settled).await, Ok(Ok(at)) if at.is_some())
+    }
+}
