@@ -94,7 +94,7 @@ pub(crate) async fn fuse(file: &Path) -> Result<(), Failure> {
     let config: FuseConfig = config::load(Some(file))?;
     let listen = config.http;
     let dialer = certificate::dialer(config.tls.clone(), false, None, &shutdown);
-    let starting = FuseHost::start(config, None, None, &dialer, &mut registry, &shutdown);
+    let starting = FuseHost::start(config, None, &dialer, &mut registry, &shutdown);
     let Some(host) = started(starting, &mut stop, &shutdown).await? else {
         return Ok(());
     };

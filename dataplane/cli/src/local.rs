@@ -260,8 +260,7 @@ async fn start(
         tls: None,
         memory: ByteSize(quarter),
     };
-    let (master, local) = (Some(master.local()), Some(worker.local()));
-    let host = FuseHost::start(host, master, local, dialer, registry, shutdown).await?;
+    let host = FuseHost::start(host, Some(worker.local()), dialer, registry, shutdown).await?;
     Ok((worker, host))
 }
 

@@ -5,7 +5,6 @@
 //! flight then fail with `Unavailable`, and the caller may repeat them.
 
 use crate::first_release;
-use async_trait::async_trait;
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, status, to_any_voter},
@@ -15,19 +14,15 @@ use forebay_proto::{
 };
 use forebay_rpc::MAX_MESSAGE;
 use forebay_types::Code;
-use futures::{
-    Stream, StreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures::Stream;
 use parking_lot::Mutex;
 use std::{
-    fmt,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
 use tokio::sync::{Semaphore, oneshot};
-use tonic::{Request, Status, transport::Channel};
+use tonic::{Request, Status, Streaming, transport::Channel};
 
 /// Total size of the calls in flight, in bytes; further calls wait.
 const ROOM: u32 = 8 << 20;
@@ -37,30 +32,18 @@ const OVERHEAD: u32 = 256;
 
 type Answered = Result<AnswerKind, Status>;
 
-/// The messages of a master on a stream of calls.
-pub type Answers = BoxStream<'static, Result<v1::AnswerBatch, Status>>;
-
-/// A master in this process (decision 35).
-#[async_trait]
-pub trait LocalMaster: fmt::Debug + Send + Sync {
-    /// Opens a stream as the gRPC method `Calls` does, for a caller without a certificate.
-    async fn calls(&self, calls: BoxStream<'static, v1::CallBatch>) -> Result<Answers, Status>;
-}
-
 /// Where a stream is opened.
 #[derive(Clone, Debug)]
 enum Route {
     Leader(Channel),
     AnyVoter(Channel),
-    Local(Arc<dyn LocalMaster>),
 }
 
 impl Route {
-    async fn open(self, outgoing: Outgoing) -> Result<Answers, Status> {
+    async fn open(self, outgoing: Outgoing) -> Result<Streaming<v1::AnswerBatch>, Status> {
         let (channel, request) = match self {
             Route::Leader(channel) => (channel, Request::new(outgoing)),
             Route::AnyVoter(channel) => (channel, to_any_voter(outgoing)),
-            Route::Local(master) => return master.calls(outgoing.boxed()).await,
         };
         let mut client =
             MetadataClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE);
@@ -68,7 +51,7 @@ impl Route {
         if !first_release::has_level(&answers) {
             first_release::refuse_master(channel).await?;
         }
-        Ok(answers.into_inner().boxed())
+        Ok(answers.into_inner())
     }
 }
 
@@ -137,11 +120,6 @@ impl Calls {
         Calls::to(Route::AnyVoter(channel))
     }
 
-    /// Calls to a master in this process.
-    pub(crate) fn local(master: Arc<dyn LocalMaster>) -> Calls {
-        Calls::to(Route::Local(master))
-    }
-
     fn to(route: Route) -> Calls {
         Calls {
             shared: Arc::new(Shared {
@@ -186,21 +164,13 @@ impl Calls {
 
     async fn call(&self, what: CallKind) -> Answered {
         let _room = self.shared.room.acquire_many(cost(Some(&what))).await;
-        let is_query = !matches!(what, CallKind::Operation(_));
         let call = v1::Call {
             id: 0,
             what: Some(what),
         };
-        let answer = match &self.shared.route {
-            // An operation has to continue when its caller gives up.
-            Route::Local(master) if is_query => ask_alone(&**master, call).await,
-            _ => {
-                let (waiter, answer) = oneshot::channel();
-                self.send(call, waiter);
-                answer.await.unwrap_or_else(|_| Err(ended()))
-            }
-        };
-        match answer? {
+        let (waiter, answer) = oneshot::channel();
+        self.send(call, waiter);
+        match answer.await.map_err(|_| ended())?? {
             AnswerKind::Refusal(refusal) => Err(refusal.into()),
             answer => Ok(answer),
         }
@@ -318,23 +288,14 @@ async fn run(route: Route, stream: Arc<CallStream>) {
     let why = match route.open(Outgoing(stream.clone())).await {
         Err(status) => status,
         Ok(mut answers) => loop {
-            match answers.next().await {
-                Some(Ok(batch)) => stream.answer(batch.answers),
-                Some(Err(status)) => break status,
-                None => break broken("the master closed the call stream"),
+            match answers.message().await {
+                Ok(Some(batch)) => stream.answer(batch.answers),
+                Err(status) => break status,
+                Ok(None) => break broken("the master closed the call stream"),
             }
         },
     };
     stream.close(&transient(why));
-}
-
-/// Sends a call on a stream of its own. The caller polls that, so an answer from memory needs no other thread.
-async fn ask_alone(master: &dyn LocalMaster, call: v1::Call) -> Answered {
-    let calls = stream::iter([v1::CallBatch { calls: vec![call] }]);
-    let mut answers = master.calls(calls.boxed()).await.map_err(transient)?;
-    let batch = answers.next().await.ok_or_else(ended)?.map_err(transient)?;
-    let answer = batch.answers.into_iter().next();
-    answer.and_then(|answer| answer.what).ok_or_else(garbled)
 }
 
 /// The error of a call whose stream broke: transient, unless the master refused the stream.
@@ -369,7 +330,7 @@ fn cost(what: Option<&CallKind>) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::FutureExt;
+    use futures::{FutureExt as _, StreamExt as _};
 
     fn getattr(ino: u64) -> v1::Call {
         v1::Call {

@@ -28,7 +28,7 @@ mod voter;
 pub mod watch;
 pub mod worker;
 
-pub use calls::{Calls, LocalMaster};
+pub use calls::Calls;
 pub use draft::DraftRecord;
 pub use error::{Error, Result};
 pub use local::{

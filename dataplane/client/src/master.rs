@@ -6,8 +6,8 @@
 //! election.
 
 use crate::{
-    Calls, Error, LocalMaster, Result, Voter, call::error_of, first_release,
-    liveness::LivenessProbe, voter::VoterChoice,
+    Calls, Error, Result, Voter, call::error_of, first_release, liveness::LivenessProbe,
+    voter::VoterChoice,
 };
 use backon::{BackoffBuilder, ExponentialBuilder};
 use forebay_proto::{
@@ -90,13 +90,9 @@ struct Member {
 impl Member {
     /// With the channel to its address.
     fn new(address: &Address, channel: Channel) -> Arc<Member> {
-        Member::with_calls(address, Calls::new(channel.clone()), channel)
-    }
-
-    fn with_calls(address: &Address, calls: Calls, channel: Channel) -> Arc<Member> {
         Arc::new(Member {
             address: address.clone(),
-            calls,
+            calls: Calls::new(channel.clone()),
             questions: Calls::to_any_voter(channel.clone()),
             liveness: LivenessProbe::new(channel.clone()),
             channel: Arc::new(channel),
@@ -142,19 +138,6 @@ impl Master {
             (voters > 1).then(|| Mutex::new(VoterChoice::new(lot, voters)))
         };
         Master::with_choice(dialer, addresses.into(), choose)
-    }
-
-    /// Like [`Master::new`], for a master in this process that listens at the first address. [`Calls`] go to it directly.
-    pub fn local(dialer: &Dialer, addresses: &Addresses, local: Arc<dyn LocalMaster>) -> Master {
-        let master = Master::new(dialer, addresses);
-        if let Some(first) = master.group.members.write().known.first_mut() {
-            *first = Member::with_calls(
-                &first.address,
-                Calls::local(local),
-                Channel::clone(&first.channel),
-            );
-        }
-        master
     }
 
     fn with_choice(

@@ -15,9 +15,7 @@ use crate::{
     mounter::{Mounted, Mounter},
 };
 use anyhow::Context;
-use forebay_client::{
-    LeaseEvent, LocalMaster, LocalWorker, Master, ReadAhead, RemoteReader, SocketWorker,
-};
+use forebay_client::{LeaseEvent, LocalWorker, Master, ReadAhead, RemoteReader, SocketWorker};
 use forebay_config::FuseConfig;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
@@ -57,11 +55,10 @@ pub struct FuseHost {
 }
 
 impl FuseHost {
-    /// Connects to the master, mounts, and returns when the mount serves. `master` and `local` are the master and the
-    /// worker if they run in this process.
+    /// Connects to the master, mounts, and returns when the mount serves. `local` is the worker if it runs in this
+    /// process.
     pub fn start<'a>(
         config: FuseConfig,
-        master: Option<Arc<dyn LocalMaster>>,
         local: Option<Arc<dyn LocalWorker>>,
         dialer: &'a Dialer,
         registry: &'a mut Registry,
@@ -70,7 +67,7 @@ impl FuseHost {
         // Compiled here, not again in every program.
         async move {
             let mount_point = mount::check(&config.mount_point)?;
-            let vfs = connect(&config, master, local, dialer, shutdown).await?;
+            let vfs = connect(&config, local, dialer, shutdown).await?;
             let metrics = Metrics::register(registry);
             let mut fs = Fs::new(vfs, MountRoot::default(), config.passthrough, metrics);
             if config.writable {
@@ -229,17 +226,16 @@ impl FuseHost {
 /// Connects file access to the masters and to the node's worker, if there is one.
 async fn connect(
     config: &FuseConfig,
-    master: Option<Arc<dyn LocalMaster>>,
     local: Option<Arc<dyn LocalWorker>>,
     dialer: &Dialer,
     shutdown: &Shutdown,
 ) -> anyhow::Result<Vfs> {
     let memory = config.memory.0;
     let stop = shutdown.token();
-    let master = match master {
-        Some(master) => Master::local(dialer, &config.master, master),
-        None if config.spread_reads => Master::spreading_reads(dialer, &config.master),
-        None => Master::new(dialer, &config.master),
+    let master = if config.spread_reads {
+        Master::spreading_reads(dialer, &config.master)
+    } else {
+        Master::new(dialer, &config.master)
     };
     // Half for metadata, half for read-ahead.
     let namespace = Namespace::connect(master, memory / 2, stop.clone()).await?;

@@ -32,16 +32,11 @@ use crate::{
         watch::Hub,
     },
     rpc::{
-        admin::AdminService,
-        backup::Backups,
-        metadata::{LocalService, MetadataService},
-        raft::RaftService,
-        registry::RegistryService,
-        server,
+        admin::AdminService, backup::Backups, metadata::MetadataService, raft::RaftService,
+        registry::RegistryService, server,
     },
 };
 use anyhow::Context;
-use forebay_client::LocalMaster;
 use forebay_config::MasterConfig;
 use forebay_consensus::{Options, Raft, Transport};
 use forebay_kv_rocksdb::RocksKv;
@@ -52,7 +47,11 @@ use forebay_types::Address;
 use forebay_ufs::UnderStores;
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus_client::registry::Registry;
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::time::timeout;
 
 mod access;
@@ -88,7 +87,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Master {
     address: Address,
     proposer: Arc<Proposer>,
-    local: Arc<LocalService>,
+    /// Weak, so that it does not keep the databases open after the server has stopped.
+    leadership: Weak<Leadership>,
 }
 
 impl Master {
@@ -195,7 +195,7 @@ impl Master {
                 metrics: metrics.clone(),
                 shutdown: shutdown.clone(),
             });
-            let local = Arc::new(LocalService(Arc::downgrade(&metadata)));
+            let weak_leadership = Arc::downgrade(&leadership);
             server::serve(
                 server,
                 metadata,
@@ -231,7 +231,7 @@ impl Master {
             Ok(Master {
                 address,
                 proposer,
-                local,
+                leadership: weak_leadership,
             })
         }
         .boxed()
@@ -246,9 +246,8 @@ impl Master {
     /// Resolves when this master leads and has mounted its configuration. A mount that needs a higher feature level
     /// takes some seconds after the start.
     pub async fn configured(&self) {
-        let service = self.local.0.upgrade();
-        if let Some(service) = service
-            && let Ok(term) = service.leadership.term().await
+        if let Some(leadership) = self.leadership.upgrade()
+            && let Ok(term) = leadership.term().await
         {
             term.configured.cancelled().await;
         }
@@ -257,11 +256,6 @@ impl Master {
     /// The address of the gRPC server, with the actual port.
     pub fn address(&self) -> &Address {
         &self.address
-    }
-
-    /// The master for a FUSE host in the same process.
-    pub fn local(&self) -> Arc<dyn LocalMaster> {
-        self.local.clone()
     }
 
     /// Transfers the leadership to another master, if this one leads, so that clients need not wait for an

@@ -56,7 +56,6 @@ pub(crate) fn fixture(passthrough: bool) -> Fixture {
     let host = runtime
         .block_on(FuseHost::start(
             config,
-            None,
             worker,
             &Dialer::new(),
             &mut registry,

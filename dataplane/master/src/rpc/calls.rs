@@ -22,11 +22,7 @@ use forebay_proto::{
     v1::{self, answer::What as Response, call::What as Request},
 };
 use forebay_types::{Attr, Code, Ino, Name, Op, SessionId};
-use futures::{
-    FutureExt, Stream, StreamExt,
-    future::BoxFuture,
-    stream::{BoxStream, FuturesUnordered},
-};
+use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
     pin::Pin,
     sync::{Arc, Once},
@@ -34,7 +30,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::sleep;
-use tonic::Status;
+use tonic::{Status, Streaming};
 
 /// Most unanswered calls of a stream.
 const MAX_IN_FLIGHT: usize = 8_192;
@@ -42,15 +38,12 @@ const MAX_IN_FLIGHT: usize = 8_192;
 /// Of callers of version 0.1. Its FUSE hosts do not log the answer, and call again and again.
 static WARNING: Once = Once::new();
 
-/// The messages of a client.
-pub(super) type Incoming = BoxStream<'static, std::result::Result<v1::CallBatch, Status>>;
-
 /// A read with the id of its call.
 type Read = (u32, Request);
 
 pub(super) struct Calls {
     /// `None` once the client has finished.
-    incoming: Option<Incoming>,
+    incoming: Option<Streaming<v1::CallBatch>>,
     source: Source,
     authorizer: Arc<Authorizer>,
     /// The caller, if it is a FUSE host with a certificate.
@@ -71,7 +64,7 @@ pub(super) struct Calls {
 
 impl Calls {
     pub(super) fn new(
-        incoming: Incoming,
+        incoming: Streaming<v1::CallBatch>,
         source: Source,
         authorizer: Arc<Authorizer>,
         node: Option<String>,

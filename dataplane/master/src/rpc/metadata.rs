@@ -2,7 +2,7 @@
 
 use super::{
     Answer,
-    calls::{Calls, Incoming, whole},
+    calls::{Calls, whole},
     listing::Listing,
 };
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     namespace::tree::unknown,
     raft::{proposer::Proposer, watch::Hub},
 };
-use forebay_client::{LocalMaster, calls::Answers, first_release};
+use forebay_client::first_release;
 use forebay_meta::{Command, Reply};
 use forebay_proto::{
     attr::xattrs_to_wire,
@@ -28,14 +28,8 @@ use forebay_proto::{
 };
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, Ino, Level, MountId, Name, SessionId};
-use futures::{
-    StreamExt, future,
-    stream::{self, BoxStream},
-};
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use futures::{StreamExt, future, stream};
+use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -59,44 +53,6 @@ impl MetadataService {
             Some(node) => node.admit(Need::Read, &node.path(ino)?).await,
             None => Ok(()),
         }
-    }
-
-    /// The answers to a stream of calls. It ends with this term; the next leader answers the calls after it.
-    async fn answer_calls(
-        &self,
-        incoming: Incoming,
-        node: Option<String>,
-        any_voter: bool,
-    ) -> Result<Answer<v1::AnswerBatch>, Status> {
-        self.metrics.call("Calls");
-        let source = self.leadership.source(any_voter).await?;
-        let shutdown = source.shutdown().clone();
-        let calls = Calls::new(
-            incoming,
-            source,
-            self.authorizer.clone(),
-            node,
-            self.proposer.clone(),
-            self.hub.clone(),
-            self.metrics.clone(),
-        );
-        let answers = calls.take_until(async move { shutdown.begun().await });
-        Ok(answers.boxed())
-    }
-}
-
-/// The service for a FUSE host in this process, which must not keep the databases open after the server has stopped.
-#[derive(Debug)]
-pub(crate) struct LocalService(pub(crate) Weak<MetadataService>);
-
-#[tonic::async_trait]
-impl LocalMaster for LocalService {
-    async fn calls(&self, calls: BoxStream<'static, v1::CallBatch>) -> Result<Answers, Status> {
-        let stopped = || status(Code::Unavailable, "the master has stopped");
-        let service = self.0.upgrade().ok_or_else(stopped)?;
-        service
-            .answer_calls(calls.map(Ok).boxed(), None, false)
-            .await
     }
 }
 
@@ -138,9 +94,22 @@ impl Metadata for MetadataService {
         &self,
         request: Request<Streaming<v1::CallBatch>>,
     ) -> Result<Response<Self::CallsStream>, Status> {
-        let (node, any_voter) = (node_of(&request), wants_any_voter(&request));
-        let answers = self.answer_calls(request.into_inner().boxed(), node, any_voter);
-        Ok(first_release::with_level(answers.await?))
+        self.metrics.call("Calls");
+        let node = node_of(&request);
+        let source = self.leadership.source(wants_any_voter(&request)).await?;
+        let shutdown = source.shutdown().clone();
+        let calls = Calls::new(
+            request.into_inner(),
+            source,
+            self.authorizer.clone(),
+            node,
+            self.proposer.clone(),
+            self.hub.clone(),
+            self.metrics.clone(),
+        );
+        // The stream ends with this term; the next leader answers the calls after it.
+        let answers = calls.take_until(async move { shutdown.begun().await });
+        Ok(first_release::with_level(answers.boxed()))
     }
 
     type ReadDirStream = Answer<v1::ReadDirResponse>;
@@ -243,7 +212,7 @@ impl Metadata for MetadataService {
         self.admit(node, file.id.ino).await?;
         let mut moved = term.namespace.moved(&file)?;
         if moved.is_none() {
-            // This waits for a rename that only the under store has made so far.
+            // This waits for the rename of a large directory that only the under store has made so far.
             term.namespace.is_current(file.id.ino, true).await?;
             moved = term.namespace.moved(&file)?;
         }
