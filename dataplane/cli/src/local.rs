@@ -54,6 +54,8 @@ struct LocalConfig {
     http: Option<SocketAddr>,
     /// Allow other users to access the mount.
     allow_other: bool,
+    /// In a virtual machine, keep idle cores from halting while many requests arrive. Needs root.
+    keep_cores_awake: bool,
     /// Eviction policy.
     eviction: Eviction,
     /// Regular check of all cached pages.
@@ -69,6 +71,7 @@ struct Plan {
     memory: u64,
     http: Option<SocketAddr>,
     allow_other: bool,
+    keep_cores_awake: bool,
     eviction: Eviction,
     scrub: ScrubConfig,
 }
@@ -256,7 +259,7 @@ async fn start(
             .iter()
             .any(|mount| mount.is_writable() || mount.is_scratch()),
         passthrough: true,
-        keep_cores_awake: true,
+        keep_cores_awake: plan.keep_cores_awake,
         tls: None,
         memory: ByteSize(quarter),
     };
@@ -332,6 +335,7 @@ fn plan(args: LocalArgs) -> Result<Plan, Failure> {
         memory,
         http: args.http.or(file.http),
         allow_other: args.allow_other || file.allow_other,
+        keep_cores_awake: args.keep_cores_awake || file.keep_cores_awake,
         eviction: file.eviction,
         scrub: file.scrub,
     })

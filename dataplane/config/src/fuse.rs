@@ -34,7 +34,7 @@ pub struct FuseConfig {
     pub passthrough: bool,
     /// In a virtual machine, keep idle cores from halting while many requests arrive. This halves their
     /// latency, and the idle cores of the node show as busy meanwhile. Needs root.
-    #[serde(default = "yes")]
+    #[serde(default)]
     pub keep_cores_awake: bool,
     /// Memory for metadata cache, listings and read-ahead.
     #[serde(default = "memory")]
@@ -65,7 +65,7 @@ pub struct NodeConfig {
     #[serde(default = "yes")]
     pub passthrough: bool,
     /// As [`FuseConfig::keep_cores_awake`].
-    #[serde(default = "yes")]
+    #[serde(default)]
     pub keep_cores_awake: bool,
     /// Memory for metadata caches, listings and read-ahead of all volumes together.
     #[serde(default = "node_memory")]

@@ -276,6 +276,9 @@ pub(crate) struct LocalArgs {
     /// Allow other users to read the mount
     #[arg(long)]
     pub(crate) allow_other: bool,
+    /// In a virtual machine, keep idle cores from halting while many requests arrive; needs root
+    #[arg(long)]
+    pub(crate) keep_cores_awake: bool,
     /// TOML file with the same settings; the command line overrides it
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
