@@ -10,7 +10,7 @@ mod worker;
 
 use forebay_client::{Master, ReadAhead, RemoteReader};
 use forebay_rpc::Dialer;
-use forebay_types::{Ino, Name};
+use forebay_types::{Ino, Level, Name};
 use forebay_vfs::{Invalidation, Namespace, Source, Vfs};
 use futures::FutureExt;
 use master::{FakeMaster, ROOT};
@@ -235,6 +235,68 @@ async fn a_lost_stream_voids_everything_and_caching_resumes_with_the_next() {
     })
     .await;
     assert_eq!(f.master.watchers(), 1);
+}
+
+#[tokio::test]
+async fn catching_up_waits_for_the_changes_before_it_and_keeps_the_rest() {
+    let f = fixture().await;
+    let lookup = async |text| f.namespace.lookup(Ino(ROOT), &name(text)).await.unwrap();
+    f.master.add_file(ROOT, "b", 1);
+    assert!(lookup("a").await.value.is_none() && lookup("b").await.value.is_some());
+    let mut changes = f.namespace.invalidations();
+    f.master.add_file(ROOT, "a", 5);
+    f.master.set_latest(7, 0);
+    let report = async {
+        until(async || f.master.calls("catch up") == 1).await;
+        let mut message = master::entry(ROOT, "a");
+        message.reported = 7;
+        f.master.tell(&message);
+    };
+    let caught_up = async {
+        f.namespace.catch_up().await.unwrap();
+        changes.try_recv().unwrap()
+    };
+    let (change, ()) = tokio::join!(caught_up, report);
+    assert_eq!(change, Invalidation::Entry(Ino(ROOT), name("a")));
+    assert!(lookup("a").await.value.is_some());
+    f.namespace.catch_up().await.unwrap();
+    assert!(changes.is_empty() && lookup("b").now_or_never().is_some());
+}
+
+#[tokio::test]
+async fn catching_up_distrusts_everything_unless_the_stream_vouches_for_it() {
+    for case in ["old master", "silent stream", "broken stream"] {
+        let f = fixture().await;
+        let lookup = async || f.namespace.lookup(Ino(ROOT), &name("a")).await.unwrap();
+        assert!(lookup().await.value.is_none());
+        let mut changes = f.namespace.invalidations();
+        f.master.add_file(ROOT, "a", 5);
+        if case != "old master" {
+            f.master.set_latest(7, 0);
+        }
+        if case == "broken stream" {
+            f.master.cut_watches();
+        }
+        f.namespace.catch_up().await.unwrap();
+        assert_eq!(changes.try_recv(), Ok(Invalidation::All), "{case}");
+        assert!(lookup().await.value.is_some(), "{case}");
+    }
+}
+
+#[tokio::test]
+async fn the_stream_reports_own_changes_and_the_level() {
+    let f = fixture().await;
+    assert_eq!(f.namespace.level(), Level::BASE);
+    let mut changes = f.namespace.invalidations();
+    let mut message = master::entry(ROOT, "a");
+    (message.entries[0].own, message.level) = (true, 1);
+    f.master.tell(&message);
+    let own = Invalidation::OwnEntry(Ino(ROOT), name("a"));
+    assert_eq!(changes.recv().await.unwrap(), own);
+    f.master.tell(&master::entry(ROOT, "a"));
+    let foreign = Invalidation::Entry(Ino(ROOT), name("a"));
+    assert_eq!(changes.recv().await.unwrap(), foreign);
+    assert_eq!(f.namespace.level(), Level::V0_3);
 }
 
 #[tokio::test]

@@ -47,6 +47,8 @@ struct State {
     small: bool,
     /// It answers no call.
     away: bool,
+    /// Its answer to `catch_up`. `None`: it does not know the call, like version 0.2.
+    latest: Option<v1::CatchUpResponse>,
 }
 
 struct Node {
@@ -173,6 +175,11 @@ impl FakeMaster {
         self.state().small = true;
     }
 
+    /// Claims from now on that the latest change has this index, and the cluster this feature level.
+    pub(crate) fn set_latest(&self, index: u64, level: u32) {
+        self.state().latest = Some(v1::CatchUpResponse { index, level });
+    }
+
     /// Breaks every `Watch` stream.
     pub(crate) fn cut_watches(&self) {
         self.state().watchers.clear();
@@ -287,6 +294,10 @@ impl FakeMaster {
                 .open_file(&asked)
                 .map(Box::new)
                 .map(answer::What::OpenFile),
+            call::What::CatchUp(_) => {
+                let latest = self.count("catch up").latest.map(answer::What::CatchUp);
+                latest.ok_or_else(|| status(Code::Unsupported, "an unknown call"))
+            }
             _ => Err(status(Code::Unsupported, "not needed")),
         }
     }
