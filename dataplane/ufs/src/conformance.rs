@@ -552,9 +552,7 @@ async fn directories_are_renamed(store: &dyn UnderStore, writer: &dyn StoreWrite
     }
     made(writer.create_directory(b"written/old/empty/").await);
     made(writer.create_directory(b"written/new/").await);
-    assert!(made(
-        rename_directory(store, b"written/old/", b"written/new/").await
-    ));
+    assert!(made(rename_directory(store, b"written/old/", b"written/new/").await).is_some());
     let there = async |prefix: &[u8]| made(store.has_directory(prefix).await);
     assert!(!there(b"written/old/").await && there(b"written/new/empty/").await);
     let (listed, _) = listed(store, "written/new/", Depth::Recursive).await;

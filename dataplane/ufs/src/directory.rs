@@ -23,15 +23,27 @@ const LOOK: Duration = Duration::from_secs(2);
 /// Objects that are copied or deleted at the same time.
 const PARALLEL: usize = 32;
 
+/// An object that was copied to another key.
+#[derive(Clone, Debug)]
+pub struct Copied {
+    pub original: Object,
+    pub copy: Object,
+}
+
 /// Renames a directory. If the store can only copy objects, all are copied before the first is deleted. Both names end in `/`;
 /// under the new one is nothing but, possibly, an empty directory.
 ///
-/// `false`: there are more than [`MAX_RENAMED`] objects to copy, and nothing was changed. [`Code::Unsupported`]: the store
+/// Returns the copies, of which there are none if the store has renamed the directory itself.
+/// `None`: there are more than [`MAX_RENAMED`] objects to copy, and nothing was changed. [`Code::Unsupported`]: the store
 /// cannot copy one of them. After an error, no copy is left.
-pub async fn rename_directory(store: &dyn UnderStore, from: &[u8], to: &[u8]) -> Result<bool> {
+pub async fn rename_directory(
+    store: &dyn UnderStore,
+    from: &[u8],
+    to: &[u8],
+) -> Result<Option<Vec<Copied>>> {
     let writer = writer(store)?;
     if writer.rename_directory(from, to).await? {
-        return Ok(true);
+        return Ok(Some(Vec::new()));
     }
     let mut objects = Vec::new();
     let mut pages = store.list(from, Depth::Recursive);
@@ -40,21 +52,24 @@ pub async fn rename_directory(store: &dyn UnderStore, from: &[u8], to: &[u8]) ->
         if objects.len() > MAX_RENAMED {
             // For `check_copyable`.
             let _unfinished = timeout(LOOK, pages.try_for_each(|_| ready(Ok(())))).await;
-            return Ok(false);
+            return Ok(None);
         }
     }
     writer.check_copyable(from).await?;
     // The marker of the directory itself. Those below are copied as any object.
     objects.retain(|object| object.key != from);
     writer.create_directory(to).await?;
-    if let Err(error) = copy_all(store, &objects, from.len(), to).await {
-        writer.remove_directory(to).await?;
-        return Err(error);
-    }
+    let copies = match copy_all(store, &objects, from.len(), to).await {
+        Ok(copies) => copies,
+        Err(error) => {
+            writer.remove_directory(to).await?;
+            return Err(error);
+        }
+    };
     if let Err(error) = delete_all(writer, from, &objects).await {
         tracing::warn!(%error, "a directory was renamed, and some of its files have the old names, too");
     }
-    Ok(true)
+    Ok(Some(copies))
 }
 
 /// Copies objects; `start`: where the part of their keys begins that stays. After an error, no copy is left.
@@ -63,7 +78,7 @@ async fn copy_all(
     objects: &[Object],
     start: usize,
     to: &[u8],
-) -> Result<()> {
+) -> Result<Vec<Copied>> {
     let (writer, failed) = (&writer(store)?, &AtomicBool::new(false));
     let copies = stream::iter(0..objects.len()).map(|at| async move {
         let object = &objects[at];
@@ -74,23 +89,26 @@ async fn copy_all(
         let copied = copy(store, object, &key).await;
         failed.fetch_or(copied.is_err(), Ordering::Relaxed);
         copied.map(|fingerprint| {
-            Some(Object {
+            let copy = Object {
                 key: key.into(),
                 fingerprint,
                 ..object.clone()
-            })
+            };
+            let original = object.clone();
+            Some(Copied { original, copy })
         })
     });
     // Wait for all of them: the store may still make a copy whose request was cancelled.
     let copies: Vec<Result<_>> = copies.buffer_unordered(PARALLEL).collect().await;
-    if !failed.load(Ordering::Relaxed) {
-        return Ok(());
-    }
     let (made, errors): (Vec<_>, Vec<_>) = copies.into_iter().partition(Result::is_ok);
-    for copy in made.into_iter().flatten().flatten() {
+    let made: Vec<_> = made.into_iter().flatten().flatten().collect();
+    let Some(error) = errors.into_iter().find_map(Result::err) else {
+        return Ok(made);
+    };
+    for Copied { copy, .. } in made {
         delete_object(*writer, &copy).await?;
     }
-    errors.into_iter().find_map(Result::err).map_or(Ok(()), Err)
+    Err(error)
 }
 
 /// Copies an object to a key that is free, or has a copy from an earlier attempt.

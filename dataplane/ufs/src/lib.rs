@@ -28,7 +28,9 @@ mod under_store;
 mod writer;
 
 pub use backend::local::LocalStore;
-pub use directory::{MAX_RENAMED, copy_object, delete_copy, delete_object, rename_directory};
+pub use directory::{
+    Copied, MAX_RENAMED, copy_object, delete_copy, delete_object, rename_directory,
+};
 pub use error::{Error, Result};
 pub use open::{UnderStores, open, sync_timeout};
 pub use transfer::transfer;

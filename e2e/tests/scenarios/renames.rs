@@ -1,13 +1,13 @@
-//! Exchanges, and the renames of directories that under stores follow in the background.
+//! Exchanges, what renames keep, and the renames of directories that under stores follow in the background.
 
 use crate::{
     one_cache::jobs,
     store::Store,
-    world::{BUCKET, assert_same, eventually},
+    world::{BUCKET, World, assert_same, eventually},
     writing::{BACK, PATIENCE, THROUGH},
 };
 use forebay_testkit::{
-    process::Forebay,
+    process::{Forebay, Local, Playground},
     s3::{Effect, Fault, Op},
 };
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -16,7 +16,11 @@ use std::{
     io::{self, Write as _},
     os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _},
     path::Path,
-    sync::atomic::{AtomicBool, Ordering},
+    process::Command,
+    sync::{
+        Barrier,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
 };
 
@@ -364,5 +368,127 @@ fn a_known_large_directory_keeps_its_inodes_and_its_writers() {
             "{store}"
         );
         assert_eq!(fs::read_to_string(at(&key("new", 7))).unwrap(), "7");
+    }
+}
+
+#[test]
+fn a_working_directory_follows_its_rename() {
+    for store in Store::all() {
+        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        for (from, to, below) in [("run", "best", ""), ("job", "done", "/sub")] {
+            let inside = at(&format!("{from}{below}"));
+            fs::create_dir_all(&inside).unwrap();
+            let script = r#"echo 1 > one && mv "$0" "$1" && echo 2 > two && cat one two"#;
+            let mut shell = Command::new("sh");
+            shell.args(["-c", script]).args([at(from), at(to)]);
+            let output = shell.current_dir(inside).output().unwrap();
+            assert_eq!(output.stdout, b"1\n2\n", "{store}: {output:?}");
+            store.assert_has(&format!("{to}{below}/one"), "1\n");
+            store.assert_has(&format!("{to}{below}/two"), "2\n");
+            assert_eq!(stored_below(&store, from), 0, "{store}");
+        }
+    }
+}
+
+#[test]
+fn nothing_is_fetched_again_after_a_rename() {
+    let [store, _] = Store::both(THROUGH);
+    let content = store.world.put("old/sub/part.tmp", 1, 4 << 20);
+    let (_local, world) = (store.mount(), &store.world);
+    assert_same(&world.at("old/sub/part.tmp"), &content);
+    let fetched = world.server.stats().bytes;
+    let time = |path| fs::metadata(world.at(path)).unwrap().modified().unwrap();
+    let modified = time("old/sub/part.tmp");
+    for (from, to, file) in [
+        ("old", "new", "new/sub/part.tmp"),
+        ("new/sub/part.tmp", "part", "part"),
+    ] {
+        fs::rename(world.at(from), world.at(to)).unwrap();
+        world.fs(&["sync"], "");
+        assert_same(&world.at(file), &content);
+        assert_eq!(world.server.stats().bytes, fetched, "{file}");
+        assert_eq!(time(file), modified, "{file}");
+    }
+}
+
+#[test]
+fn a_reader_outlasts_the_moment_when_only_the_bucket_has_the_new_keys() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("old/slow", b"slow");
+    let (_local, world) = (store.mount(), &store.world);
+    // Beyond what is read ahead when it is opened.
+    let (large, offset) = (world.put("old/large", 1, 96 << 20), 90 << 20);
+    world.fs(&["sync"], "");
+    let reader = File::open(world.at("old/large")).unwrap();
+    let hold = Fault::new(Effect::Hold).on(Op::Delete).below("old/slow");
+    let delete = world.server.inject(hold);
+    thread::scope(|scope| {
+        scope.spawn(|| fs::rename(world.at("old"), world.at("new")).unwrap());
+        eventually("the old key is gone", PATIENCE, || {
+            !store.keys().contains(&"old/large".to_owned())
+        });
+        let gets = world.server.stats().get;
+        let read = scope.spawn(|| reader.read_exact_at(&mut [0; 4096], offset));
+        eventually("the reader misses it", PATIENCE, || {
+            world.server.stats().get > gets
+        });
+        delete.lift();
+        read.join().unwrap().unwrap();
+    });
+    store.put("old/large", b"another object");
+    assert_same(&world.at("new/large"), &large);
+}
+
+/// A FUSE host that can write, beside worker `number` of the playground in `cluster`.
+fn writable_node(cluster: &Path, playground: &Playground, number: usize) -> Local {
+    let master = playground.role("master").find_map(|m| m.address.clone());
+    let at = cluster.join(format!("node{number}"));
+    let (config, socket) = (at.with_extension("toml"), format!("w{number}.sock"));
+    let text = format!(
+        "mount_point = {:?}\nmaster = {:?}\nworker_socket = {:?}\nwritable = true\n",
+        at.display(),
+        master.unwrap(),
+        cluster.join(socket).display()
+    );
+    fs::create_dir(&at).unwrap();
+    fs::write(&config, text).unwrap();
+    let command = Forebay::new("fuse").unwrap().arg("--config").arg(config);
+    Local::configured(command, &at).unwrap()
+}
+
+#[test]
+fn one_of_two_nodes_gets_a_name_although_the_store_ignores_conditions() {
+    let world = World::new();
+    let _careless = world.server.inject(Fault::new(Effect::IgnoredConditions));
+    let cluster = world.dir.path().join("cluster");
+    let command = world.with_store("playground").arg(&cluster);
+    let command = command.arg(format!("s3://{BUCKET}")).args(THROUGH);
+    let command = command.args(["--masters", "1", "--workers", "2", "--mounts", "0"]);
+    let playground = Playground::start(command).unwrap();
+    let _nodes = [0, 1].map(|number| writable_node(&cluster, &playground, number));
+    for round in 0..100 {
+        let (start, target) = (Barrier::new(2), format!("{round}.json"));
+        let at = |node: usize, name: &str| cluster.join(format!("node{node}/{name}"));
+        let source = |node| format!("{round}.{node}");
+        for node in [0, 1] {
+            fs::write(at(node, &source(node)), source(node)).unwrap();
+        }
+        let commit = |node| {
+            let (from, to) = (at(node, &source(node)), at(node, &target));
+            start.wait();
+            renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)
+        };
+        let results = thread::scope(|scope| {
+            let other = scope.spawn(|| commit(1));
+            [commit(0), other.join().unwrap()]
+        });
+        let winner = usize::from(results[0].is_err());
+        assert_eq!(
+            (results[winner], results[1 - winner]),
+            (Ok(()), Err(rustix::io::Errno::EXIST)),
+            "round {round}"
+        );
+        assert_eq!(world.stored(&target), Some(source(winner).into_bytes()));
+        assert!(world.stored(&source(1 - winner)).is_some());
     }
 }

@@ -1,7 +1,8 @@
-//! Carries attributes over to the inodes below a renamed directory.
+//! Carries attributes over to the inodes below a renamed directory, if those are new, as they are below
+//! feature level 1.
 //!
-//! Those inodes are new, because their keys are. The under store does not have the attributes that clients
-//! have set, but the old inodes remain for a while as orphans.
+//! The under store does not have the attributes that clients have set,
+//! but the old inodes remain for a while as orphans.
 
 use super::{sync::Sync, tree::DIR_BATCH};
 use crate::{

@@ -3,8 +3,10 @@
 mod attributes;
 pub(crate) mod background_rename;
 mod following;
+mod key_locks;
 mod locks;
 pub(crate) mod mounts;
+mod operation;
 pub(crate) mod single_flight;
 pub(crate) mod sync;
 pub(crate) mod through;

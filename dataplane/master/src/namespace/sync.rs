@@ -369,9 +369,9 @@ impl Sync {
         self.names.compare(key, Join::fresh()).result().await
     }
 
-    /// Keeps comparisons from removing a directory and what is below, as long as the result lives.
-    pub(super) fn begin_rename(&self, dir: &DirState) -> Arc<Renaming> {
-        self.context.renames.begin(dir)
+    /// Keeps comparisons from removing a name of a directory and what is below, as long as the result lives.
+    pub(super) fn begin_rename(&self, dir: &DirState, name: &Name) -> Arc<Renaming> {
+        self.context.renames.begin(dir, name)
     }
 
     /// Has the comparisons of a mount start again when the result is dropped.

@@ -5,8 +5,10 @@
 use super::{
     attributes::carry_over,
     background_rename::{Renamer, require_renamed},
+    key_locks::{KeyGuard, KeyLocks, Subtree},
     locks::Locks,
     mounts::Mounts,
+    operation::{made_before, subject, target},
     single_flight::{Join, SingleFlight},
     sync::{Sync, renames::Renaming},
     undo_rename::undone_by,
@@ -17,12 +19,10 @@ use crate::{
     raft::proposer::Proposer,
     upgrade::Upgrade,
 };
-use forebay_meta::{Command, DirState, Meta, Reply};
+use forebay_meta::{Command, DirState, Meta, Moved, ObjectCopy, Reply, StoreRename};
 use forebay_service::Shutdown;
-use forebay_types::{
-    Code, FileKind, FileRef, Fingerprint, Ino, MountId, Name, Op, RequestId, SessionId,
-};
-use forebay_ufs::{MAX_RENAMED, Precondition, StoreWriter, UnderStore, rename_directory};
+use forebay_types::{Code, FileKind, FileRef, Ino, Level, MountId, Name, Op, RequestId, SessionId};
+use forebay_ufs::{Copied, MAX_RENAMED, Precondition, StoreWriter, UnderStore, rename_directory};
 use futures::{FutureExt, future::OptionFuture};
 use std::sync::Arc;
 use tokio::sync::RwLock;
@@ -30,15 +30,14 @@ use tokio::sync::RwLock;
 /// Attempts to change a file that others change at the same time.
 const ATTEMPTS: usize = 4;
 
-/// A change that the under store has made.
-#[derive(Default)]
-struct Change {
-    /// For a rename of a file: the inode that was moved, and what the under store has under the new name.
-    moved: Option<(Ino, Fingerprint)>,
-    /// For a rename of a directory: its old inode, and what keeps the names below.
-    directory: Option<(Ino, Arc<Renaming>)>,
-    /// For a rename of a directory: it is too large, and the under store was left as it is.
-    is_postponed: bool,
+/// What has become of an operation in the under store.
+enum Change {
+    /// It was made, and is no rename.
+    Made,
+    /// A rename was made. Comparisons leave the old name alone until the guard is dropped.
+    Renamed(StoreRename, Arc<Renaming>),
+    /// The directory to rename is too large, and the under store was left as it is.
+    Postponed,
 }
 
 /// Cheap to clone.
@@ -50,9 +49,9 @@ pub(crate) struct WriteThrough {
     proposer: Arc<Proposer>,
     /// A client repeats a request whose answer it did not get, also while it is under way.
     running: Arc<SingleFlight<(SessionId, u64), Reply>>,
-    /// The successor of a FUSE host repeats a request in a new session. If that overtook the first attempt, the program
-    /// could create a file that the first attempt then removes.
-    names: Arc<Locks<(Ino, Name)>>,
+    /// Held from the checks of an operation to its commit, because many stores ignore the conditions of a copy. Also keeps
+    /// a request that the successor of a FUSE host repeats from overtaking the first attempt. Taken before `changing`.
+    keys: Arc<KeyLocks>,
     /// Shared by operations from their checks to their commits, and exclusive while a background rename starts.
     changing: Arc<Locks<MountId>>,
     renamer: Renamer,
@@ -85,15 +84,47 @@ impl WriteThrough {
             sync,
             proposer,
             running: SingleFlight::new(shutdown.clone()),
-            names: Arc::default(),
+            keys: Arc::default(),
             changing: Arc::default(),
             renamer,
         }
     }
 
-    /// Whether an operation has to change an under store, or is refused because of its keys.
+    /// Whether an operation has to change an under store, must wait for one that does, or is refused because of its keys.
     pub(crate) fn concerns(&self, op: &Op) -> bool {
-        self.mounts.is_writable(self.mount_of(op)) || self.check_published(op).is_err()
+        self.mounts.is_writable(self.mount_of(op))
+            || self.keys.is_locked(&self.subtrees(op))
+            // Last, because a rename holds its lock until the tree has the new keys.
+            || self.check_published(op).is_err()
+    }
+
+    /// The keys of writable under stores that an operation concerns.
+    fn subtrees(&self, op: &Op) -> Vec<Subtree> {
+        let subtree = |(parent, name)| {
+            let dir = self.meta.dir_state(parent).ok()??;
+            let mount = dir.mount.filter(|_| self.mounts.is_writable(dir.mount))?;
+            Some((mount, prefix_in(&dir, name)))
+        };
+        let names = subject(op).into_iter().chain(target(op));
+        names.filter_map(subtree).collect()
+    }
+
+    /// Waits for earlier operations on the same keys, or on those above or below.
+    async fn lock(&self, op: &Op) -> KeyGuard {
+        loop {
+            let subtrees = self.subtrees(op);
+            let guard = self.keys.lock(subtrees.clone()).await;
+            // One of them may have renamed a directory above.
+            if self.subtrees(op) == subtrees {
+                return guard;
+            }
+        }
+    }
+
+    /// Waits for the operations that are changing the key of a file, so that the tree shows what they did.
+    pub(crate) async fn await_changes(&self, file: &FileRef) {
+        let subtree = (file.mount, [&file.key, b"/".as_slice()].concat());
+        self.keys.lock(vec![subtree]).await;
     }
 
     /// The mount whose under store an operation changes. If the directory cannot be read, the journal says why.
@@ -123,14 +154,7 @@ impl WriteThrough {
 
     /// Refuses an operation that has to wait for a background rename.
     fn check_renamed(&self, op: &Op) -> Result<()> {
-        let target = match op {
-            Op::Rename {
-                new_parent,
-                new_name,
-                ..
-            } => Some((*new_parent, new_name)),
-            _ => None,
-        };
+        let target = target(op).filter(|_| matches!(op, Op::Rename { .. }));
         for (parent, name) in subject(op).into_iter().chain(target) {
             if let Some(dir) = self.meta.dir_state(parent)? {
                 require_renamed(&self.meta, dir.mount, &prefix_in(&dir, name))?;
@@ -150,18 +174,32 @@ impl WriteThrough {
 
     /// The same for an operation of a job of the leader.
     pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
+        let _alone = self.lock(&op).await;
         let changing = self.mount_of(&op).map(|mount| self.changing.of(mount));
         let _changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
-        let command = match self.change_store(&op).await? {
-            Some(Change { moved, .. }) => Command::Made { op, moved },
-            None => Command::Op(op),
-        };
+        let change = self.change_store(&op).await?;
+        let command = self.command(op, change.as_ref());
         self.proposer.propose(command).await
     }
 
+    /// What makes the tree follow the under store. Without a change, the journal gives the reason for the refusal.
+    fn command(&self, op: Op, change: Option<&Change>) -> Command {
+        let moved = match change {
+            None | Some(Change::Postponed) => return Command::Op(op),
+            Some(Change::Made) => None,
+            Some(Change::Renamed(rename, _)) if self.proposer.level() >= Level::V0_3 => {
+                return Command::Renamed(rename.clone());
+            }
+            Some(Change::Renamed(rename, _)) => match &rename.moved {
+                Moved::File(content) => Some((rename.ino, content.clone())),
+                Moved::Directory(_) => None,
+            },
+        };
+        Command::Made { op, moved }
+    }
+
     async fn run(&self, request: RequestId, op: Op, repeated: bool) -> Result<Reply> {
-        let lock = subject(&op).map(|(parent, name)| self.names.of((parent, name.clone())));
-        let _alone = OptionFuture::from(lock.map(RwLock::write_owned)).await;
+        let _alone = self.lock(&op).await;
         let mount = self.mount_of(&op);
         let changing = mount.map(|mount| self.changing.of(mount).read_owned());
         let changing = OptionFuture::from(changing).await;
@@ -176,30 +214,24 @@ impl WriteThrough {
         } else {
             None
         };
-        if let Some(mount) =
-            mount.filter(|_| made.as_ref().is_some_and(|change| change.is_postponed))
-        {
+        if let (Some(mount), Some(Change::Postponed)) = (mount, &made) {
             drop(changing);
             return self.begin_rename(mount, request, op).await;
         }
-        let directory = made.as_ref().and_then(|change| change.directory.clone());
-        let command = if let Some(Change { moved, .. }) = made {
-            Command::Made { op, moved }
-        } else {
-            if is_first
-                && repeated
-                && let Some(reply) = self.made_before(&op)?
-            {
-                return Ok(reply);
-            }
-            // The journal gives the reason why it is refused.
-            Command::Op(op)
-        };
+        if made.is_none()
+            && is_first
+            && repeated
+            && let Some(reply) = made_before(&self.meta, &op)?
+        {
+            return Ok(reply);
+        }
+        let command = self.command(op, made.as_ref());
         let reply = self.commit(request, command).await?;
         drop(changing);
-        if let (Some((old, _renaming)), Reply::Attr(new)) = (directory, &reply)
+        if let (Some(Change::Renamed(old, _renaming)), Reply::Attr(new)) = (&made, &reply)
+            && new.kind == FileKind::Directory
             && let Err(error) =
-                carry_over(&self.meta, &self.sync, &self.proposer, (old, new.ino)).await
+                carry_over(&self.meta, &self.sync, &self.proposer, (old.ino, new.ino)).await
         {
             tracing::warn!(%error, inode = %new.ino, "files below a renamed directory have lost their attributes");
         }
@@ -256,37 +288,6 @@ impl WriteThrough {
         reply
     }
 
-    /// The answer to a repeated operation that seems to have taken effect: the last leader has changed the under store, and
-    /// ended before the change was replicated. A comparison has found it since.
-    fn made_before(&self, op: &Op) -> Result<Option<Reply>> {
-        let find = |parent, name| self.meta.lookup(parent, name);
-        Ok(match op {
-            Op::Remove { parent, name } | Op::RemoveDir { parent, name } => {
-                let found = find(*parent, name)?;
-                found.is_none().then_some(Reply::Done)
-            }
-            Op::Rename {
-                parent,
-                name,
-                new_parent,
-                new_name,
-                ..
-            } => match find(*parent, name)? {
-                Some(_) => None,
-                None => find(*new_parent, new_name)?.map(Reply::Attr),
-            },
-            // Programs use directories as locks: only one of them may be told that it has created it.
-            Op::Mkdir { .. }
-            | Op::Create { .. }
-            | Op::SetAttr { .. }
-            | Op::SetXattr { .. }
-            | Op::Link { .. }
-            | Op::Exchange { .. }
-            | Op::FormerPublish(..)
-            | Op::Publish { .. } => None,
-        })
-    }
-
     /// `None`: the tree refuses the operation, so the store was not asked.
     async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
         self.check_published(op)?;
@@ -324,7 +325,7 @@ impl WriteThrough {
         let store = self.store(&above)?;
         writer(&*store)?.check_key(&prefix)?;
         writer(&*store)?.create_directory(&prefix).await?;
-        Ok(Some(Change::default()))
+        Ok(Some(Change::Made))
     }
 
     async fn remove(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
@@ -341,7 +342,7 @@ impl WriteThrough {
                 }
                 deleted => {
                     deleted?;
-                    return Ok(Some(Change::default()));
+                    return Ok(Some(Change::Made));
                 }
             }
         }
@@ -364,7 +365,7 @@ impl WriteThrough {
         self.keep_directory(parent).await?;
         let store = self.store(&state)?;
         writer(&*store)?.remove_directory(&state.prefix).await?;
-        Ok(Some(Change::default()))
+        Ok(Some(Change::Made))
     }
 
     async fn rename(
@@ -400,15 +401,14 @@ impl WriteThrough {
                 self.keep_directory(from.0).await?;
             }
             let (writer, content) = (writer(&*store)?, &file.fingerprint);
+            let renaming = self.sync.begin_rename(&above, from.1);
             match writer.rename(&file.key, content, &key, &condition).await {
                 Ok(content) => {
-                    let moved = Some((file.id.ino, content));
-                    return Ok(Some(Change {
-                        moved,
-                        ..Change::default()
-                    }));
+                    let rename = store_rename(file.id.ino, from, to, Moved::File(content));
+                    return Ok(Some(Change::Renamed(rename, renaming)));
                 }
                 Err(error) if error.code == Code::Stale => {
+                    drop(renaming);
                     self.sync.compare_name(from.0, from.1).await?;
                     self.sync.compare_name(to.0, to.1).await?;
                 }
@@ -434,21 +434,25 @@ impl WriteThrough {
         let Some(dir) = self.movable_directory(from, to, no_replace)? else {
             return Ok(None);
         };
-        let mut change = Change {
-            is_postponed: true,
-            ..Change::default()
-        };
         if self.meta.has_more_below(dir, MAX_RENAMED)? {
-            return Ok(Some(change));
+            return Ok(Some(Change::Postponed));
         }
         let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
         self.keep_directory(from.0).await?;
-        let renaming = self.sync.begin_rename(&state);
+        let renaming = self.sync.begin_rename(&self.directory(from.0)?, from.1);
         let renamed = rename_directory(&*store, &state.prefix, &prefix_in(&target, to.1)).await;
-        if renamed.map_err(cannot_rename)? {
-            (change.directory, change.is_postponed) = (Some((dir, renaming)), false);
-        }
-        Ok(Some(change))
+        let Some(copies) = renamed.map_err(cannot_rename)? else {
+            return Ok(Some(Change::Postponed));
+        };
+        let copies = copies
+            .into_iter()
+            .map(|Copied { original, copy }| ObjectCopy {
+                key: original.key.slice(state.prefix.len()..),
+                original: original.fingerprint,
+                copy: copy.fingerprint,
+            });
+        let rename = store_rename(dir, from, to, Moved::Directory(copies.collect()));
+        Ok(Some(Change::Renamed(rename, renaming)))
     }
 
     /// The directory with the name `from`, if the tree lets it be renamed.
@@ -526,20 +530,12 @@ pub(super) fn prefix_in(dir: &DirState, name: &Name) -> Vec<u8> {
     [&dir.prefix, name.as_bytes(), b"/"].concat()
 }
 
-/// The name that an operation creates, moves or removes in the under store.
-fn subject(op: &Op) -> Option<(Ino, &Name)> {
-    match op {
-        Op::Mkdir { parent, name, .. }
-        | Op::Rename { parent, name, .. }
-        | Op::Remove { parent, name }
-        | Op::RemoveDir { parent, name } => Some((*parent, name)),
-        Op::Create { .. }
-        | Op::SetAttr { .. }
-        | Op::SetXattr { .. }
-        | Op::Link { .. }
-        | Op::Exchange { .. }
-        | Op::FormerPublish(..)
-        | Op::Publish { .. } => None,
+fn store_rename(ino: Ino, from: (Ino, &Name), to: (Ino, &Name), moved: Moved) -> StoreRename {
+    StoreRename {
+        from: (from.0, from.1.clone()),
+        to: (to.0, to.1.clone()),
+        ino,
+        moved,
     }
 }
 

@@ -210,6 +210,8 @@ impl Metadata for MetadataService {
         let term = self.leadership.confirmed_term().await?;
         self.authorizer.admit_worker(worker.as_deref())?;
         self.admit(node, file.id.ino).await?;
+        // The under store has the new key of a renamed file before the tree.
+        term.through.await_changes(&file).await;
         let mut moved = term.namespace.moved(&file)?;
         if moved.is_none() {
             // This waits for the rename of a large directory that only the under store has made so far.

@@ -4,7 +4,7 @@ use crate::fixture::Cluster;
 use forebay_client::{Master, Session};
 use forebay_proto::{convert::code_of, operation::operation_to_wire, v1};
 use forebay_rpc::Dialer;
-use forebay_types::{Access, Code, Ino, Name, Op, RequestId, SessionId};
+use forebay_types::{Access, Code, Ino, Level, Name, Op, RequestId, SessionId};
 use std::{fs, path::PathBuf};
 
 const ACCESS: Access = Access {
@@ -189,5 +189,119 @@ async fn a_new_leader_accepts_what_the_last_one_has_done_in_the_store() {
             .unwrap();
     }
     assert_eq!(cluster.names("/w").await, ["c", "d"]);
+    cluster.stop().await;
+}
+
+fn rename(parent: Ino, text: &str, new_text: &str) -> Op {
+    Op::Rename {
+        parent,
+        name: name(text),
+        new_parent: parent,
+        new_name: name(new_text),
+        no_replace: true,
+    }
+}
+
+async fn session(cluster: &Cluster) -> Session {
+    let master = Master::new(&Dialer::new(), cluster.address());
+    Session::open(&master, "test").await.unwrap()
+}
+
+async fn file_at(cluster: &Cluster, path: &str) -> v1::FileRef {
+    let request = v1::OpenFileRequest {
+        ino: cluster.resolve(path).await.unwrap().ino,
+        ..v1::OpenFileRequest::default()
+    };
+    cluster.calls().open_file(request).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_reference_leads_to_the_renamed_file_and_not_to_a_later_one() {
+    let (cluster, store) = writable().await;
+    fs::create_dir(store.join("d")).unwrap();
+    fs::write(store.join("d/x"), "x").unwrap();
+    cluster.sync("/w").await.unwrap();
+    let session = session(&cluster).await;
+    let w = Ino(cluster.resolve("/w").await.unwrap().ino);
+    for (from, to, below) in [("a", "c", ""), ("d", "e", "/x")] {
+        let old = file_at(&cluster, &format!("/w/{from}{below}")).await;
+        let applied = session.apply_with_directory(rename(w, from, to));
+        let applied = applied.await.unwrap();
+        let ino = applied.attr.map(|attr| attr.ino);
+        assert_eq!(ino, below.is_empty().then_some(old.ino));
+        assert_eq!(applied.rekeyed > 0, ino.is_none());
+        let later = store.join(format!("{from}{below}"));
+        fs::create_dir_all(later.parent().unwrap()).unwrap();
+        fs::write(later, "later").unwrap();
+        cluster.sync("/w").await.unwrap();
+        let new = file_at(&cluster, &format!("/w/{to}{below}")).await;
+        assert_eq!((new.ino, new.version), (old.ino, old.version));
+        assert_eq!(new.key, format!("{to}{below}"));
+        let answer = cluster.metadata().report_stale(old).await.unwrap();
+        assert_eq!(answer.into_inner().moved, Some(new));
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_a_mkdir_and_two_renames_gets_a_name() {
+    let (cluster, store) = writable().await;
+    for file in (0..20).flat_map(|round| [format!("a{round}"), format!("b{round}")]) {
+        fs::write(store.join(&file), &file).unwrap();
+    }
+    cluster.sync("/w").await.unwrap();
+    let session = session(&cluster).await;
+    let w = Ino(cluster.resolve("/w").await.unwrap().ino);
+    for round in 0..20 {
+        let target = round.to_string();
+        let mkdir = Op::Mkdir {
+            parent: w,
+            name: name(&target),
+            access: ACCESS,
+        };
+        let [a, b] = ["a", "b"].map(|file| rename(w, &format!("{file}{round}"), &target));
+        let mut ops = [a, b, mkdir];
+        ops.rotate_left(round % 3);
+        let results = futures::future::join_all(ops.map(|op| session.apply(op))).await;
+        let errors = results.into_iter().filter_map(Result::err);
+        let codes: Vec<_> = errors.map(|error| error.code).collect();
+        assert_eq!(codes, [Code::AlreadyExists; 2]);
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
+    let (cluster, _store) = writable().await;
+    let (own, other) = (session(&cluster).await, session(&cluster).await);
+    assert_eq!(own.first_level(), Level::HIGHEST);
+    let w = Ino(cluster.resolve("/w").await.unwrap().ino);
+    let request = v1::WatchRequest {
+        session: own.id().0,
+        level: Level::HIGHEST.0,
+    };
+    let stream = cluster.metadata().watch(request).await;
+    let mut stream = stream.unwrap().into_inner();
+    let catch_up = async || {
+        let session = own.id().0;
+        let answer = cluster.calls().catch_up(v1::CatchUpRequest { session });
+        answer.await.unwrap().index
+    };
+    let mut message = stream.message().await.unwrap().unwrap();
+    assert_eq!(message.level, Level::HIGHEST.0);
+    assert_eq!(message.reported, catch_up().await);
+    own.apply(remove(w, "a")).await.unwrap();
+    other.apply(remove(w, "b")).await.unwrap();
+    let (index, mut entries) = (catch_up().await, Vec::new());
+    while message.reported < index {
+        message = stream.message().await.unwrap().unwrap();
+        entries.extend(
+            message
+                .entries
+                .drain(..)
+                .map(|entry| (entry.name, entry.own)),
+        );
+    }
+    assert_eq!(entries, [("a".into(), true), ("b".into(), false)]);
     cluster.stop().await;
 }

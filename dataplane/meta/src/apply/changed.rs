@@ -1,9 +1,9 @@
 //! Names of under stores that clients have changed. A comparison with an under store describes the past, so it
 //! must not undo a change that was made while it was under way.
 
-use super::txn::{Fault, Txn};
+use super::txn::{Fault, Txn, refused};
 use crate::{command::Command, error::Result, outcome::Reply, table::schema};
-use forebay_types::{Ino, Name};
+use forebay_types::{Code, Ino, Name};
 
 /// Most rows that a command deletes.
 const FORGOTTEN_AT_ONCE: u64 = 16_384;
@@ -14,9 +14,25 @@ pub(crate) fn record(txn: &mut Txn, dir: Ino, name: &Name) {
     txn.batch.put(schema::changed(dir, name.as_bytes()), index);
 }
 
-/// What counts of the result of a comparison that began when the commands up to `index` were applied.
-pub(crate) fn without_changed(txn: &Txn, index: u64, command: &Command) -> Result<Command> {
+/// Records that a rename has changed all keys of a directory. The row has the empty name, which no entry can have.
+pub(crate) fn record_keys(txn: &mut Txn, dir: Ino) {
+    let index = schema::encode(&txn.state.counters.applied);
+    txn.batch.put(schema::changed(dir, b""), index);
+}
+
+/// What counts of the result of a comparison that began when the commands up to `index` were applied. Refused with
+/// `Renaming` if the directory had other keys then.
+pub(crate) fn without_changed(txn: &Txn, index: u64, command: &Command) -> Result<Command, Fault> {
     let inner = |ino| txn.state.counters.inner(ino);
+    if let Command::UpsertEntries { parent: dir, .. }
+    | Command::RemoveEntries { parent: dir, .. }
+    | Command::FinishSync { dir, .. } = command
+        && let Some(row) = txn.kv.get(&schema::changed(inner(*dir), b""))?
+        && schema::decode::<u64>(&row, "change")? > index
+    {
+        let reason = "the directory was renamed during the comparison";
+        return refused(Code::Renaming, reason);
+    }
     Ok(match command.clone() {
         Command::UpsertEntries { parent, entries } => {
             let entries = unchanged(txn, index, inner(parent), entries, |entry| &entry.name)?;

@@ -28,7 +28,7 @@ pub(super) type Entry<'a> = (Ino, &'a Name);
 pub(super) struct Checked {
     pub(super) moved: Edge,
     /// What has the new name so far.
-    replaced: Option<Edge>,
+    pub(super) replaced: Option<Edge>,
 }
 
 /// What had the new name before loses it.
@@ -79,7 +79,7 @@ pub(super) fn check(
 }
 
 /// What has the name `from`, if it may move to the directory of `to`.
-fn source(txn: &Txn, from: Entry, to: Entry) -> Result<Edge, Fault> {
+pub(super) fn source(txn: &Txn, from: Entry, to: Entry) -> Result<Edge, Fault> {
     let (source, target) = (writable(txn, from.0)?, writable(txn, to.0)?);
     let moved = there(txn, from)?;
     movable(txn, from.1, moved)?;
@@ -90,7 +90,12 @@ fn source(txn: &Txn, from: Entry, to: Entry) -> Result<Edge, Fault> {
     Ok(moved)
 }
 
-fn not_below_itself(txn: &Txn, moved: Edge, from: Entry, to: Entry) -> Result<(), Fault> {
+pub(super) fn not_below_itself(
+    txn: &Txn,
+    moved: Edge,
+    from: Entry,
+    to: Entry,
+) -> Result<(), Fault> {
     if moved.kind == FileKind::Directory && is_below(txn, to.0, moved.ino)? {
         let reason = format!("cannot move '{}' below itself", from.1);
         return refused(Code::InvalidArgument, reason);
@@ -166,7 +171,7 @@ pub(super) fn exchange(txn: &mut Txn, one: Entry, other: Entry) -> Result<Reply,
     Ok(Reply::Done)
 }
 
-/// Moves a file of an under store. It gets a new inode, because the key is part of what names its bytes.
+/// Moves a file of an under store to a new inode, as clusters below feature level 1 do.
 pub(super) fn move_content(
     txn: &mut Txn,
     ino: Ino,
@@ -207,8 +212,7 @@ fn renamed(txn: &Txn, old: &InodeRow, ino: Ino) -> Details {
     }
 }
 
-/// Moves a directory of an under store. It gets a new inode, and what is below is found when it is listed: all keys have
-/// changed.
+/// The same for a directory. What is below is found again when it is listed.
 pub(super) fn move_directory(txn: &mut Txn, from: Entry, to: Entry) -> Result<Reply, Fault> {
     let (source, target) = (writable(txn, from.0)?, stored(txn, to.0)?);
     let moved = txn.edge(from.0, from.1)?;

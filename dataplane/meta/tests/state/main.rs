@@ -9,6 +9,7 @@ mod mounting;
 mod once;
 mod past;
 mod reaping;
+mod renaming;
 mod scratch;
 mod support;
 mod syncing;

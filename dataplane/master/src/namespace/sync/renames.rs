@@ -1,5 +1,5 @@
-//! Directories that their under stores are renaming. Comparisons miss the names below, which must stay until the tree
-//! has moved: only their inodes know the modes and owners.
+//! Files and directories that their under stores are renaming. Comparisons miss the old names, which must stay until the
+//! tree has moved their inodes.
 
 use bytes::Bytes;
 use forebay_meta::DirState;
@@ -17,10 +17,10 @@ pub(crate) struct Renaming {
 }
 
 impl Renames {
-    pub(super) fn begin(&self, dir: &DirState) -> Arc<Renaming> {
+    pub(super) fn begin(&self, dir: &DirState, name: &Name) -> Arc<Renaming> {
         let renaming = Arc::new(Renaming {
             mount: dir.mount,
-            prefix: dir.prefix.clone(),
+            prefix: [&dir.prefix, name.as_bytes(), b"/"].concat().into(),
         });
         let mut all = self.0.lock();
         all.retain(|other| other.strong_count() > 0);
@@ -28,7 +28,7 @@ impl Renames {
         renaming
     }
 
-    /// Whether a name is such a directory, or below one.
+    /// Whether a name is being renamed, or below one that is.
     pub(super) fn covers(&self, dir: &DirState, name: &Name) -> bool {
         self.0
             .lock()

@@ -192,7 +192,9 @@ impl Listings {
             };
             let moment = begun.moment.clone();
             match self.synchronize(dir, begun, !is_first, progress).await {
-                Err(_) if check(moment.as_ref()).is_err() => sleep(VOID_PAUSE).await,
+                Err(error) if error.code == Code::Renaming || check(moment.as_ref()).is_err() => {
+                    sleep(VOID_PAUSE).await;
+                }
                 result => break result,
             }
         };
