@@ -4,6 +4,7 @@
 use crate::{
     legacy,
     table::{
+        lock::LockCommand,
         rename::{RenameStep, StoreRename},
         warmup::{Following, WarmupEnd, WarmupSpec},
     },
@@ -185,6 +186,8 @@ pub enum Command {
     FollowWarmup { name: String, following: Following },
     /// A client's rename that the under store has made. Unlike with `Made`, all inodes stay.
     Renamed(StoreRename),
+    /// Changes locks or claims of names.
+    Lock(LockCommand),
 }
 
 impl Command {
@@ -206,6 +209,7 @@ impl Command {
         match self {
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
+            | Command::Lock(_)
             | Command::Renamed(_)
             | Command::AdvanceRename {
                 step: RenameStep::Uncopied(_) | RenameStep::Undo,

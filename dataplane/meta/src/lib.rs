@@ -37,9 +37,10 @@ pub use error::{Error, Result};
 pub use meta::{Inspection, Meta};
 pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
+    lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, LockRows, LockTable},
     policy::StoredPolicy,
     rename::{BackgroundRename, Moved, ObjectCopy, RenameStep, StoreRename},
     usage::Usage,
     warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
 };
-pub use view::{DirEntry, DirState, Mount, Placed};
+pub use view::{DirEntry, DirState, Mount, Placed, locks::Locks};

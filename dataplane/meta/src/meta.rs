@@ -14,6 +14,7 @@ use crate::{
         counters::Counters,
         format,
         inode::{InodeCache, InodeRow},
+        lock::LockTable,
         mount::Mounts,
         policy::StoredPolicy,
         problem,
@@ -47,6 +48,8 @@ pub struct Meta {
     applying: Mutex<Applying>,
     // Copies for reads, set after each commit.
     pub(crate) mounts: RwLock<Arc<Mounts>>,
+    /// With the applied index.
+    pub(crate) locks: RwLock<(u64, Arc<LockTable>)>,
     pub(crate) policy: RwLock<Option<Arc<StoredPolicy>>>,
     /// The mounts whose options set permissions or owners, which is rare …
     pub(crate) access: RwLock<BTreeMap<MountId, MountAccess>>,
@@ -115,6 +118,7 @@ impl Meta {
         let state = ApplyState {
             counters,
             level,
+            locks: Arc::new(LockTable::load(&*kv)?),
             mounts: Arc::default(),
             policy: StoredPolicy::load(&*kv)?.map(Arc::new),
             problems: Arc::new(problems),
@@ -132,6 +136,7 @@ impl Meta {
             hints,
             usages,
             mounts: RwLock::default(),
+            locks: RwLock::default(),
             policy: RwLock::default(),
             access: RwLock::default(),
             has_access: AtomicBool::new(false),
@@ -253,6 +258,7 @@ impl Meta {
             self.has_renames
                 .store(!state.renames.0.is_empty(), Ordering::Release);
         }
+        *self.locks.write() = (state.counters.applied, Arc::clone(&state.locks));
         self.policy.write().clone_from(&state.policy);
         self.level.store(state.level.0, Ordering::Release);
         self.root.store(state.counters.root.0, Ordering::Release);

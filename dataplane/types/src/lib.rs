@@ -15,6 +15,7 @@ pub mod file;
 pub mod id;
 pub mod input;
 pub mod level;
+pub mod lock;
 pub mod mount;
 pub mod mount_option;
 pub mod name;
@@ -36,6 +37,9 @@ pub use error::Code;
 pub use file::{FileId, FileRef, Fingerprint};
 pub use id::{ContentVersion, Ino, MountId, SessionId, WorkerId};
 pub use level::Level;
+pub use lock::{
+    Conflict, Lock, LockFamily, LockKind, LockRange, LockSessionId, LockSet, LockedFile,
+};
 pub use mount::{MountAccess, MountSpec, ShownMount, SyncPolicy};
 pub use name::{Name, NameError};
 pub use op::{Access, Op, RequestId, SetAttr};

@@ -3,8 +3,8 @@
 use crate::{
     Attr, FileKind, Quotas, Sealed, SealedId, duration,
     mount_option::{
-        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, QUOTA, UID, WRITE, WRITE_BACK,
-        WRITE_OFF, parse_mode,
+        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LOCKS, LOCKS_CLUSTER, QUOTA, UID,
+        WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -77,6 +77,12 @@ impl<C: PartialEq> MountSpec<C> {
     pub fn copies(&self) -> usize {
         let text = self.options.get(COPIES);
         text.and_then(|text| text.parse().ok()).unwrap_or(2)
+    }
+
+    /// Whether `flock` and `fcntl` locks exclude programs on other nodes.
+    pub fn has_cluster_locks(&self) -> bool {
+        let scope = self.options.get(LOCKS);
+        self.is_writable() && scope.is_some_and(|scope| scope == LOCKS_CLUSTER)
     }
 
     /// The tenant whose limits apply.

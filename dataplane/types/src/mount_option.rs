@@ -14,6 +14,8 @@ pub const GID: &str = "gid";
 pub const WRITE: &str = "write";
 /// Redundancy of dirty files.
 pub const COPIES: &str = "copies";
+/// Whether file locks exclude programs on other nodes.
+pub const LOCKS: &str = "locks";
 /// Limits on what programs write.
 pub const QUOTA: &str = "quota";
 /// Keeps data and credentials on the nodes that use them.
@@ -42,6 +44,12 @@ pub const WRITE_THROUGH: &str = "through";
 
 /// The value of [`WRITE`] with which the store gets a file after `close` has returned.
 pub const WRITE_BACK: &str = "back";
+
+/// The value of [`LOCKS`] with which a lock counts on its node only.
+pub const LOCKS_LOCAL: &str = "local";
+
+/// The value of [`LOCKS`] with which a lock counts on all nodes.
+pub const LOCKS_CLUSTER: &str = "cluster";
 
 /// Permissions in octal digits, such as `0755`.
 pub fn parse_mode(text: &str) -> Option<u16> {

@@ -17,6 +17,7 @@ mod background_rename;
 mod changed;
 mod entries;
 mod link;
+mod lock;
 pub(crate) mod mount;
 mod namespace;
 mod orphan;
@@ -146,6 +147,7 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::SetDetails { ino, details } => {
             attributes::set_details(txn, inner(txn, *ino), details)
         }
+        Command::Lock(command) => lock::apply(txn, command),
         Command::RaiseLevel { level } => raise_level(txn, *level),
         Command::Legacy(change) => {
             let command = change.successor();

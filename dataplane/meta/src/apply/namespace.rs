@@ -2,7 +2,7 @@
 
 use super::{
     attributes::{set_attr, set_xattr},
-    changed, link, pin,
+    changed, link, lock, pin,
     rename::{exchange, move_content, move_directory, rename},
     scratch,
     txn::{Fault, Txn, refused},
@@ -20,6 +20,7 @@ use std::iter::{once, repeat};
 
 pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
     let inner = |txn: &Txn, ino| txn.state.counters.inner(ino);
+    lock::admit(txn, op)?;
     match op {
         Op::Create {
             parent,
@@ -216,6 +217,7 @@ pub(super) fn publish(
     } else {
         put_content(txn, present, row)?
     };
+    lock::end_claim(txn, dir, name);
     if !is_same_file {
         txn.touch(dir)?;
     }

@@ -7,6 +7,7 @@ use crate::{
         counters::Counters,
         edge::{self, Edge},
         inode::{self, InodeCache, InodeRow},
+        lock::LockTable,
         mount::Mounts,
         policy::StoredPolicy,
         problem::Totals,
@@ -47,6 +48,7 @@ pub(crate) fn refused<T>(code: Code, reason: impl Into<String>) -> Result<T, Fau
 pub(crate) struct ApplyState {
     pub(crate) counters: Counters,
     pub(crate) level: Level,
+    pub(crate) locks: Arc<LockTable>,
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) policy: Option<Arc<StoredPolicy>>,
     pub(crate) problems: Arc<BTreeMap<MountId, Totals>>,

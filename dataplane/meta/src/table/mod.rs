@@ -6,6 +6,7 @@ mod etag;
 pub(crate) mod extension;
 pub(crate) mod format;
 pub(crate) mod inode;
+pub(crate) mod lock;
 pub(crate) mod mount;
 pub(crate) mod policy;
 pub(crate) mod problem;

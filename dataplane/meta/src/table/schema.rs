@@ -32,6 +32,7 @@ const GARBAGE: u8 = 0x22;
 const RENAME: u8 = 0x23;
 const COPY: u8 = 0x24;
 const FOLLOWING: u8 = 0x25;
+const LOCK: u8 = 0x26;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -208,6 +209,21 @@ pub(crate) fn copy(dir: Ino, key: &[u8]) -> Vec<u8> {
 pub(crate) fn copies(dir: Ino, beyond: Option<&[u8]>) -> Range<Vec<u8>> {
     let start = beyond.map_or_else(|| copy(dir, b""), |key| after(copy(dir, key)));
     start..successor(copy(dir, b""))
+}
+
+/// A lock session if `row` is empty, else one of its locks or claims.
+pub(crate) fn lock(incarnation: u64, row: &[u8]) -> Vec<u8> {
+    let mut key = tagged(LOCK, incarnation, row.len());
+    key.extend_from_slice(row);
+    key
+}
+
+pub(crate) fn locks() -> Range<Vec<u8>> {
+    table(LOCK)
+}
+
+pub(crate) fn lock_of(key: &[u8]) -> Result<(u64, &[u8])> {
+    Ok((number(key, 1)?, key.get(TAGGED..).unwrap_or_default()))
 }
 
 pub(crate) fn pin(ino: Ino) -> Vec<u8> {

@@ -4,6 +4,7 @@
 mod concurrent;
 mod fuzz;
 mod links;
+mod locks;
 mod model;
 mod mounting;
 mod once;
