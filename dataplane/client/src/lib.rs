@@ -15,6 +15,7 @@ pub mod error;
 pub mod first_release;
 mod liveness;
 pub mod local;
+mod locks;
 pub mod master;
 mod mounts;
 pub mod placement;
@@ -35,6 +36,7 @@ pub use local::{
     Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Reservation,
     StreamEvent, Upload, is_in_memory,
 };
+pub use locks::{Held, LockSession};
 pub use master::Master;
 pub use read::{ReadAhead, RemoteReader};
 pub use session::Session;

@@ -13,7 +13,7 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use forebay_proto::{
     convert::{code_of, leader_of},
     v1::{
-        admin_client::AdminClient, metadata_client::MetadataClient,
+        admin_client::AdminClient, locks_client::LocksClient, metadata_client::MetadataClient,
         registry_client::RegistryClient, scratch_client::ScratchClient,
         write_back_client::WriteBackClient,
     },
@@ -242,6 +242,10 @@ impl Master {
 
     pub fn write_back(&self) -> WriteBackClient<Channel> {
         WriteBackClient::new(self.channel())
+    }
+
+    pub fn locks(&self) -> LocksClient<Channel> {
+        LocksClient::new(self.channel())
     }
 
     pub fn scratch(&self) -> ScratchClient<Channel> {

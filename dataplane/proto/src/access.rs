@@ -21,7 +21,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
     match caller {
         // People act through a master: with `kubectl exec`.
         Principal::Master { .. } => match service {
-            "Raft" | "Admin" | "Metadata" | "WorkerData" | "Unsent" => true,
+            "Raft" | "Admin" | "Metadata" | "Locks" | "WorkerData" | "Unsent" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             _ => false,
@@ -35,7 +35,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
             _ => false,
         },
         Principal::Node(_) => match service {
-            "Metadata" => true,
+            "Metadata" | "Locks" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             "WorkerData" => method == "Read",
@@ -56,10 +56,11 @@ mod tests {
 
     /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
     /// hosts, O: the operator, -: everybody.
-    const TABLE: [(&str, &str); 20] = [
+    const TABLE: [(&str, &str); 21] = [
         ("/Admin/", "M O"),
         ("/Certificates/", "-"),
         ("/FuseHost/", ""),
+        ("/Locks/", "M N"),
         ("/Metadata/ReportStale", "M W N"),
         ("/Metadata/", "M N"),
         ("/Raft/Hello", "M W N"),
