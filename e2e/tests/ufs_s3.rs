@@ -405,3 +405,15 @@ async fn new_objects_need_no_head_only_where_conditions_are_enforced() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_attempt_shows_whether_conditions_are_enforced_and_leaves_no_object() {
+    let effects = [Effect::IgnoredConditions, Effect::NoConditions];
+    for effect in effects.map(Some).into_iter().chain([None]) {
+        let (_, server, store) = open(&[]);
+        let fault = effect.map(|effect| server.inject(Fault::new(effect)));
+        let is_enforced = store.writer().unwrap().enforces_conditions().await;
+        assert_eq!(is_enforced.unwrap(), fault.is_none());
+        assert!(store.tree(b"", 1).await.unwrap().unwrap().is_empty());
+    }
+}

@@ -3,9 +3,9 @@
 use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
-        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES,
-        RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType,
-        WRITE, cache, endpoint, identity, of_new_objects,
+        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LISTING, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT,
+        RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID,
+        ValueType, WRITE, cache, endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -40,6 +40,7 @@ pub static STORE: StoreSpec = StoreSpec {
         TOKEN_ENDPOINT,
         WRITE,
         COPIES,
+        LOCKS,
         QUOTA,
         STORAGE_CLASS,
         of_new_objects(

@@ -3,9 +3,9 @@
 use crate::{
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, FILE_MODE, GID,
-        IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES,
-        RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache,
-        endpoint, identity, of_new_objects,
+        IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT,
+        RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE,
+        cache, endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -28,6 +28,7 @@ pub static STORE: StoreSpec = StoreSpec {
         TOKEN_ENDPOINT,
         WRITE,
         COPIES,
+        LOCKS,
         QUOTA,
         STORAGE_CLASS,
         of_new_objects(

@@ -15,9 +15,11 @@ pub mod local;
 pub mod s3;
 pub mod spelling;
 
-pub use forebay_types::mount_option::{WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode};
+pub use forebay_types::mount_option::{
+    LOCKS_CLUSTER, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
+};
 pub use option::{
-    ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, NETWORKS, QUOTA,
+    ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, LOCKS, NETWORKS, QUOTA,
     SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};

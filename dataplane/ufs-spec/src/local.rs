@@ -1,7 +1,7 @@
 //! A directory of the machine, such as a mounted NFS share.
 
 use crate::{
-    option::{COPIES, DIR_MODE, FILE_MODE, GID, QUOTA, UID, WRITE, cache},
+    option::{COPIES, DIR_MODE, FILE_MODE, GID, LOCKS, QUOTA, UID, WRITE, cache},
     store::{Capabilities, StoreSpec},
 };
 
@@ -14,6 +14,7 @@ pub static STORE: StoreSpec = StoreSpec {
     options: &[
         WRITE,
         COPIES,
+        LOCKS,
         QUOTA,
         FILE_MODE,
         DIR_MODE,

@@ -2,7 +2,7 @@
 
 use forebay_types::{
     Level,
-    mount_option::{self, WRITE_BACK, WRITE_OFF, WRITE_THROUGH},
+    mount_option::{self, LOCKS_CLUSTER, LOCKS_LOCAL, WRITE_BACK, WRITE_OFF, WRITE_THROUGH},
 };
 
 /// An option of an under store.
@@ -245,6 +245,16 @@ pub const COPIES: StoreOption = StoreOption::new(
     "With `write=back`, the number of workers that have a file when `close` returns",
 )
 .not_in_datasets();
+
+/// Whether file locks exclude programs on other nodes. Masters read it.
+pub const LOCKS: StoreOption = StoreOption::new(
+    mount_option::LOCKS,
+    ValueType::OneOf(&[LOCKS_LOCAL, LOCKS_CLUSTER]),
+    DefaultValue::Value(LOCKS_LOCAL),
+    "Where `flock` and `fcntl` locks count: on their node, or on all nodes. `cluster` needs `write`, and a store that enforces conditional uploads",
+)
+.not_in_datasets()
+.since(Level::V0_3);
 
 /// Limits on what programs write. Masters read it.
 pub const QUOTA: StoreOption = StoreOption::new(

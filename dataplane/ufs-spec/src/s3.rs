@@ -4,7 +4,7 @@ use crate::{
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE,
         DefaultValue::{Described, Value},
-        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, NETWORKS, QUOTA,
+        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, LOCKS, NETWORKS, QUOTA,
         REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, StoreOption,
         TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint, identity, of_new_objects,
     },
@@ -59,6 +59,7 @@ pub static STORE: StoreSpec = StoreSpec {
         TOKEN_ENDPOINT,
         WRITE,
         COPIES,
+        LOCKS,
         QUOTA,
         STORAGE_CLASS,
         of_new_objects(

@@ -91,6 +91,12 @@ pub trait StoreWriter: Send + Sync {
         Ok(())
     }
 
+    /// Whether the store itself refuses an upload whose condition does not hold. Where only an attempt can show that,
+    /// this creates and deletes a small object.
+    async fn enforces_conditions(&self) -> Result<bool> {
+        Ok(true)
+    }
+
     /// Stores an object of at most [`PART_SIZE`] bytes.
     async fn put(
         &self,

@@ -7,7 +7,11 @@ use crate::{
     upgrade::Upgrade,
 };
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
-use forebay_types::{Code, MountId, MountSpec, SyncPolicy, policy::is_within};
+use forebay_types::{
+    Code, MountId, MountSpec, SyncPolicy,
+    mount_option::{LOCKS, LOCKS_CLUSTER},
+    policy::is_within,
+};
 use forebay_ufs::{UnderStore, sync_timeout};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
@@ -130,7 +134,7 @@ impl Mounts {
         join_all(delayed.into_iter().map(async |Opened { spec, store, .. }| {
             let Some(store) = store else { return };
             let attempt = async || {
-                let probed = timeout(PROBE_TIMEOUT, store.probe()).await;
+                let probed = timeout(PROBE_TIMEOUT, probe(&spec, &*store, true)).await;
                 probed.unwrap_or_else(|_| Err(timed_out(PROBE_TIMEOUT)))?;
                 upgrade.admit(&spec).await?;
                 self.configure(proposer, spec.clone()).await?;
@@ -171,7 +175,12 @@ impl Mounts {
                 Err(configured(&spec.path))
             };
         }
-        let opened = open(std::slice::from_ref(&spec), &self.open, Unreachable::Fail).await?;
+        // The operator repeats its requests, and the check of conditions writes to the store.
+        let is_checked = self
+            .at(&spec.path)
+            .is_some_and(|(_, old)| old.spec.same_store(&spec));
+        let specs = std::slice::from_ref(&spec);
+        let opened = open_stores(specs, &self.open, Unreachable::Fail, !is_checked).await?;
         for Opened { spec, store, .. } in opened {
             // After the probe: a mount that fails anyway must not end the time in which a rollback works.
             upgrade.admit(&spec).await?;
@@ -363,6 +372,15 @@ pub(crate) async fn open(
     open: &OpenUnderStore,
     unreachable: Unreachable,
 ) -> Result<Vec<Opened>> {
+    open_stores(specs, open, unreachable, true).await
+}
+
+async fn open_stores(
+    specs: &[MountSpec],
+    open: &OpenUnderStore,
+    unreachable: Unreachable,
+    checks_locks: bool,
+) -> Result<Vec<Opened>> {
     try_join_all(specs.iter().map(async |spec| {
         let refuse = |error: forebay_ufs::Error| {
             // Our own messages name a remedy, those of libraries and the system do not.
@@ -387,7 +405,7 @@ pub(crate) async fn open(
             None
         } else {
             let store = open(spec).map_err(refuse)?;
-            let probed = timeout(PROBE_TIMEOUT, store.probe()).await;
+            let probed = timeout(PROBE_TIMEOUT, probe(spec, &*store, checks_locks)).await;
             match probed.unwrap_or_else(|_| Err(timed_out(PROBE_TIMEOUT))) {
                 Ok(()) => {}
                 Err(error) if unreachable == Unreachable::Tolerate && error.code.is_transient() => {
@@ -406,6 +424,32 @@ pub(crate) async fn open(
         })
     }))
     .await
+}
+
+/// `checks_locks`: also refuses `locks=cluster` where it would not protect a file. Only the store can stop a late
+/// upload of a node that has lost its lock.
+async fn probe(
+    spec: &MountSpec,
+    store: &dyn UnderStore,
+    checks_locks: bool,
+) -> forebay_ufs::Result<()> {
+    store.probe().await?;
+    if !checks_locks
+        || spec
+            .options
+            .get(LOCKS)
+            .is_none_or(|scope| scope != LOCKS_CLUSTER)
+    {
+        return Ok(());
+    }
+    let text = match store.writer().filter(|_| spec.is_writable()) {
+        Some(writer) if writer.enforces_conditions().await? => return Ok(()),
+        Some(_) => {
+            "locks=cluster needs conditional uploads, which the store does not enforce: use locks=local"
+        }
+        None => "locks=cluster needs write=through or write=back",
+    };
+    Err(forebay_ufs::Error::new(Code::Unsupported, text))
 }
 
 fn timed_out(limit: Duration) -> forebay_ufs::Error {

@@ -302,6 +302,45 @@ impl StoreWriter for ObjectStore {
         })
     }
 
+    async fn enforces_conditions(&self) -> Result<bool> {
+        let absent = Precondition::Absent;
+        if self.compared_here(Purpose::Replace, &absent).is_none() {
+            return Ok(true);
+        }
+        let (mark, content) = (new_mark(), Bytes::from_static(b"probe"));
+        let name = format!(".forebay-probe-{mark}");
+        let key = self.bucket.absolute(name.as_bytes());
+        let properties = self.properties(&key, Origin::New(&key)).await?;
+        let created = self.put(name.as_bytes(), content.clone(), &absent).await?;
+        let other = Precondition::Version(Fingerprint {
+            etag: format!("\"{mark}\""),
+            ..created
+        });
+        let attempts = async {
+            for condition in [&absent, &other] {
+                let put = Change::Put {
+                    content: &content,
+                    mark: &mark,
+                    replaces: &Expected::Unchecked(condition),
+                    properties: &properties,
+                };
+                match self.bucket.write(&key, &put).await {
+                    Err(Refused { error, .. }) if error.code == Code::Stale => {}
+                    Err(Refused { error, .. }) if !REFUSALS.contains(&error.code) => {
+                        return Err(error);
+                    }
+                    _ => return Ok(false),
+                }
+            }
+            Ok(true)
+        };
+        let is_enforced = attempts.await;
+        if let Some((object, _)) = self.bucket.present(&key).await? {
+            self.delete_object(&key, &object.fingerprint).await?;
+        }
+        is_enforced
+    }
+
     async fn put(
         &self,
         key: &[u8],
