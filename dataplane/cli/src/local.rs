@@ -98,6 +98,7 @@ pub(crate) async fn run(dialer: &Dialer, args: LocalArgs) -> Result<(), Failure>
         id: 1,
         peers: Vec::new(),
         join: Vec::new(),
+        lock_timeout_seconds: None,
         http: None,
         mounts: plan.mounts.clone(),
         seal_key: None,

@@ -40,6 +40,10 @@ pub struct MasterConfig {
     /// Memory for inode cache, block cache and write buffers.
     #[serde(default = "memory")]
     pub memory: ByteSize,
+    /// Seconds after which a silent node loses its locks and claimed names, from 1 to 3600, the same on
+    /// all masters. The node stops counting on them after two thirds of that time. Absent: 30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_timeout_seconds: Option<u64>,
     /// Serve on a network address without TLS. Every client that can connect has full access.
     #[serde(default, skip_serializing_if = "is_false")]
     pub insecure: bool,

@@ -4,10 +4,15 @@ use crate::raft::node_id;
 use forebay_config::MasterConfig;
 use forebay_service::config::ConfigError;
 use forebay_types::{ByteSize, Name};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 /// The least memory that a master works with.
 pub const MEMORY_MIN: ByteSize = ByteSize(16 << 20);
+
+/// A lock session expires after this long without a call.
+pub(crate) fn lock_timeout(config: &MasterConfig) -> Duration {
+    Duration::from_secs(config.lock_timeout_seconds.unwrap_or(30))
+}
 
 /// Checks what can be checked without touching anything. URIs and options are checked by the
 /// under stores when they are opened, before anything is changed.
@@ -16,6 +21,11 @@ pub fn validate(config: &MasterConfig) -> Result<(), ConfigError> {
         return Err(ConfigError(format!(
             "memory = {}: a master needs at least {MEMORY_MIN}",
             config.memory
+        )));
+    }
+    if let Some(seconds @ (0 | 3601..)) = config.lock_timeout_seconds {
+        return Err(ConfigError(format!(
+            "lock_timeout_seconds = {seconds}: give a number from 1 to 3600"
         )));
     }
     validate_peers(config)?;
@@ -129,6 +139,7 @@ mod tests {
             mounts: paths.iter().map(mount).collect(),
             seal_key: None,
             memory: ByteSize(256 << 20),
+            lock_timeout_seconds: None,
             insecure: false,
             tls: None,
         }

@@ -9,6 +9,7 @@
 //! - `namespace`: mounts, and directories in sync with their under stores;
 //! - `workers`, `jobs`: registered workers; load, free, pin and warm-up;
 //! - `access`: tickets of nodes, and request limits of tenants;
+//! - `locks`: renewal and expiry of lock sessions;
 //! - `upgrade`: the feature level of the cluster;
 //! - `rpc`: the gRPC services; `backup`: copies of the metadata outside of the cluster.
 //!
@@ -61,6 +62,7 @@ pub mod dump;
 mod error;
 mod jobs;
 mod leader;
+mod locks;
 mod metrics;
 mod namespace;
 mod raft;
@@ -174,6 +176,7 @@ impl Master {
                 peers,
                 opened,
                 under_stores,
+                lock_timeout: config::lock_timeout(&config),
                 metrics: metrics.clone(),
                 shutdown: shutdown.clone(),
             };

@@ -11,6 +11,7 @@ use crate::{
         context::JobContext, pin, quota::QuotaCounter, reap, replicate, table::Jobs, volume,
         warmup::Warmups,
     },
+    locks::{Expiry, Renewals},
     metrics::Metrics,
     namespace::{
         mounts::{Mounts, OpenUnderStore, Opened},
@@ -48,6 +49,7 @@ pub(crate) struct LeaderTerm {
     pub(crate) quotas: QuotaCounter,
     pub(crate) fleet: Fleet,
     pub(crate) warmups: Warmups,
+    pub(crate) renewals: Arc<Renewals>,
     pub(crate) context: JobContext,
     /// See [`volume::copy_room`].
     pub(crate) copy_room: Semaphore,
@@ -68,6 +70,8 @@ pub(crate) struct MasterContext {
     pub(crate) opened: Vec<Opened>,
     /// Opens the under stores of other mounts.
     pub(crate) under_stores: OpenUnderStore,
+    /// A lock session expires after this long without a call.
+    pub(crate) lock_timeout: Duration,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) shutdown: Shutdown,
 }
@@ -129,6 +133,15 @@ impl MasterContext {
             mounts.clone(),
             self.metrics.clone(),
         ));
+        let renewals = Arc::new(Renewals::new(self.lock_timeout));
+        let expiry = Expiry {
+            renewals: renewals.clone(),
+            meta: meta.clone(),
+            mounts: mounts.clone(),
+            workers: workers.clone(),
+            proposer: proposer.clone(),
+        };
+        shutdown.spawn(expiry.run());
         let jobs = Jobs::new(&shutdown);
         let through = WriteThrough::new(
             meta.clone(),
@@ -154,6 +167,7 @@ impl MasterContext {
             cluster,
             copy_room: volume::copy_room(),
             warmups: Warmups::new(context.clone(), upgrade.clone())?,
+            renewals,
             context,
             upgrade,
             configured,

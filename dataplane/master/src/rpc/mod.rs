@@ -7,6 +7,7 @@ mod calls;
 pub(crate) mod hello;
 mod leader_hint;
 mod listing;
+mod locks;
 pub(crate) mod metadata;
 pub(crate) mod raft;
 pub(crate) mod registry;

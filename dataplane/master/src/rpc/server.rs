@@ -1,14 +1,14 @@
 //! Serves the services until shutdown.
 
 use super::{
-    admin::AdminService, hello::HelloService, leader_hint, metadata::MetadataService,
-    raft::RaftService, registry::RegistryService, scratch::ScratchService,
-    write_back::WriteBackService,
+    admin::AdminService, hello::HelloService, leader_hint, locks::LockService,
+    metadata::MetadataService, raft::RaftService, registry::RegistryService,
+    scratch::ScratchService, write_back::WriteBackService,
 };
 use crate::{leader::leadership::Leadership, raft::transport::MAX_MESSAGE};
 use forebay_proto::v1::{
-    admin_server::AdminServer, metadata_server::MetadataServer, raft_server::RaftServer,
-    registry_server::RegistryServer, scratch_server::ScratchServer,
+    admin_server::AdminServer, locks_server::LocksServer, metadata_server::MetadataServer,
+    raft_server::RaftServer, registry_server::RegistryServer, scratch_server::ScratchServer,
     write_back_server::WriteBackServer,
 };
 use forebay_rpc::Server;
@@ -42,6 +42,12 @@ pub(crate) fn serve(
         proposer: admin.proposer.clone(),
         metrics: admin.metrics.clone(),
     };
+    let locks = LockService {
+        authorizer: admin.authorizer.clone(),
+        leadership: leadership.clone(),
+        proposer: admin.proposer.clone(),
+        metrics: admin.metrics.clone(),
+    };
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
         .add_service(
             MetadataServer::from_arc(metadata)
@@ -50,6 +56,7 @@ pub(crate) fn serve(
         .add_service(RegistryServer::new(registry))
         .add_service(WriteBackServer::new(write_back))
         .add_service(ScratchServer::new(scratch))
+        .add_service(LocksServer::new(locks))
         .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }

@@ -1,12 +1,15 @@
 //! The dirty files of all workers, by their heartbeats.
 
+use super::registry::Workers;
 use crate::{
     access::node::join,
     error::{Error, Result},
     leader::term::LeaderTerm,
+    namespace::mounts::Mounts,
 };
+use forebay_meta::Mount;
 use forebay_proto::v1::DirtyFiles;
-use forebay_types::{Code, policy::is_within};
+use forebay_types::{Code, MountId, policy::is_within};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -14,9 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The dirty files that may be below a path. `fresh`: including all that were closed before the call.
 pub(crate) async fn dirty(term: &LeaderTerm, path: &[u8], fresh: bool) -> Option<DirtyFiles> {
-    let overlaps = |other: &[u8]| is_within(other, path) || is_within(path, other);
-    let mut mounts = term.mounts.rows();
-    mounts.retain(|(_, mount)| mount.spec.is_writable() && overlaps(mount.spec.path.as_bytes()));
+    let mounts = writable_around(&term.mounts, path);
     if mounts.iter().any(|(_, mount)| mount.spec.writes_back()) {
         if fresh {
             term.workers().reported().await;
@@ -24,17 +25,40 @@ pub(crate) async fn dirty(term: &LeaderTerm, path: &[u8], fresh: bool) -> Option
             term.workers().settled().await;
         }
     }
+    reported_below(&term.mounts, term.workers(), path)
+}
+
+/// The same by the heartbeats so far.
+pub(crate) fn reported_below(
+    mounts: &Mounts,
+    workers: &Workers,
+    path: &[u8],
+) -> Option<DirtyFiles> {
+    let mounts = writable_around(mounts, path);
     DirtyFiles::total(mounts.iter().flat_map(|(id, mount)| {
-        term.workers()
+        workers
             .dirty(*id, Instant::now())
             .into_iter()
             .filter(|dirty| {
                 let directory = dirty.prefix.strip_suffix(b"/");
                 directory.is_none_or(|directory| {
-                    overlaps(&join(mount.spec.path.clone().into(), directory))
+                    overlaps(path, &join(mount.spec.path.clone().into(), directory))
                 })
             })
     }))
+}
+
+/// The writable mounts that may have files below a path.
+fn writable_around(mounts: &Mounts, path: &[u8]) -> Vec<(MountId, Mount)> {
+    let mut rows = mounts.rows();
+    rows.retain(|(_, mount)| {
+        mount.spec.is_writable() && overlaps(path, mount.spec.path.as_bytes())
+    });
+    rows
+}
+
+fn overlaps(one: &[u8], other: &[u8]) -> bool {
+    is_within(one, other) || is_within(other, one)
 }
 
 /// Fails with `NotEmpty` while there are dirty files below a path, or the mount there is renaming a directory.

@@ -5,6 +5,7 @@
 mod fixture;
 mod following;
 mod jobs;
+mod locks;
 mod lookup;
 mod quorum;
 mod refresh_ahead;

@@ -1,0 +1,131 @@
+//! When each lock session has last called this leader. Pure: the caller passes the time.
+
+use crate::error::{Error, Result};
+use forebay_types::{Code, LockSessionId};
+use parking_lot::Mutex;
+use std::{
+    collections::{HashMap, HashSet},
+    time::{Duration, Instant},
+};
+
+/// Exists for one term, so a new leader gives every session the full timeout.
+pub(crate) struct Renewals {
+    /// A session expires after this long without a call.
+    pub(crate) timeout: Duration,
+    sessions: Mutex<HashMap<LockSessionId, Renewal>>,
+}
+
+struct Renewal {
+    at: Instant,
+    /// Calls with a lower sequence are outdated.
+    floor: u64,
+    /// Its expiry may be in the journal, so no renewal may be confirmed.
+    is_expiring: bool,
+}
+
+impl Renewal {
+    fn new(at: Instant) -> Renewal {
+        Renewal {
+            at,
+            floor: 0,
+            is_expiring: false,
+        }
+    }
+}
+
+impl Renewals {
+    pub(crate) fn new(timeout: Duration) -> Renewals {
+        let sessions = Mutex::default();
+        Renewals { timeout, sessions }
+    }
+
+    /// Records a call. Refuses one that its client has given up: a late unlock would release a later lock.
+    pub(crate) fn renew(
+        &self,
+        session: LockSessionId,
+        (sequence, floor): (u64, u64),
+        now: Instant,
+    ) -> Result<()> {
+        let mut sessions = self.sessions.lock();
+        let renewal = sessions.entry(session).or_insert(Renewal::new(now));
+        if renewal.is_expiring {
+            return Err(Error::new(Code::Busy, "the lock session is expiring"));
+        }
+        if sequence < renewal.floor {
+            let text = "a later call of the lock session has overtaken this one";
+            return Err(Error::new(Code::InvalidArgument, text));
+        }
+        (renewal.at, renewal.floor) = (now.max(renewal.at), floor.max(renewal.floor));
+        Ok(())
+    }
+
+    /// Whether the session has called recently.
+    pub(crate) fn knows(&self, session: LockSessionId) -> bool {
+        self.sessions.lock().contains_key(&session)
+    }
+
+    /// Those of the `live` sessions that must expire. They are refused until [`Renewals::expired`].
+    pub(crate) fn silent(
+        &self,
+        live: &HashSet<LockSessionId>,
+        now: Instant,
+    ) -> HashSet<LockSessionId> {
+        let is_silent = |renewal: &Renewal| now >= renewal.at + self.timeout;
+        let mut sessions = self.sessions.lock();
+        sessions.retain(|session, renewal| {
+            live.contains(session) || !renewal.is_expiring && !is_silent(renewal)
+        });
+        let expiring = live.iter().copied().filter(|session| {
+            let renewal = sessions.entry(*session).or_insert(Renewal::new(now));
+            renewal.is_expiring |= is_silent(renewal);
+            renewal.is_expiring
+        });
+        expiring.collect()
+    }
+
+    /// The expiry is applied: the client may open the session again.
+    pub(crate) fn expired(&self, session: LockSessionId) {
+        self.sessions.lock().remove(&session);
+    }
+
+    /// Gives every session the full timeout again.
+    pub(crate) fn restart(&self, now: Instant) {
+        for renewal in self.sessions.lock().values_mut() {
+            renewal.at = now;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SESSION: LockSessionId = LockSessionId(7);
+
+    #[test]
+    fn no_renewal_is_confirmed_between_the_decision_to_expire_and_its_commit() {
+        let (renewals, start) = (Renewals::new(Duration::from_secs(30)), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let live = HashSet::from([SESSION]);
+        assert!(renewals.silent(&live, at(100)).is_empty(), "a new leader");
+        renewals.renew(SESSION, (1, 1), at(120)).unwrap();
+        assert!(renewals.silent(&live, at(149)).is_empty());
+        assert_eq!(renewals.silent(&live, at(150)), live);
+        let refused = renewals.renew(SESSION, (2, 2), at(150)).unwrap_err();
+        assert!(refused.code.is_transient());
+        renewals.restart(at(151));
+        assert_eq!(renewals.silent(&live, at(151)), live);
+        renewals.expired(SESSION);
+        renewals.renew(SESSION, (2, 2), at(152)).unwrap();
+        renewals.silent(&HashSet::new(), at(182));
+        assert!(renewals.sessions.lock().is_empty());
+    }
+
+    #[test]
+    fn a_call_that_its_client_has_given_up_is_refused() {
+        let (renewals, now) = (Renewals::new(Duration::from_secs(30)), Instant::now());
+        let calls = [(2, 1), (1, 1), (3, 3), (2, 1), (3, 3)];
+        let accepted = calls.map(|call| renewals.renew(SESSION, call, now).is_ok());
+        assert_eq!(accepted, [true, true, true, false, true]);
+    }
+}

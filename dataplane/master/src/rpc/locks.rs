@@ -1,0 +1,247 @@
+//! The gRPC service of lock sessions. The leader decides each request from memory first, so that only changes are
+//! written to the journal.
+
+use crate::{
+    access::{Authorizer, node::Need, node_of},
+    error::{Error, Result},
+    leader::{leadership::Leadership, term::LeaderTerm},
+    metrics::Metrics,
+    namespace::tree::unknown,
+    raft::proposer::Proposer,
+};
+use forebay_meta::{Command, LockChange, LockCommand, LockPlan, Locks, Meta};
+use forebay_proto::v1::{self, lock_request::Action, locks_server};
+use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId};
+use std::{sync::Arc, time::Instant};
+use tonic::{Request, Response, Status};
+
+/// Proposals for one request. More than one is needed only if a concurrent change gets in between.
+const PROPOSALS: usize = 3;
+
+pub(crate) struct LockService {
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+/// What a request asks for.
+enum Task {
+    Renew { list: bool },
+    Change(LockChange),
+    Test(Lock),
+    Close,
+}
+
+impl Task {
+    fn read(action: Option<Action>) -> std::result::Result<Task, Status> {
+        Ok(match action {
+            Some(Action::Renew(v1::RenewLocks { list })) => Task::Renew { list },
+            Some(Action::Claim(claim)) => {
+                let (dir, name) = claim.read()?;
+                Task::Change(LockChange::Claim(dir, name))
+            }
+            Some(Action::Unclaim(claim)) => {
+                let (dir, name) = claim.read()?;
+                Task::Change(LockChange::Unclaim(dir, name))
+            }
+            Some(Action::Set(lock)) => Task::Change(LockChange::Set(lock.try_into()?)),
+            Some(Action::Test(lock)) => Task::Test(lock.try_into()?),
+            Some(Action::Close(_)) => Task::Close,
+            None => return Err(Error::new(Code::Unsupported, "unknown lock request").into()),
+        })
+    }
+
+    /// The ticket that a node needs. It needs none to keep or release what it has: its pod may have been deleted.
+    fn need(&self) -> Option<(Need, Ino)> {
+        match self {
+            Task::Change(LockChange::Claim(dir, _)) => Some((Need::Write, *dir)),
+            Task::Change(LockChange::Set(lock)) => match lock.kind {
+                LockKind::Exclusive => Some((Need::Write, lock.file.dir)),
+                LockKind::Shared => Some((Need::Read, lock.file.dir)),
+                LockKind::Unlock => None,
+            },
+            Task::Test(lock) => Some((Need::Read, lock.file.dir)),
+            Task::Change(LockChange::Unclaim(..)) | Task::Renew { .. } | Task::Close => None,
+        }
+    }
+}
+
+/// A request that the confirmed leader is answering.
+struct Call<'a> {
+    service: &'a LockService,
+    term: &'a LeaderTerm,
+    meta: &'a Meta,
+    node: Option<String>,
+    session: LockSessionId,
+    /// Its sequence and floor.
+    order: (u64, u64),
+}
+
+impl Call<'_> {
+    async fn answer(&self, task: Task) -> Result<v1::LockResponse> {
+        self.admit(&task).await?;
+        match task {
+            Task::Change(change) => self.change(change).await,
+            Task::Test(lock) => {
+                self.require_option(lock.file.dir)?;
+                let locks = self.renewed()?;
+                Ok(self.response(&locks, locks.conflict(self.session, &lock)?))
+            }
+            Task::Renew { list } => {
+                let locks = self.renewed()?;
+                let mut response = self.response(&locks, None);
+                if list && let Some((_, holder)) = locks.table.session(self.session) {
+                    let claims = holder.rows.claims.iter();
+                    let claims = claims.map(|(dir, name)| v1::ClaimedName::new(*dir, name));
+                    response.claims = claims.collect();
+                    response.locks = holder.rows.locks.0.iter().map(Into::into).collect();
+                }
+                Ok(response)
+            }
+            Task::Close => {
+                let session = self.session;
+                if self.renewed()?.table.session(session).is_some() {
+                    self.propose(LockCommand::Close { session }).await?;
+                }
+                Ok(self.response(&self.meta.locks(), None))
+            }
+        }
+    }
+
+    async fn admit(&self, task: &Task) -> Result<()> {
+        let table = self.meta.locks().table;
+        let holder = table.session(self.session).map(|(_, holder)| holder);
+        if self.node.is_some() && holder.is_some_and(|holder| holder.node != self.node) {
+            let text = "the lock session belongs to another node";
+            return Err(Error::new(Code::PermissionDenied, text));
+        }
+        if let Some(node) = self.service.authorizer.restrict(self.node.as_deref()) {
+            match task.need() {
+                Some((need, dir)) => node.admit(need, &node.path(dir)?).await?,
+                // The leader remembers every session that has called, so unknown ones are limited.
+                None if holder.is_none() && !self.term.renewals.knows(self.session) => {
+                    node.admit_opening().await?;
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn change(&self, change: LockChange) -> Result<v1::LockResponse> {
+        match &change {
+            // The under store may have a name that the tree lacks.
+            LockChange::Claim(dir, name) => drop(self.term.namespace.lookup(*dir, name).await?),
+            LockChange::Set(lock) if lock.kind != LockKind::Unlock => {
+                self.require_option(lock.file.dir)?;
+            }
+            LockChange::Set(_) | LockChange::Unclaim(..) => {}
+        }
+        let mut proposals = 0;
+        // The answer always comes from a table that shows the change, together with the incarnation that has it.
+        loop {
+            let locks = self.renewed()?;
+            match locks.plan(self.session, self.node.as_deref(), &change)? {
+                LockPlan::Unchanged => return Ok(self.response(&locks, None)),
+                LockPlan::Conflict(conflict) => return Ok(self.response(&locks, Some(conflict))),
+                LockPlan::Refused(code, reason) => return Err(Error::new(code, reason)),
+                LockPlan::Changed(_) if proposals == PROPOSALS => {
+                    return Err(Error::new(Code::Busy, "the lock keeps changing"));
+                }
+                LockPlan::Changed(_) => proposals += 1,
+            }
+            let command = LockCommand::Change {
+                session: self.session,
+                node: self.node.clone(),
+                change: change.clone(),
+            };
+            match self.propose(command).await {
+                Err(error) if error.code != Code::Busy => return Err(error),
+                _ => {}
+            }
+        }
+    }
+
+    fn require_option(&self, dir: Ino) -> Result<()> {
+        if has_cluster_locks(self.meta, dir)? {
+            return Ok(());
+        }
+        let text = format!("the mount of directory {dir} does not have locks=cluster");
+        Err(Error::new(Code::Unsupported, text))
+    }
+
+    /// Renews the session. A session that is in the returned table does not expire within the timeout.
+    fn renewed(&self) -> Result<Locks<'_>> {
+        let renewals = &self.term.renewals;
+        renewals.renew(self.session, self.order, Instant::now())?;
+        Ok(self.meta.locks())
+    }
+
+    async fn propose(&self, command: LockCommand) -> Result<()> {
+        let proposed = self.service.proposer.propose(Command::Lock(command));
+        proposed.await.map(drop)
+    }
+
+    fn response(&self, locks: &Locks, conflict: Option<Conflict>) -> v1::LockResponse {
+        let holder = locks.table.session(self.session);
+        v1::LockResponse {
+            incarnation: holder.map_or(0, |(incarnation, _)| incarnation),
+            rows: holder.map_or(0, |(_, holder)| holder.rows.count() as u64),
+            index: locks.index,
+            timeout_ms: super::millis(self.term.renewals.timeout),
+            conflict: conflict.map(Into::into),
+            ..v1::LockResponse::default()
+        }
+    }
+}
+
+fn has_cluster_locks(meta: &Meta, dir: Ino) -> Result<bool> {
+    let state = meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
+    let mount = state.mount.and_then(|mount| meta.mount(mount));
+    Ok(mount.is_some_and(|mount| mount.spec.has_cluster_locks()))
+}
+
+#[tonic::async_trait]
+impl locks_server::Locks for LockService {
+    async fn enabled(
+        &self,
+        request: Request<v1::LocksEnabledRequest>,
+    ) -> std::result::Result<Response<v1::LocksEnabledResponse>, Status> {
+        self.metrics.call("LocksEnabled");
+        let (node, dir) = (node_of(&request), Ino(request.get_ref().dir));
+        let term = self.leadership.confirmed_term().await?;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            node.admit(Need::Traverse, &node.path(dir)?).await?;
+        }
+        let enabled = has_cluster_locks(term.namespace.meta(), dir)?;
+        Ok(Response::new(v1::LocksEnabledResponse { enabled }))
+    }
+
+    async fn call(
+        &self,
+        request: Request<v1::LockRequest>,
+    ) -> std::result::Result<Response<v1::LockResponse>, Status> {
+        self.metrics.call("Lock");
+        let node = node_of(&request);
+        let request = request.into_inner();
+        if request.session == 0 {
+            return Err(Error::new(Code::InvalidArgument, "a lock session cannot be 0").into());
+        }
+        let task = Task::read(request.action)?;
+        let term = self.leadership.confirmed_term().await?;
+        if term.upgrade.level() < Level::V0_3 {
+            let text = "locks and claims need a higher feature level: run 'forebay upgrade finish'";
+            return Err(Error::new(Code::Unsupported, text).into());
+        }
+        let call = Call {
+            service: self,
+            term: &term,
+            meta: term.namespace.meta(),
+            node,
+            session: LockSessionId(request.session),
+            order: (request.sequence, request.floor),
+        };
+        Ok(Response::new(call.answer(task).await?))
+    }
+}
