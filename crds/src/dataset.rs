@@ -1,7 +1,9 @@
 //! Dataset: remote data as a directory.
 
 use crate::{Access, Auth, Cache, Mount, Percent, Quantity};
-use forebay_ufs_spec::{COPIES, DIR_MODE, FILE_MODE, WRITE, WRITE_BACK, WRITE_THROUGH};
+use forebay_ufs_spec::{
+    COPIES, DIR_MODE, FILE_MODE, LOCKS, LOCKS_CLUSTER, WRITE, WRITE_BACK, WRITE_THROUGH,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -136,6 +138,10 @@ pub struct Write {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3))]
     pub copies: Option<u32>,
+    /// Where `flock` and `fcntl` locks count. `local`: on their node. `cluster`: on all nodes, which needs an under store
+    /// that enforces conditional uploads. Defaults to `local`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub locks: Option<LockScope>,
     /// Maximum total size of the files in each mount, such as `10Ti`. Writes beyond it fail with `EDQUOT`. Defaults to no
     /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -153,6 +159,17 @@ pub enum WriteMode {
     Back,
 }
 
+/// Where file locks count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub enum LockScope {
+    /// On their node.
+    Local,
+    /// On all nodes.
+    Cluster,
+}
+
 impl Write {
     /// Options of the mounts, unless they are set. Whoever may mount the Dataset may write: nothing is known of the users of
     /// pods.
@@ -166,7 +183,10 @@ impl Write {
         let copies = self
             .copies
             .map(|copies| (COPIES.key.to_owned(), copies.to_string()));
-        options.into_iter().chain(copies).collect()
+        // The default is left out, because the option needs a higher feature level.
+        let locks = (self.locks == Some(LockScope::Cluster))
+            .then(|| (LOCKS.key.to_owned(), LOCKS_CLUSTER.to_owned()));
+        options.into_iter().chain(copies).chain(locks).collect()
     }
 }
 

@@ -639,6 +639,12 @@ spec:
                     maximum: 3.0
                     minimum: 1.0
                     type: integer
+                  locks:
+                    description: Where file locks count.
+                    enum:
+                    - local
+                    - cluster
+                    type: string
                   mode:
                     description: "When a changed file is stored. `through`: the under store has it when `close` returns. `back`: workers have it then, and the under store and other nodes some seconds later."
                     enum:

@@ -447,6 +447,7 @@ mod tests {
         dataset.spec.write = Some(Write {
             mode: WriteMode::Through,
             copies: None,
+            locks: None,
             quota: None,
         });
         for (mode, writable) in [
@@ -569,6 +570,7 @@ mod tests {
         dataset.spec.write = Some(Write {
             mode: WriteMode::Through,
             copies: None,
+            locks: None,
             quota: None,
         });
         let refused = decide(READ_ONLY, &dataset);

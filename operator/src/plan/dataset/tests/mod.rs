@@ -4,7 +4,7 @@ mod objects;
 use super::*;
 use crate::plan::{condition, dataset::mount::Row, object::Kind};
 use forebay_client::Error as CallError;
-use forebay_crds::{CacheClusterStatus, UnderStoreStatus, Write, WriteMode};
+use forebay_crds::{CacheClusterStatus, LockScope, UnderStoreStatus, Write, WriteMode};
 use forebay_proto::v1::Holder;
 use forebay_types::{Code, Sealed};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

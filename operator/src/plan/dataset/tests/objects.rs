@@ -345,6 +345,7 @@ fn a_dataset_that_pods_may_change_gets_another_volume() {
     case.dataset.spec.write = Some(Write {
         mode: WriteMode::Through,
         copies: None,
+        locks: Some(LockScope::Cluster),
         quota: None,
     });
     let plan = case.plan();
@@ -354,6 +355,7 @@ fn a_dataset_that_pods_may_change_gets_another_volume() {
         panic!("{:?}", plan.calls);
     };
     assert_eq!(wanted.options["write"], "through");
+    assert_eq!(wanted.options["locks"], "cluster");
     (case.volume, case.claim) = (None, None);
     let volume = case.plan().apply[0].to_json();
     assert_eq!(volume["spec"]["accessModes"], json!(["ReadWriteMany"]));
