@@ -16,10 +16,13 @@ use crate::{
     world::{BUCKET, World, eventually},
     write_faults::fail_to_write,
 };
+use forebay_client::{LockSession, Master};
+use forebay_rpc::Dialer;
 use forebay_testkit::{
     process::{Forebay, Local},
     s3::{Effect, Fault, Op},
 };
+use forebay_types::{Addresses, Code, Ino, Name};
 use rustix::fs::{XattrFlags, getxattr, setxattr};
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
@@ -148,6 +151,13 @@ fn dirty_guarded_unsent_and_scratch_files_of_a_killed_mount_are_whole() {
     assert!(world.fs(&["problems"], "").contains("unsent"));
     world.fs(&["retry"], "through");
     assert_stored(&world, "through/unsent", b"refused by the store");
+
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let addresses: Addresses = local_master(&world).parse().unwrap();
+        let session = LockSession::new(Master::new(&Dialer::new(), addresses), 1);
+        let claimed = session.claim(Ino::ROOT, &Name::new("new").unwrap()).await;
+        assert_eq!(claimed.unwrap_err().code, Code::Unsupported);
+    });
 
     // Until a new feature is used, version 0.2 can open the directory again.
     assert!(local.stop().unwrap().success());
