@@ -24,7 +24,7 @@ struct Queue {
 }
 
 /// Holds the locks until it is dropped.
-pub(super) struct KeyGuard {
+pub(crate) struct KeyGuard {
     locks: Arc<KeyLocks>,
     number: u64,
     _left: DropGuard,

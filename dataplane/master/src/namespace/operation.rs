@@ -34,6 +34,11 @@ pub(super) fn target(op: &Op) -> Option<(Ino, &Name)> {
     }
 }
 
+/// The names that an operation locks.
+pub(super) fn names(op: &Op) -> Vec<(Ino, &Name)> {
+    subject(op).into_iter().chain(target(op)).collect()
+}
+
 /// The answer to a repeated operation that seems to have taken effect: the last leader has changed the under store, and
 /// ended before the change was replicated. A comparison has found it since.
 pub(super) fn made_before(meta: &Meta, op: &Op) -> Result<Option<Reply>> {

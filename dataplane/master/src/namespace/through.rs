@@ -8,7 +8,7 @@ use super::{
     key_locks::{KeyGuard, KeyLocks, Subtree},
     locks::Locks,
     mounts::Mounts,
-    operation::{made_before, subject, target},
+    operation::{made_before, names, subject, target},
     single_flight::{Join, SingleFlight},
     sync::{Sync, renames::Renaming},
     undo_rename::undone_by,
@@ -93,29 +93,28 @@ impl WriteThrough {
     /// Whether an operation has to change an under store, must wait for one that does, or is refused because of its keys.
     pub(crate) fn concerns(&self, op: &Op) -> bool {
         self.mounts.is_writable(self.mount_of(op))
-            || self.keys.is_locked(&self.subtrees(op))
+            || self.keys.is_locked(&self.subtrees(&names(op)))
             // Last, because a rename holds its lock until the tree has the new keys.
             || self.check_published(op).is_err()
     }
 
-    /// The keys of writable under stores that an operation concerns.
-    fn subtrees(&self, op: &Op) -> Vec<Subtree> {
-        let subtree = |(parent, name)| {
+    /// The keys of writable under stores that have these names.
+    fn subtrees(&self, names: &[(Ino, &Name)]) -> Vec<Subtree> {
+        let subtree = |&(parent, name): &(Ino, &Name)| {
             let dir = self.meta.dir_state(parent).ok()??;
             let mount = dir.mount.filter(|_| self.mounts.is_writable(dir.mount))?;
             Some((mount, prefix_in(&dir, name)))
         };
-        let names = subject(op).into_iter().chain(target(op));
-        names.filter_map(subtree).collect()
+        names.iter().filter_map(subtree).collect()
     }
 
-    /// Waits for earlier operations on the same keys, or on those above or below.
-    async fn lock(&self, op: &Op) -> KeyGuard {
+    /// Waits for earlier operations on these names, or on those above or below, and keeps later ones out.
+    pub(crate) async fn lock(&self, names: &[(Ino, &Name)]) -> KeyGuard {
         loop {
-            let subtrees = self.subtrees(op);
+            let subtrees = self.subtrees(names);
             let guard = self.keys.lock(subtrees.clone()).await;
             // One of them may have renamed a directory above.
-            if self.subtrees(op) == subtrees {
+            if self.subtrees(names) == subtrees {
                 return guard;
             }
         }
@@ -152,6 +151,15 @@ impl WriteThrough {
         Ok(())
     }
 
+    /// Refuses a name that a program has reserved for a new file, which the under store does not have yet.
+    fn check_unclaimed(&self, dir: Ino, name: &Name) -> Result<()> {
+        if self.meta.is_claimed(dir, name) {
+            let text = format!("'{name}' already exists");
+            return Err(Error::new(Code::AlreadyExists, text));
+        }
+        Ok(())
+    }
+
     /// Refuses an operation that has to wait for a background rename.
     fn check_renamed(&self, op: &Op) -> Result<()> {
         let target = target(op).filter(|_| matches!(op, Op::Rename { .. }));
@@ -174,7 +182,7 @@ impl WriteThrough {
 
     /// The same for an operation of a job of the leader.
     pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
-        let _alone = self.lock(&op).await;
+        let _alone = self.lock(&names(&op)).await;
         let changing = self.mount_of(&op).map(|mount| self.changing.of(mount));
         let _changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
         let change = self.change_store(&op).await?;
@@ -199,7 +207,7 @@ impl WriteThrough {
     }
 
     async fn run(&self, request: RequestId, op: Op, repeated: bool) -> Result<Reply> {
-        let _alone = self.lock(&op).await;
+        let _alone = self.lock(&names(&op)).await;
         let mount = self.mount_of(&op);
         let changing = mount.map(|mount| self.changing.of(mount).read_owned());
         let changing = OptionFuture::from(changing).await;
@@ -317,6 +325,8 @@ impl WriteThrough {
     }
 
     async fn create_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
+        // First, because a claim ends when the name appears.
+        self.check_unclaimed(parent, name)?;
         if self.meta.lookup(parent, name)?.is_some() {
             return Ok(None);
         }
@@ -377,6 +387,9 @@ impl WriteThrough {
         let (above, target) = (self.directory(from.0)?, self.directory(to.0)?);
         if above.mount != target.mount || from == to {
             return Ok(None);
+        }
+        if no_replace {
+            self.check_unclaimed(to.0, to.1)?;
         }
         let key = [&target.prefix, to.1.as_bytes()].concat();
         let store = self.store(&above)?;

@@ -1,7 +1,7 @@
 //! Operations in a mount with `write=through` change the under store, too.
 
 use crate::fixture::Cluster;
-use forebay_client::{Master, Session};
+use forebay_client::{LockSession, Master, Session};
 use forebay_proto::{convert::code_of, operation::operation_to_wire, v1};
 use forebay_rpc::Dialer;
 use forebay_types::{Access, Code, Ino, Level, Name, Op, RequestId, SessionId};
@@ -303,5 +303,27 @@ async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
         );
     }
     assert_eq!(entries, [("a".into(), true), ("b".into(), false)]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claimed_name_is_refused_before_the_store_changes() {
+    let (cluster, store) = writable().await;
+    let session = session(&cluster).await;
+    let w = Ino(cluster.resolve("/w").await.unwrap().ino);
+    let locks = LockSession::new(Master::new(&Dialer::new(), cluster.address()), 1);
+    locks.claim(w, &name("c")).await.unwrap();
+    let mkdir = Op::Mkdir {
+        parent: w,
+        name: name("c"),
+        access: ACCESS,
+    };
+    for op in [mkdir, rename(w, "a", "c")] {
+        let refused = session.apply(op).await.unwrap_err();
+        assert_eq!(refused.code, Code::AlreadyExists);
+        assert!(store.join("a").exists() && !store.join("c").exists());
+    }
+    locks.unclaim(w, &name("c")).await.unwrap();
+    session.apply(rename(w, "a", "c")).await.unwrap();
     cluster.stop().await;
 }
