@@ -130,14 +130,19 @@ impl Call<'_> {
     }
 
     async fn change(&self, change: LockChange) -> Result<v1::LockResponse> {
-        match &change {
-            // The under store may have a name that the tree lacks.
-            LockChange::Claim(dir, name) => drop(self.term.namespace.lookup(*dir, name).await?),
+        let _turn = match &change {
+            LockChange::Claim(dir, name) => {
+                // The under store may have a name that the tree lacks.
+                self.term.namespace.lookup(*dir, name).await?;
+                // An operation that is creating the name in the under store has already found it unclaimed.
+                Some(self.term.through.lock(&[(*dir, name)]).await)
+            }
             LockChange::Set(lock) if lock.kind != LockKind::Unlock => {
                 self.require_option(lock.file.dir)?;
+                None
             }
-            LockChange::Set(_) | LockChange::Unclaim(..) => {}
-        }
+            LockChange::Set(_) | LockChange::Unclaim(..) => None,
+        };
         let mut proposals = 0;
         // The answer always comes from a table that shows the change, together with the incarnation that has it.
         loop {

@@ -2,15 +2,15 @@
 
 use crate::fixture::{Stores, config, eventually, opener};
 use forebay_ca::{Authority, Holder, LIFETIME};
-use forebay_client::{Held, LockSession, Master as Client};
+use forebay_client::{Held, LockSession, Master as Client, Session};
 use forebay_config::{MasterConfig, Peer};
 use forebay_master::Master;
 use forebay_proto::v1;
 use forebay_rpc::{Certificate, Dialer, Identity, Transport};
 use forebay_service::Shutdown;
 use forebay_types::{
-    AccessPolicy, Address, Addresses, Code, Ino, Lock, LockFamily, LockKind, LockRange, LockedFile,
-    MountId, MountSpec, Name, NodePolicy, Principal, SyncPolicy, Ticket,
+    Access, AccessPolicy, Address, Addresses, Code, Ino, Lock, LockFamily, LockKind, LockRange,
+    LockedFile, MountId, MountSpec, Name, NodePolicy, Op, Principal, SyncPolicy, Ticket,
 };
 use forebay_ufs::memory::MemStore;
 use futures::future::join_all;
@@ -174,6 +174,31 @@ async fn one_of_many_sessions_gets_a_name_or_a_lock() {
             session.unclaim(group.dir, &new).await.unwrap();
             assert!(group.gets(session, Unlock, 0).await);
         }
+    }
+    group.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_and_a_mkdir_never_both_succeed() {
+    let group = Group::start(1, 30).await;
+    let operations = Session::open(&group.client, "test").await.unwrap();
+    let (session, parent) = (group.session(1), group.dir);
+    for round in 0..50 {
+        let name = name(&round.to_string());
+        let access = Access {
+            mode: 0o755,
+            uid: 0,
+            gid: 0,
+        };
+        let mkdir = operations.apply(Op::Mkdir {
+            parent,
+            name: name.clone(),
+            access,
+        });
+        let (made, claimed) = tokio::join!(mkdir, session.claim(parent, &name));
+        let errors = made.err().into_iter().chain(claimed.err());
+        let codes: Vec<_> = errors.map(|error| error.code).collect();
+        assert_eq!(codes, [Code::AlreadyExists], "round {round}");
     }
     group.stop().await;
 }
