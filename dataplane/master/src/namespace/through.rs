@@ -195,7 +195,7 @@ impl WriteThrough {
         let moved = match change {
             None | Some(Change::Postponed) => return Command::Op(op),
             Some(Change::Made) => None,
-            Some(Change::Renamed(rename, _)) if self.proposer.level() >= Level::V0_3 => {
+            Some(Change::Renamed(rename, _)) if self.keeps_inodes() => {
                 return Command::Renamed(rename.clone());
             }
             Some(Change::Renamed(rename, _)) => match &rename.moved {
@@ -204,6 +204,12 @@ impl WriteThrough {
             },
         };
         Command::Made { op, moved }
+    }
+
+    /// A FUSE host of version 0.2 cannot write a file again that it has closed and renamed, unless that has a new inode.
+    fn keeps_inodes(&self) -> bool {
+        let upgrade = &self.renamer.upgrade;
+        upgrade.level() >= Level::V0_3 && upgrade.hosts.all_know(Level::V0_3)
     }
 
     async fn run(&self, request: RequestId, op: Op, repeated: bool) -> Result<Reply> {
