@@ -35,7 +35,7 @@ pub use config::{PolicyKind, StoreConfig, TierConfig};
 pub use error::Error;
 pub use file::{CachedFile, lease::Lease, writer::PageWriter};
 pub use index::ScrubMark;
-pub use pending::{ContentId, Pending};
+pub use pending::Pending;
 pub use rules::RankRule;
 pub use status::{Counters, TierStatus};
 pub use store::Store;

@@ -1,10 +1,7 @@
 //! Content that an under store does not have yet. It has a name on its tier, so that it outlives this process.
 
-use crate::{
-    Error, Store,
-    tier::{Tier, device::Device},
-};
-use forebay_types::Medium;
+use crate::{Error, Store, tier::Tier};
+use forebay_types::{ContentId, Medium};
 use std::{fs::File, io, os::unix::fs::MetadataExt as _, sync::Arc};
 
 /// Content of [`Store::keep_pending`].
@@ -13,23 +10,6 @@ pub struct Pending {
     pub content: File,
     /// What the caller has kept with it.
     pub record: Vec<u8>,
-}
-
-/// Identifies written content while it is open or pending.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct ContentId {
-    device: u64,
-    inode: u64,
-}
-
-impl ContentId {
-    pub fn of(content: &File) -> io::Result<ContentId> {
-        let metadata = content.metadata()?;
-        Ok(ContentId {
-            device: metadata.dev(),
-            inode: metadata.ino(),
-        })
-    }
 }
 
 impl Store {
@@ -80,26 +60,12 @@ impl Store {
 
     /// The content need not be kept any more: the under store has it, or nobody wants it.
     pub fn remove_pending(&self, content: &File) -> Result<(), Error> {
-        self.end_pending(content, Device::remove_pending)
-    }
-
-    /// The same, but it can be kept again. It keeps its name until [`Store::remove_pending`] or the next start, because a
-    /// file that has lost its last name cannot get another.
-    pub fn suspend_pending(&self, content: &File) -> Result<(), Error> {
-        self.end_pending(content, Device::remove_record)
-    }
-
-    fn end_pending(
-        &self,
-        content: &File,
-        remove: fn(&Device, u64) -> io::Result<()>,
-    ) -> Result<(), Error> {
         let Ok(metadata) = content.metadata() else {
             return Ok(());
         };
         for tier in self.beside(content) {
             tier.uncount_pending(metadata.ino());
-            let removed = remove(&tier.device(), metadata.ino());
+            let removed = tier.device().remove_pending(metadata.ino());
             removed.map_err(|error| tier.fail(error, 0))?;
         }
         Ok(())

@@ -197,8 +197,8 @@ async fn finish_renames(plan: &Plan, host: &FuseHost, stop: &mut StopSignals) {
 /// Fails if files are left, because a script may delete the cache after a success.
 async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) -> Result<(), Failure> {
     // What is open is in the cache then, too.
-    host.fs().save_all().await;
-    let files = host.fs().pending();
+    host.fs().volume().save_all().await;
+    let files = host.fs().volume().dirty_files();
     if files == 0 {
         return Ok(());
     }
@@ -210,7 +210,7 @@ async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) -> Resul
         () = host.finish_write_back() => {}
         () = stop.wait() => {}
     }
-    match host.fs().pending() {
+    match host.fs().volume().dirty_files() {
         0 => Ok(()),
         left => Err(Failure::run(format!(
             "the under store lacks {left} of the files that were written: keep the cache, and start the same mount again to store them"

@@ -5,7 +5,9 @@ use forebay_proto::{
     attr::{xattrs_from_wire, xattrs_to_wire},
     v1::DraftRow,
 };
-use forebay_types::{Attr, Details, Fingerprint, Ino, MountId, Name, SCRATCH_PREFIX, Xattrs};
+use forebay_types::{
+    Attr, Details, FileRef, Fingerprint, Ino, MountId, Name, SCRATCH_PREFIX, Xattrs,
+};
 
 /// A file that programs of this node write, as another process continues with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +51,27 @@ impl From<DraftRecord> for DraftRow {
 }
 
 impl DraftRecord {
+    /// The record of a draft that starts from `file`, whose inode is 0 if it is a new one.
+    pub fn new(
+        file: FileRef,
+        attr: Attr,
+        xattrs: Xattrs,
+        place: Option<(Ino, Name)>,
+    ) -> DraftRecord {
+        let is_new = file.id.ino == Ino(0);
+        DraftRecord {
+            mount: file.mount,
+            attr,
+            xattrs,
+            place,
+            key: file.key,
+            stored: (!is_new).then_some(file.fingerprint),
+            adopted: false,
+            conflict: false,
+            maybe_stored: false,
+        }
+    }
+
     /// Whether its mount has no under store.
     pub fn is_scratch(&self) -> bool {
         self.key.starts_with(SCRATCH_PREFIX)

@@ -15,6 +15,7 @@ pub mod error;
 pub mod first_release;
 mod liveness;
 pub mod local;
+mod local_wire;
 mod locks;
 pub mod master;
 mod mounts;
@@ -33,10 +34,10 @@ pub use calls::Calls;
 pub use draft::DraftRecord;
 pub use error::{Error, Result};
 pub use local::{
-    Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, Reservation,
-    StreamEvent, Upload, is_in_memory,
+    Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, OwnedFile,
+    Reservation, StreamEvent, Upload, is_in_memory,
 };
-pub use locks::{Held, LockSession};
+pub use locks::{Held, LockSession, has_cluster_locks};
 pub use master::Master;
 pub use read::{ReadAhead, RemoteReader};
 pub use session::Session;

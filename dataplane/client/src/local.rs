@@ -3,7 +3,7 @@
 use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, FileRef, Fingerprint, MountId};
+use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -59,22 +59,39 @@ pub fn is_in_memory(content: &File) -> bool {
 
 /// A request to keep a file until its under store has it.
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "the flags of a message")]
 pub struct Keep {
     pub record: DraftRecord,
     /// It must survive a power cut.
     pub is_durable: bool,
     /// The content has changed since it was last kept, not only the record.
     pub is_modified: bool,
-    /// It takes the place of the kept content that it was copied from. That can be kept again while its owner has it open.
-    pub is_snapshot: bool,
-    /// A program may map the content and sync it unnoticed, which only mounts with one copy allow. A snapshot does not take
-    /// the place of such a content, but only announces an upload.
-    pub is_guard: bool,
-    /// The under store has everything that was noticed of a guarded content, so it does not count as dirty.
-    pub is_clean: bool,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
     pub since_ns: i64,
+}
+
+/// A question to the worker's queue of dirty files.
+#[derive(Clone, Debug)]
+pub struct Due {
+    /// The caller's dirty files that it is not committing now, oldest first; at most [`Due::MOST_FILES`].
+    pub files: Vec<OwnedFile>,
+    /// How many more it can commit at the same time.
+    pub most: usize,
+    /// The caller is about to end, so nothing waits for a later moment.
+    pub is_urgent: bool,
+}
+
+impl Due {
+    /// So many fit into a packet.
+    pub const MOST_FILES: usize = 1536;
+}
+
+#[derive(Clone, Debug)]
+pub struct OwnedFile {
+    pub id: ContentId,
+    /// A program has it open for writing.
+    pub is_open: bool,
+    /// Why its commit has failed since the last question.
+    pub failure: Option<String>,
 }
 
 /// The progress of a file that is uploaded while it is being written.
@@ -173,6 +190,11 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// The under store has what was kept, or nobody wants it any more.
     async fn forget_draft(&self, _content: Arc<File>) -> Result<()> {
         Ok(())
+    }
+
+    /// Which of the caller's dirty files it has to commit now. `Unsupported`: the worker is of version 0.2.
+    async fn due(&self, _ask: Due) -> Result<Vec<ContentId>> {
+        Err(cannot_write())
     }
 
     /// What a former process has kept, in the order in which it was written.

@@ -42,6 +42,24 @@ struct Shared {
     has_rows: Notify,
 }
 
+/// Whether the mount of a directory has `locks=cluster`; with `or_below`, or one below it. False with masters that do not
+/// know the option.
+pub async fn has_cluster_locks(master: &Master, dir: Ino, or_below: bool) -> Result<bool> {
+    let ask = || {
+        let (mut locks, dir) = (master.locks(), dir.0);
+        async move {
+            locks
+                .enabled(v1::LocksEnabledRequest { dir, or_below })
+                .await
+        }
+    };
+    match master.retrying("ask for cluster locks", ask).await {
+        Ok(answer) => Ok(answer.into_inner().enabled),
+        Err(error) if error.code == Code::Unsupported => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
 impl LockSession {
     /// `id` must be random and not 0, or that of a predecessor on this node. Must be called within a tokio runtime.
     pub fn new(master: Master, id: u64) -> LockSession {
@@ -75,20 +93,6 @@ impl LockSession {
             locks: self.decoded(what, locks.collect())?,
             claims: self.decoded(what, claims.collect())?,
         })
-    }
-
-    /// Whether the mount of a directory has `locks=cluster`. False with masters that do not know the option.
-    pub async fn is_enabled(&self, dir: Ino) -> Result<bool> {
-        let master = &self.shared.master;
-        let ask = || {
-            let mut locks = master.locks();
-            async move { locks.enabled(v1::LocksEnabledRequest { dir: dir.0 }).await }
-        };
-        match master.retrying("ask for cluster locks", ask).await {
-            Ok(answer) => Ok(answer.into_inner().enabled),
-            Err(error) if error.code == Code::Unsupported => Ok(false),
-            Err(error) => Err(error),
-        }
     }
 
     /// Reserves a name until a file is published under it. `AlreadyExists`: the tree has the name, or another

@@ -5,8 +5,8 @@
 //! is reopened.
 
 use crate::{
-    DraftRecord, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, RemoteReader,
-    Reservation, Result, StreamEvent, Upload,
+    DraftRecord, Due, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    RemoteReader, Reservation, Result, StreamEvent, Upload,
     call::backoff,
     is_in_memory,
     seqpacket::{MAX_PACKET, Packet, Socket},
@@ -16,10 +16,9 @@ use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
     DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalRequest, LocalRescue,
-    LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalUpload, LocalWrites,
-    local_request::Call,
+    LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalWrites, local_request::Call,
 };
-use forebay_types::{Code, FileRef, Fingerprint, MountId};
+use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
@@ -375,15 +374,6 @@ impl SocketWorker {
     }
 }
 
-fn upload_to_wire(to: Upload) -> LocalUpload {
-    LocalUpload {
-        mount: to.mount.0,
-        key: to.key,
-        replaces: to.replaces.map(Into::into),
-        is_streamed: to.is_streamed,
-    }
-}
-
 fn pack(epoch: u16, lease: u64) -> LeaseId {
     LeaseId(u64::from(epoch) << LEASE_BITS | lease & ((1 << LEASE_BITS) - 1))
 }
@@ -460,30 +450,24 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
-        let call = Call::Upload(upload_to_wire(to));
+        let call = Call::Upload(to.into());
         let (response, _) = self.call_again(call, Some(&content)).await?;
         let stored = response.stored.map(Into::into);
         stored.ok_or_else(|| self.failed("the response to an upload has no fingerprint"))
     }
 
     async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {
-        let call = Call::Retract(upload_to_wire(from));
+        let call = Call::Retract(from.into());
         self.call_again(call, Some(&content)).await.map(drop)
     }
 
     async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        let call = if keep.is_guard {
-            Call::Guard
-        } else {
-            Call::Keep
-        };
-        let call = call(LocalKeep {
+        let call = Call::Keep(LocalKeep {
             file: Some(keep.record.into()),
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
-            is_snapshot: keep.is_snapshot,
-            is_clean: keep.is_clean,
             since_ns: keep.since_ns,
+            ..LocalKeep::default()
         });
         Ok(self.call_again(call, Some(&content)).await?.0.is_kept)
     }
@@ -492,6 +476,13 @@ impl LocalWorker for SocketWorker {
         self.call_again(Call::Forget(LocalForget {}), Some(&content))
             .await
             .map(drop)
+    }
+
+    async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
+        let ids: Vec<_> = ask.files.iter().map(|file| file.id).collect();
+        let (response, _) = self.call(Call::Due(ask.into()), None).await?;
+        let due = response.due.into_iter();
+        Ok(due.filter_map(|at| ids.get(at as usize).copied()).collect())
     }
 
     async fn make_room(&self, content: Arc<File>, bytes: u64) -> Result<()> {

@@ -1,14 +1,14 @@
 //! A mounted file system, from its start to its end.
 
 use crate::{
-    fs::{Fs, MountRoot},
+    fs::{Fs, MountRoot, Writable},
     keeper::{KeeperClient, memory_file},
     kernel::{
         adapter::{Adapter, wanted_capabilities},
         backing::{BackingFile, Device},
         cpu_latency::{self, CpuLatencyGuard},
         invalidate, mount,
-        protocol::{abi::capability, init::Offer},
+        protocol::{abi::capability, init::Offer, notification::forget_attributes},
         session,
     },
     metrics::Metrics,
@@ -70,10 +70,17 @@ impl FuseHost {
             let vfs = connect(&config, local, dialer, shutdown).await?;
             let metrics = Metrics::register(registry);
             let mut fs = Fs::new(vfs, MountRoot::default(), config.passthrough, metrics);
+            let device = Device::default();
             if config.writable {
-                fs = fs.writable(memory_file(None, "queue", "").await?)?;
+                let with = Writable {
+                    queue: memory_file(None, "queue", "").await?,
+                    nodes: memory_file(None, "nodes", "").await?,
+                    log: None,
+                    is_inherited: false,
+                };
+                fs = fs.writable(with, |number| BackingFile::adopt(&device, number)).await?;
             }
-            fs.resume_write_back().await.context(
+            fs.resume_dirty().await.context(
                 "cannot resume the files that the under store does not have; they stay in the cache, so start again",
             )?;
             let cpu_latency = Arc::new(CpuLatencyGuard::default());
@@ -81,10 +88,9 @@ impl FuseHost {
                 guard_cpu_latency(cpu_latency.clone(), Mounter::Own, shutdown);
             }
             let link = mount::mount_as_user(&mount_point, config.allow_other, config.writable)
-                .map(Link::Fresh)
+                .map(Link::Own)
                 .with_context(|| format!("cannot mount at {}", mount_point.display()))?;
             let mounted = Mounted(&Mounter::Own, &mount_point);
-            let device = Device::default();
             let serving = FuseHost::serve(
                 fs,
                 mount_point.clone(),
@@ -119,11 +125,14 @@ impl FuseHost {
     ) -> anyhow::Result<FuseHost> {
         let fs = Arc::new(fs);
         let waiting = TaskTracker::new();
-        let (inherited, is_writable) = (matches!(link, Link::Inherited(..)), fs.is_writable());
-        let (session, capabilities) =
-            tokio::task::spawn_blocking(move || link.connect(is_writable))
-                .await?
-                .with_context(|| format!("cannot serve the mount at {}", mount_point.display()))?;
+        let (inherited, is_alone) = (
+            matches!(link, Link::Inherited(..)),
+            matches!(link, Link::Own(_)),
+        );
+        let wanted = wanted_capabilities(&fs);
+        let (session, capabilities) = tokio::task::spawn_blocking(move || link.connect(wanted))
+            .await?
+            .with_context(|| format!("cannot serve the mount at {}", mount_point.display()))?;
         if capabilities & capability::PASSTHROUGH == 0 && fs.disable_passthrough() {
             tracing::info!(
                 "this kernel has no FUSE passthrough (Linux 6.9 has it); reads go through this process"
@@ -132,11 +141,19 @@ impl FuseHost {
         let own = session.try_clone()?;
         device.get_or_init(|| own);
         let (session, ended) = (Arc::new(session), CancellationToken::new());
-        let notifying = invalidate::start(&fs, session.clone(), keeper, inherited, ended.clone())?;
+        let notified = invalidate::Mount {
+            fs: fs.clone(),
+            device: session.clone(),
+            keeper,
+            is_alone,
+        };
+        let (invalidations, notifying) = invalidate::start(notified, inherited, ended.clone())?;
+        fs.start();
         follow_leases(&fs, shutdown);
         count_stale(&fs, shutdown);
         let adapter = Adapter {
             mounter: mounter.clone(),
+            invalidations,
             cpu_latency,
             device,
             capabilities,
@@ -147,9 +164,8 @@ impl FuseHost {
         session::start(&session, adapter, ended.clone())?;
         let write_back = {
             let fs = fs.clone();
-            AbortOnDropHandle::new(tokio::spawn(async move {
-                tokio::join!(fs.write_back(), fs.shrink_queue());
-            }))
+            let is_known = Arc::new(move |node| forget_attributes(&session, node));
+            AbortOnDropHandle::new(tokio::spawn(async move { fs.maintain(is_known).await }))
         };
         mounter.raise_read_ahead(&mount_point);
         Ok(FuseHost {
@@ -195,14 +211,14 @@ impl FuseHost {
         self.write_back.abort();
         // It runs on until its next await, and a file that it takes from the queue meanwhile would not be stored.
         let _aborted = (&mut self.write_back).await;
-        self.fs.finish_write_back().await;
+        self.fs.volume().flush().await;
     }
 
     /// Unmounts (lazily if files are open) and waits for the session's threads, for some seconds if
     /// files stay open.
     pub async fn unmount(self) -> anyhow::Result<()> {
         let shown = self.mount_point.display();
-        self.fs.save_all().await;
+        self.fs.finish().await;
         let busy = self.mounter.unmount(&self.mount_point).await;
         if busy.with_context(|| format!("cannot unmount {shown}; run: umount -l {shown}"))? {
             tracing::warn!(mount_point = %shown, "files are still open; the mount is detached");
@@ -299,7 +315,9 @@ pub(crate) fn guard_cpu_latency(
 
 /// Where the session gets its device from.
 pub(crate) enum Link {
-    /// The device of a new mount, which no process has served.
+    /// The device of a new mount, which is the only one of this process.
+    Own(File),
+    /// The device of a new volume, which no process has served.
     Fresh(File),
     /// The device of a mount that a predecessor served, and what the kernel supports, as it reported to the first one.
     Inherited(File, u64),
@@ -307,11 +325,11 @@ pub(crate) enum Link {
 
 impl Link {
     /// Makes the handshake of a new mount. Returns the device, and what the kernel supports.
-    fn connect(self, is_writable: bool) -> io::Result<(File, u64)> {
+    fn connect(self, wanted: u64) -> io::Result<(File, u64)> {
         match self {
-            Link::Fresh(device) => {
+            Link::Own(device) | Link::Fresh(device) => {
                 let offer = Offer::read(&device)?;
-                offer.accept(&device, wanted_capabilities(is_writable), WriteBuffer::SIZE)?;
+                offer.accept(&device, wanted, WriteBuffer::SIZE)?;
                 Ok((device, offer.capabilities))
             }
             Link::Inherited(device, capabilities) => Ok((device, capabilities)),

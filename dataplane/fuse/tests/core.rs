@@ -17,7 +17,7 @@ use forebay_fuse::{
 use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_types::{Code, Ino};
-use forebay_vfs::{Draft, Namespace, Source, Vfs};
+use forebay_vfs::{DirtySnapshot, DraftId, Namespace, Snapshot, Source, Vfs};
 use futures::FutureExt;
 use local::{Conduct, FakeLocal, bytes};
 use master::{FakeMaster, ROOT};
@@ -93,14 +93,14 @@ async fn a_whole_file_is_opened_in_passthrough_and_again_without_asking_anybody(
     let ino = Ino(f.master.add_file(ROOT, "a", 100));
     let inode = f.fs.open(ino, accept).await.unwrap();
     assert!(matches!(inode.backing(), Some(Number(7))));
-    f.fs.release(ino);
+    f.fs.release(ino).await;
     for _ in 0..3 {
         let again =
             f.fs.open(ino, never)
                 .now_or_never()
                 .expect("ready at the first poll");
         assert!(again.unwrap().backing().is_some());
-        f.fs.release(ino);
+        f.fs.release(ino).await;
     }
     assert_eq!((f.local.calls().open, f.master.calls("open")), (1, 1));
     assert_eq!(f.local.leases().len(), 1);
@@ -131,8 +131,8 @@ async fn a_partial_file_is_read_through_the_descriptor_and_its_lease_given_back(
     // It becomes whole while it is open: the mode stays until the last release.
     f.local.set(ino, Conduct::Whole);
     f.fs.open(Ino(ino), never).await.unwrap();
-    f.fs.release(Ino(ino));
-    f.fs.release(Ino(ino));
+    f.fs.release(Ino(ino)).await;
+    f.fs.release(Ino(ino)).await;
     assert!(f.local.leases().is_empty());
     let inode = f.fs.open(Ino(ino), accept).await.unwrap();
     assert!(inode.backing().is_some());
@@ -149,7 +149,7 @@ async fn what_the_cache_cannot_take_is_read_past_it() {
             &*f.fs.read(Ino(ino), 10..90).await.unwrap(),
             bytes(ino, 10..90)
         );
-        f.fs.release(Ino(ino));
+        f.fs.release(Ino(ino)).await;
     }
     assert_eq!(f.local.calls().read, 2);
     assert!(f.local.leases().is_empty());
@@ -211,12 +211,12 @@ async fn replaced_content_is_estale_and_the_name_is_asked_for_again() {
             assert!(stale(f.fs.read(Ino(ino), 0..10).await));
             // Open as it is, nobody opens it again.
             assert!(stale(f.fs.open(Ino(ino), never).await));
-            f.fs.release(Ino(ino));
+            f.fs.release(Ino(ino)).await;
         }
         // The master has put a new inode there; its invalidation need not have arrived.
         let new = f.master.add_file(dir, "f", 2000);
         let found = f.fs.lookup(Ino(dir), b"f").await.unwrap();
-        assert_eq!(found.value.unwrap().ino, Ino(new));
+        assert_eq!(found.value.unwrap().attr.ino, Ino(new));
         // The kernel may still hold the old number: it is told to look again.
         assert!(stale(f.fs.open(Ino(ino), never).await));
         assert!(stale(f.fs.getattr(Ino(ino)).await));
@@ -305,22 +305,38 @@ async fn odd_names_and_attributes_have_their_own_errors() {
 #[tokio::test]
 async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
     let f = fixture(true).await;
-    let vfs = vfs(&f.master, f.fs.namespace().clone(), f.local.clone());
     let row = v1::DraftRow {
         attr: Some(v1::Attr::default()),
         name: Some("log".into()),
         ..v1::DraftRow::default()
     };
-    let content = tempfile::tempfile().unwrap();
+    let content = Arc::new(tempfile::tempfile().unwrap());
     content.set_len(100).unwrap();
-    let draft = Draft::resume_kept(DraftRecord::read(row).unwrap(), content, None, false, 0);
+    let snapshot = Snapshot {
+        record: DraftRecord::read(row).unwrap(),
+        content: Some(content.clone()),
+        dirty: Some(DirtySnapshot {
+            content: content.clone(),
+            is_durable: false,
+            since_ns: 0,
+        }),
+        is_changed: true,
+        is_claimed: false,
+        is_shared: false,
+    };
+    let (volume, id) = (f.fs.volume(), DraftId(1));
+    let writer = volume.resume(id, snapshot, 1).unwrap().remove(0);
+    // The first change waits for the figures of the quotas.
+    writer.write(0, b"x").await.unwrap();
     let hold = f.local.hold_next_draft();
-    let mut truncation = pin!(vfs.resize(&draft, 0));
+    let mut truncation = pin!(writer.resize(0));
     assert!(truncation.as_mut().now_or_never().is_none());
     // This worker cannot upload, but the file is copied before that.
-    vfs.store_kept(&draft, async {}).await.unwrap_err();
-    assert!(!draft.is_safe());
+    volume.flush().await;
+    let copy = volume.snapshot(id).unwrap().content.unwrap();
+    assert!(!Arc::ptr_eq(&copy, &content));
     drop(hold);
     truncation.await.unwrap();
-    assert_eq!(draft.attr().size, 0);
+    assert_eq!(volume.draft_attr(id).unwrap().size, 0);
+    assert_eq!(content.metadata().unwrap().len(), 100);
 }

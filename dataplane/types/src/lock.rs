@@ -56,7 +56,7 @@ impl LockRange {
         self.last
     }
 
-    fn overlaps(self, other: LockRange) -> bool {
+    pub fn overlaps(self, other: LockRange) -> bool {
         self.first <= other.last && other.first <= self.last
     }
 

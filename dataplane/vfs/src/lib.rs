@@ -1,9 +1,11 @@
-//! File access for every front end: the FUSE host and the command line today, gateways later.
+//! File access for every front end: the FUSE host and the command line.
 //!
 //! ```text
 //! FUSE host   CLI   ...        speak to the kernel, to people
 //!        \     |    /
-//!          [`Vfs`]             open, read, write: decides where the bytes of a file come from and go
+//!        [`Volume`]            names and files as one writer sees them: [`Reader`], [`Writer`]
+//!             |
+//!          [`Vfs`]             reads published files: decides where their bytes come from
 //!             |
 //!        [`Namespace`]         names, attributes, listings: a cache with leases over the masters
 //!             |
@@ -19,9 +21,15 @@ mod handle;
 pub mod namespace;
 mod single_flight;
 mod vfs;
+pub mod volume;
 
 pub use data::Data;
-pub use draft::{Draft, Passthrough, Place, WriteBehind, WriteBuffer};
+pub use draft::{
+    DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, WriteBehind, WriteBuffer, now_ns,
+};
 pub use handle::{ReadHandle, Source};
 pub use namespace::{Invalidation, Leased, Listing, Namespace, Resolved, Usage};
 pub use vfs::{Located, Vfs};
+pub use volume::{
+    Attempt, Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,
+};

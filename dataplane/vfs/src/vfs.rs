@@ -8,7 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{Ensured, Error, LeaseId, LocalFile, LocalWorker, RemoteReader, Result};
-use forebay_types::{Attr, Code, FileId, FileRef, Ino, Name, PAGE_SIZE};
+use forebay_types::{Attr, Code, FileId, FileRef, Ino, MountId, Name, PAGE_SIZE};
 use std::{
     future::pending,
     ops::Range,
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 /// How often the node's worker is asked for a file while no master answers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// File access. Futures are ready at the first poll whenever nothing has to be waited for.
+/// Reads published files. Futures are ready at the first poll whenever nothing has to be waited for.
 ///
 /// A caller that has the path of a file resolves it again after an error with [`Code::Stale`]: the file was replaced.
 pub struct Vfs {
@@ -30,16 +30,24 @@ pub struct Vfs {
     ahead: Option<Arc<ReadAhead>>,
 }
 
-/// A file that is open until this is dropped.
-pub(crate) struct Opened<'a> {
-    vfs: &'a Vfs,
+/// A version of a file that is open until this is dropped.
+pub(crate) struct OpenFile {
+    vfs: Arc<Vfs>,
     /// `None` only once it was taken.
     handle: Option<ReadHandle>,
 }
 
-impl Opened<'_> {
+impl OpenFile {
     pub(crate) fn handle(&self) -> &ReadHandle {
         self.handle.as_ref().expect("taken only at the end")
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.handle().file().size()
+    }
+
+    pub(crate) async fn read(&self, range: Range<u64>) -> Result<Data> {
+        self.vfs.read(self.handle(), range).await
     }
 
     /// Leaves the file open.
@@ -48,7 +56,7 @@ impl Opened<'_> {
     }
 }
 
-impl Drop for Opened<'_> {
+impl Drop for OpenFile {
     fn drop(&mut self) {
         let Some(handle) = &self.handle else { return };
         self.vfs.end_read_ahead(handle.file());
@@ -145,23 +153,34 @@ impl Vfs {
         }
     }
 
-    /// Opens a file for as long as the result lives.
-    pub(crate) async fn open_briefly(&self, ino: Ino) -> Result<Opened<'_>> {
-        let handle = Some(self.open(ino, false).await?);
-        Ok(Opened { vfs: self, handle })
+    /// The same for as long as the result lives.
+    pub(crate) async fn open_file(
+        self: &Arc<Vfs>,
+        ino: Ino,
+        already_open: bool,
+    ) -> Result<OpenFile> {
+        let (vfs, handle) = (self.clone(), Some(self.open(ino, already_open).await?));
+        Ok(OpenFile { vfs, handle })
     }
 
     /// Opens a file, and makes sure that it was not replaced before. A small file is whole then, if the cache can take it.
-    pub async fn open_confirmed(&self, ino: Ino) -> Result<ReadHandle> {
-        let opened = self.open_briefly(ino).await?;
+    pub async fn open_confirmed(self: &Arc<Vfs>, ino: Ino) -> Result<ReadHandle> {
+        let opened = self.open_file(ino, false).await?;
         self.confirm(opened.handle()).await?;
         Ok(opened.keep())
     }
 
-    /// Reads up to `most` bytes from the start of a file that is not open.
-    pub async fn read_start(&self, ino: Ino, most: u64) -> Result<Data> {
-        let file = self.open_briefly(ino).await?;
-        self.read(file.handle(), 0..most).await
+    /// The mount of a directory, and what the keys of its files begin with.
+    pub(crate) async fn keys_in(&self, dir: Ino) -> Result<(MountId, Bytes)> {
+        // Where the under store would have a new file tells where it has the directory.
+        let nobody = Name::new(Name::PROBE).expect("it is a valid name");
+        let new = self.namespace.new_file(dir, &nobody).await?;
+        let length = new.key.len() - nobody.as_bytes().len();
+        Ok((new.mount, new.key.slice(..length)))
+    }
+
+    pub(crate) fn remote(&self) -> &RemoteReader {
+        &self.remote
     }
 
     /// Finds out what names the bytes of a file: from the masters, or from the node while none can be reached.

@@ -4,7 +4,7 @@ use crate::{cluster::Target, failure::Failure};
 use forebay_client::{ReadAhead, RemoteReader};
 use forebay_rpc::Dialer;
 use forebay_types::FileKind;
-use forebay_vfs::Vfs;
+use forebay_vfs::{Vfs, Volume};
 use std::{io::Write, sync::Arc};
 
 const CHUNK: u64 = 4 << 20;
@@ -22,12 +22,14 @@ pub(crate) async fn run(dialer: &Dialer, target: &Target) -> Result<(), Failure>
         &ReadAhead::new(READ_AHEAD),
     );
     let vfs = Vfs::new(target.namespace(), None, Arc::new(remote));
-    let file = vfs.open(attr.ino, false).await?;
-    let size = file.file().size();
+    let file = Volume::new(Arc::new(vfs), None, None)
+        .open(attr.ino)
+        .await?;
+    let size = file.size();
     let mut out = std::io::stdout().lock();
     let mut offset = 0;
     while offset < size {
-        let bytes = vfs.read(&file, offset..offset + CHUNK).await?;
+        let bytes = file.read(offset..offset + CHUNK).await?;
         if bytes.is_empty() {
             return Err(Failure::run(format!(
                 "{}: unexpected end of file at byte {offset} of {size}",

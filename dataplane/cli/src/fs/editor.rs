@@ -17,7 +17,6 @@ use std::{ffi::OsStr, fmt::Display, os::unix::ffi::OsStrExt, path::Path};
 pub(super) struct Editor {
     pub(super) master: Master,
     pub(super) namespace: Namespace,
-    session: Session,
 }
 
 /// A name in an existing directory.
@@ -61,9 +60,8 @@ impl Editor {
         let master = Master::new(dialer, cluster.masters()?);
         let session = Session::open(&master, "forebay fs").await?;
         Ok(Editor {
-            namespace: Namespace::uncached(master.clone()),
+            namespace: Namespace::uncached(master.clone()).with_session(session),
             master,
-            session,
         })
     }
 
@@ -119,7 +117,7 @@ impl Editor {
 
     /// Applies an operation; an error names `entry`.
     pub(super) async fn apply(&self, entry: &Entry, op: Op) -> Result<(), Failure> {
-        self.session
+        self.namespace
             .apply(op)
             .await
             .map(drop)

@@ -1,23 +1,21 @@
 //! `forebay fs put`.
 
-use super::editor::{Editor, Entry};
+use super::editor::Editor;
 use crate::{args::PutArgs, failure::Failure};
-use forebay_client::{TopologyCache, WorkerPool, call::error_of};
-use forebay_proto::v1::{LocalUpload, PutRequest};
+use forebay_client::{ReadAhead, RemoteReader};
 use forebay_rpc::Dialer;
-use forebay_types::{Details, FileRef, Op};
-use futures::stream;
+use forebay_vfs::{Vfs, Volume};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use jiff::Timestamp;
 use std::{
     fs::File,
     io::{self, Read},
     os::fd::AsFd,
+    sync::Arc,
     thread,
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
-/// Bytes of a message.
+/// Bytes that are read at once.
 const PIECE: u64 = 256 << 10;
 
 /// Sends the file to a worker, and returns when the under store has it, whatever the write mode of the mount.
@@ -32,64 +30,34 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
         )
     };
     let entry = editor.destination(&args.target, name).await?;
-    let file = locate(editor, &entry)
+    let remote = RemoteReader::new(dialer, editor.master.addresses(), &ReadAhead::new(0));
+    let vfs = Vfs::new(editor.namespace.clone(), None, Arc::new(remote));
+    let (volume, failed) = (Volume::new(Arc::new(vfs), None, None), |error| {
+        entry.failure(error)
+    });
+    let place = (entry.parent.ino, entry.name.clone());
+    let writer = volume
+        .put(place, entry.access(0o666))
         .await
-        .map_err(|error| entry.failure(error))?;
-    let topology = TopologyCache::new(editor.master.clone()).get().await?;
-    let homes = topology.homes(file.id, 0);
-    let worker = homes
-        .first()
-        .ok_or_else(|| entry.failure("the cluster has no worker"))?;
-    let replaces = entry.found.map(|_| file.fingerprint);
-    let to = LocalUpload {
-        mount: file.mount.0,
-        key: file.key.clone(),
-        replaces: replaces.clone().map(Into::into),
-        is_streamed: false,
-    };
+        .map_err(failed)?;
 
     let (pieces, mut received) = mpsc::channel(4);
-    let (failed, mut failure) = oneshot::channel();
     // It ends with the process if it still waits for standard input.
-    thread::spawn(move || send(&source, to, &pieces).map_err(|error| failed.send(error)));
-    let pieces = stream::poll_fn(move |context| received.poll_recv(context));
-    let stored = WorkerPool::new(dialer)
-        .get(&worker.address)
-        .put(pieces)
-        .await;
-    if let Ok(error) = failure.try_recv() {
-        return Err(unreadable(error));
+    let reading = thread::spawn(move || read(&source, &pieces));
+    let mut offset = 0;
+    while let Some(piece) = received.recv().await {
+        writer.write(offset, &piece).await.map_err(failed)?;
+        offset += piece.len() as u64;
     }
-    let stored =
-        stored.map_err(|status| entry.failure(error_of(&worker.address, "upload", &status)))?;
-    let publish = Op::Publish {
-        parent: entry.parent.ino,
-        name: entry.name.clone(),
-        access: entry.access(0o666),
-        content: stored.into_inner().into(),
-        mtime_ns: Timestamp::now().as_nanosecond() as i64,
-        details: Details::default(),
-        replaces,
-        key: Some(file.key),
-    };
-    editor.apply(&entry, publish).await
+    let panicked = |_| Err(io::Error::other("reading has failed"));
+    reading
+        .join()
+        .unwrap_or_else(panicked)
+        .map_err(unreadable)?;
+    writer.commit().await.map_err(failed)
 }
 
-/// The key of the entry, and the version that the upload replaces.
-async fn locate(editor: &Editor, entry: &Entry) -> forebay_client::Result<FileRef> {
-    let namespace = &editor.namespace;
-    let Some(attr) = entry.found else {
-        return namespace.new_file(entry.parent.ino, &entry.name).await;
-    };
-    // What was changed in the under store before this moment is no conflict.
-    namespace
-        .is_current(&namespace.file_ref(attr.ino, false).await?)
-        .await?;
-    let present = namespace.file_ref(attr.ino, false).await?;
-    namespace.file_to_write(present.id.ino).await
-}
-
-fn send(source: &File, to: LocalUpload, pieces: &mpsc::Sender<PutRequest>) -> io::Result<()> {
+fn read(source: &File, pieces: &mpsc::Sender<Vec<u8>>) -> io::Result<()> {
     let size = source.metadata()?.len();
     let template = if size == 0 {
         "{bytes} {binary_bytes_per_sec}"
@@ -102,16 +70,10 @@ fn send(source: &File, to: LocalUpload, pieces: &mpsc::Sender<PutRequest>) -> io
     let bar = ProgressBar::new(size)
         .with_style(style)
         .with_finish(ProgressFinish::AndClear);
-    let mut to = Some(to);
     loop {
         let mut data = Vec::with_capacity(PIECE as usize);
         let is_last = (bar.wrap_read(source.take(PIECE)).read_to_end(&mut data)? as u64) < PIECE;
-        let piece = PutRequest {
-            to: to.take(),
-            data: data.into(),
-            is_last,
-        };
-        if pieces.blocking_send(piece).is_err() || is_last {
+        if pieces.blocking_send(data).is_err() || is_last {
             return Ok(());
         }
     }

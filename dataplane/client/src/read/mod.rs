@@ -1,6 +1,7 @@
 //! Reads files of other nodes: pages streamed from their home workers, with read-ahead.
 
 mod budget;
+mod put;
 mod streams;
 
 pub use budget::ReadAhead;

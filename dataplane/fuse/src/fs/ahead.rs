@@ -1,6 +1,6 @@
 //! Files that a program names because it will read them soon.
 
-use super::{Fs, Result};
+use super::{failure::Result, file_system::Fs};
 use crate::inodes::Backing;
 use forebay_client::{LocalWorker, Result as ClientResult};
 use forebay_types::{FileKind, FileRef, Ino, Name};

@@ -1,25 +1,53 @@
-//! Open files that are written, as a successor of this process finds them: the keeper has the content of each, and a
-//! memory file has the rest. That also has the locks of `flock`, and the exchanges that are under way.
+//! Drafts, as a successor of this process finds them: the keeper holds the content of each, and a memory file has the rest.
+//! That also has the locks of `flock`, and the exchanges that are under way.
 
-use super::{
-    drafts::{Counts, Drafts},
-    passthrough::with_backing,
-};
 use crate::{
-    inodes::Backing,
     keeper::{CONTENT_PREFIX, KeeperClient, memory_file},
     slot_file::SlotFile,
 };
 use forebay_client::DraftRecord;
 use forebay_proto::v1::{DraftRow, ExchangeRow, FlockRow};
-use forebay_types::{Ino, Name};
-use forebay_vfs::{Draft, Passthrough, Place};
+use forebay_types::{ContentId, Ino};
+use forebay_vfs::{DirtySnapshot, Snapshot};
 use parking_lot::Mutex;
 use prost::Message;
-use std::{collections::HashMap, fs::File, io, os::unix::fs::MetadataExt as _, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    fs::File,
+    io,
+    sync::Arc,
+};
 
 /// Bytes of a row: keys have up to 4 KiB.
 const ROW: usize = 8 << 10;
+
+/// How often the kernel has a draft open.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Counts {
+    /// All opens …
+    pub(super) opens: u64,
+    /// … and those for writing.
+    pub(super) writers: u64,
+    /// The request that has changed these numbers last.
+    pub(super) last: u64,
+    /// The request that has renamed it last.
+    pub(super) renamed: u64,
+}
+
+/// What a successor must know of one draft.
+pub(super) struct Noted {
+    pub(super) snapshot: Snapshot,
+    pub(super) counts: Counts,
+    /// The number of the backing file that the kernel writes to, and whether a program can have mapped it.
+    pub(super) backing: Option<(u32, bool)>,
+    pub(super) is_locked: bool,
+}
+
+/// A draft of a predecessor.
+pub(crate) struct Left {
+    pub(super) node: Ino,
+    pub(super) noted: Noted,
+}
 
 /// What a successor must know of the files that are written in a volume.
 pub(crate) struct DraftLog {
@@ -27,15 +55,15 @@ pub(crate) struct DraftLog {
     volume: String,
     rows: Mutex<Rows>,
     /// Held while the keeper gets a content.
-    keeping: tokio::sync::Mutex<()>,
+    sending: tokio::sync::Mutex<()>,
 }
 
 struct Rows {
     slots: SlotFile,
     /// Each with its place.
     written: HashMap<Ino, (u64, Vec<u8>)>,
-    /// The contents that the keeper has.
-    kept: HashMap<(Ino, Role), Arc<File>>,
+    /// The contents that the keeper holds.
+    held: HashMap<(Ino, Role), Arc<File>>,
     /// What a predecessor has left, each with its place, until it is taken.
     flocks: Vec<(u64, FlockRow)>,
     exchanges: Vec<(u64, ExchangeRow)>,
@@ -68,7 +96,7 @@ impl Drop for Row<'_> {
 enum Role {
     /// What programs write.
     Current,
-    /// What the worker keeps for the under store, if that is another one. While it is open, the worker leaves it alone.
+    /// The dirty copy, if that is another one. While it is open, the worker leaves it alone.
     Earlier,
 }
 
@@ -76,22 +104,26 @@ enum Role {
 const ROLES: [Role; 2] = [Role::Earlier, Role::Current];
 
 impl Role {
-    fn of(self, draft: &Draft) -> Option<Arc<File>> {
-        let current = draft.record().1;
+    fn of(self, snapshot: &Snapshot) -> Option<Arc<File>> {
+        let current = snapshot.content.clone();
         match self {
-            Role::Current => Some(current),
-            Role::Earlier => Some(draft.kept()?.0).filter(|kept| !Arc::ptr_eq(kept, &current)),
+            Role::Current => current,
+            Role::Earlier => {
+                let dirty = snapshot.dirty.as_ref()?.content.clone();
+                current
+                    .is_none_or(|current| !Arc::ptr_eq(&dirty, &current))
+                    .then_some(dirty)
+            }
         }
     }
 }
 
 impl DraftLog {
-    /// The log of a volume, and the files that a predecessor had open. `adopt` names a backing file of it by its number.
-    pub(crate) async fn open<B: Backing>(
+    /// The log of a volume, and the drafts that a predecessor has left there.
+    pub(crate) async fn open(
         keeper: &Arc<KeeperClient>,
         volume: &str,
-        adopt: impl Fn(u32) -> B,
-    ) -> io::Result<(DraftLog, Drafts)> {
+    ) -> io::Result<(DraftLog, Vec<Left>)> {
         let file = memory_file(Some(keeper), "drafts", volume).await?;
         let (slots, rows) = SlotFile::open(file, 0, ROW)?;
         let log = DraftLog {
@@ -100,108 +132,70 @@ impl DraftLog {
             rows: Mutex::new(Rows {
                 slots,
                 written: HashMap::new(),
-                kept: HashMap::new(),
+                held: HashMap::new(),
                 flocks: Vec::new(),
                 exchanges: Vec::new(),
             }),
-            keeping: tokio::sync::Mutex::default(),
+            sending: tokio::sync::Mutex::default(),
         };
-        let drafts = Drafts::default();
+        let mut left = Vec::new();
         for (at, row) in rows {
-            match log.resume(at, &row, &drafts, &adopt) {
-                Ok(()) => {}
+            match log.resume(at, &row) {
+                Ok(draft) => left.extend(draft),
                 Err(error) => {
                     tracing::error!(%error, volume, "what a program was writing when the last FUSE host ended is lost");
-                    log.rows.lock().slots.clear(at);
+                    log.clear(at);
                 }
             }
         }
         // Files that were closed when the predecessor ended.
+        let open: HashSet<_> = {
+            let rows = log.rows.lock();
+            rows.held
+                .keys()
+                .map(|(node, role)| log.name(*node, *role))
+                .collect()
+        };
         for name in keeper.names(&contents(volume)) {
-            let is_open = |(ino, role): &(Ino, Role)| log.name(*ino, *role) == name;
-            let is_open = log.rows.lock().kept.keys().any(is_open);
-            if !is_open {
+            if !open.contains(&name) {
                 keeper.remove(&name).await;
             }
         }
-        Ok((log, drafts))
+        Ok((log, left))
     }
 
-    fn resume<B: Backing>(
-        &self,
-        at: u64,
-        bytes: &[u8],
-        drafts: &Drafts,
-        adopt: impl Fn(u32) -> B,
-    ) -> io::Result<()> {
+    fn resume(&self, at: u64, bytes: &[u8]) -> io::Result<Option<Left>> {
         let row = DraftRow::decode_length_delimited(bytes)?;
         if row.flock.is_some() || row.exchange.is_some() {
             let mut rows = self.rows.lock();
             rows.flocks.extend(row.flock.map(|lock| (at, lock)));
             rows.exchanges
                 .extend(row.exchange.map(|exchange| (at, exchange)));
-            return Ok(());
+            return Ok(None);
         }
-        let ino = Ino(row.ino);
         if row.opens == 0 {
-            let name = row.name.and_then(|name| Name::new(name).ok());
-            let name = name.ok_or(io::ErrorKind::InvalidData)?;
-            drafts.resume_claim(ino, (Ino(row.parent), name));
-            self.rows.lock().slots.clear(at);
-            return Ok(());
+            // An open that version 0.2 had not answered yet.
+            self.clear(at);
+            return Ok(None);
         }
-        let open = |role| {
-            self.keeper
-                .get(&self.name(ino, role))
-                .map(|fd| fd.map(File::from))
+        let node = Ino(row.ino);
+        let open = |role| -> io::Result<_> {
+            let held = self.keeper.get(&self.name(node, role))?;
+            Ok(held.map(|held| Arc::new(File::from(held))))
         };
-        let content = open(Role::Current)?.ok_or(io::ErrorKind::NotFound)?;
-        let (kept_ns, is_durable, is_guarded) = (row.kept_ns, row.durable, row.guarded);
-        let passthrough = row
-            .backing
-            .map(|number| with_backing(adopt(number), row.mappable));
-        let (counts, mut record) = decode(row).ok_or(io::ErrorKind::InvalidData)?;
-        let draft = if let Some(since_ns) = kept_ns {
-            record.maybe_stored = true;
-            let id = |file: &File| file.metadata().ok().map(|file| (file.dev(), file.ino()));
-            let earlier = open(Role::Earlier)?.filter(|earlier| id(earlier) != id(&content));
-            Draft::resume_kept(record, content, earlier, is_durable, since_ns)
+        let content = if row.unfetched {
+            None
         } else {
-            // Whatever it was, the under store may lack it. The content of a scratch file is replaced before it changes.
-            let is_published = record.is_scratch() && !record.maybe_stored;
-            let changes = if is_published {
-                0
-            } else {
-                counts.writers.min(1)
-            };
-            Draft::resume(record, content, changes)
+            Some(open(Role::Current)?.ok_or(io::ErrorKind::NotFound)?)
         };
-        if let Some(passthrough) = passthrough {
-            draft.resume_passthrough(passthrough, is_guarded);
-        }
-        draft.set_closed(counts.pending && counts.writers <= 1);
+        let id = |file: &Arc<File>| ContentId::of(file).ok();
+        let earlier = open(Role::Earlier)?.filter(|it| id(it) != content.as_ref().and_then(id));
+        let noted = decode(&row, content, earlier).ok_or(io::ErrorKind::InvalidData)?;
         let mut rows = self.rows.lock();
-        rows.written.insert(ino, (at, Vec::new()));
-        rows.kept.extend(
-            ROLES
-                .into_iter()
-                .filter_map(|role| Some(((ino, role), role.of(&draft)?))),
-        );
-        drafts.resume(ino, counts, draft);
-        Ok(())
-    }
-
-    /// Writes down the name behind a number that is being opened. The kernel repeats the open with that number, and
-    /// looks a name up again only once.
-    pub(super) fn record_claim(&self, ino: Ino, (parent, name): &Place) -> Row<'_> {
-        let row = DraftRow {
-            ino: ino.0,
-            parent: parent.0,
-            name: Some(name.as_bytes().to_vec().into()),
-            ..DraftRow::default()
-        };
-        let at = self.put(None, &row);
-        Row { log: self, at }
+        rows.written.insert(node, (at, Vec::new()));
+        let held = ROLES.map(|role| Some(((node, role), role.of(&noted.snapshot)?)));
+        rows.held.extend(held.into_iter().flatten());
+        Ok(Some(Left { node, noted }))
     }
 
     /// The row for an exchange, and what a predecessor has written there.
@@ -241,18 +235,17 @@ impl DraftLog {
         self.rows.lock().slots.clear(at);
     }
 
-    /// Writes down what has changed of a file. `closes`: its last writer closes it now, after which the cache may have its
-    /// content.
-    pub(super) async fn record(&self, ino: Ino, drafts: &Drafts, closes: bool) {
-        while self.write(ino, drafts, closes).is_some() {
+    /// Writes down the state of a draft that `now` returns; `None` clears it.
+    pub(super) async fn record(&self, node: Ino, now: impl Fn() -> Option<Noted>) {
+        while self.write(node, &now).is_some() {
             // One after the other: the keeper must have the last one.
-            let _alone = self.keeping.lock().await;
-            let Some((role, content)) = self.write(ino, drafts, closes) else {
+            let _alone = self.sending.lock().await;
+            let Some((role, content)) = self.write(node, &now) else {
                 return;
             };
-            let name = self.name(ino, role);
+            let name = self.name(node, role);
             let Some(content) = content else {
-                self.rows.lock().kept.remove(&(ino, role));
+                self.rows.lock().held.remove(&(node, role));
                 self.keeper.remove(&name).await;
                 continue;
             };
@@ -262,38 +255,36 @@ impl DraftLog {
                     tracing::warn!(%error, "what is written is lost if this process is killed");
                 }
             }
-            self.rows.lock().kept.insert((ino, role), content);
+            self.rows.lock().held.insert((node, role), content);
         }
     }
 
-    /// Writes or clears the row of a file. Returns what the keeper must get or drop; a row is written only after that.
-    fn write(&self, ino: Ino, drafts: &Drafts, closes: bool) -> Option<(Role, Option<Arc<File>>)> {
+    /// Writes or clears the row of a draft. Returns what the keeper must get or drop. It gets a content before the row
+    /// needs it, and drops the current one only when the row no longer does.
+    fn write(
+        &self,
+        node: Ino,
+        now: impl Fn() -> Option<Noted>,
+    ) -> Option<(Role, Option<Arc<File>>)> {
         let mut rows = self.rows.lock();
-        let draft = drafts.open_draft(ino);
-        if draft.is_none()
-            && let Some((at, _)) = rows.written.remove(&ino)
-        {
-            rows.slots.clear(at);
-        }
-        // Before the contents: a record must not say that an old one may be changed.
-        let passthrough = draft.as_ref().and_then(|draft| draft.passthrough());
-        let record = draft.as_ref().map(|draft| draft.record().0);
-        for role in ROLES {
-            let content = draft.as_ref().and_then(|draft| role.of(draft));
-            if rows.kept.get(&(ino, role)).map(Arc::as_ptr) != content.as_ref().map(Arc::as_ptr) {
-                return Some((role, content));
+        let noted = now();
+        let change = ROLES.into_iter().find_map(|role| {
+            let content = noted.as_ref().and_then(|noted| role.of(&noted.snapshot));
+            let held = rows.held.get(&(node, role)).map(Arc::as_ptr);
+            (held != content.as_ref().map(Arc::as_ptr)).then_some((role, content))
+        });
+        match noted {
+            Some(noted) if change.is_none() || noted.snapshot.content.is_none() => {
+                rows.put(node, encode(node, noted).encode_length_delimited_to_vec());
+            }
+            Some(_) => {}
+            None => {
+                if let Some((at, _)) = rows.written.remove(&node) {
+                    rows.slots.clear(at);
+                }
             }
         }
-        let (mut counts, kept) = (drafts.counts(ino), draft.as_ref()?.kept());
-        counts.writers = counts.writers.saturating_sub(closes.into());
-        let row = DraftRow {
-            kept_ns: kept.as_ref().map(|(.., since_ns)| *since_ns),
-            durable: kept.is_some_and(|(_, is_durable, _)| is_durable),
-            guarded: draft?.is_guarded(),
-            ..encode(ino, counts, record?, passthrough.as_ref())
-        };
-        rows.put(ino, row.encode_length_delimited_to_vec());
-        None
+        change
     }
 
     fn name(&self, ino: Ino, role: Role) -> String {
@@ -325,36 +316,64 @@ impl Rows {
     }
 }
 
-fn encode(
-    ino: Ino,
-    counts: Counts,
-    record: DraftRecord,
-    passthrough: Option<&Passthrough>,
-) -> DraftRow {
-    // The cache may have it as soon as nobody writes to it. A scratch file may be published at any time.
-    let is_adopted = record.adopted || counts.writers == 0 || counts.pending || record.is_scratch();
+fn encode(node: Ino, noted: Noted) -> DraftRow {
+    let (snapshot, counts) = (noted.snapshot, noted.counts);
+    let record = snapshot.record;
+    // A row needs an open. `pending` says that this process counts as a writer.
+    let own = u64::from(counts.opens == 0);
     DraftRow {
-        ino: ino.0,
-        opens: counts.opens,
-        writers: counts.writers,
+        ino: node.0,
+        opens: counts.opens + own,
+        writers: counts.writers + own,
+        pending: own > 0,
         last: counts.last,
         renamed: counts.renamed,
-        adopted: is_adopted && passthrough.is_none(),
-        backing: passthrough.map(|passthrough| passthrough.number),
-        mappable: passthrough.is_some_and(|passthrough| passthrough.is_mappable),
+        // A scratch file may be published at any time, without a copy.
+        adopted: (record.adopted || record.is_scratch()) && noted.backing.is_none(),
         maybe_stored: record.maybe_stored || (record.is_scratch() && !record.adopted),
-        pending: counts.pending,
+        backing: noted.backing.map(|(number, _)| number),
+        mappable: noted.backing.is_some_and(|(_, is_mappable)| is_mappable),
+        kept_ns: snapshot.dirty.as_ref().map(|dirty| dirty.since_ns),
+        durable: snapshot.dirty.is_some_and(|dirty| dirty.is_durable),
+        unfetched: snapshot.content.is_none(),
+        unchanged: !snapshot.is_changed,
+        claimed: snapshot.is_claimed,
+        locked: noted.is_locked,
         ..record.into()
     }
 }
 
-fn decode(row: DraftRow) -> Option<(Counts, DraftRecord)> {
+/// `earlier`: the dirty copy, if that is not the `content`.
+fn decode(row: &DraftRow, content: Option<Arc<File>>, earlier: Option<Arc<File>>) -> Option<Noted> {
+    let own = u64::from(row.pending);
     let counts = Counts {
-        opens: row.opens,
-        writers: row.writers,
+        opens: row.opens.saturating_sub(own),
+        writers: row.writers.saturating_sub(own),
         last: row.last,
         renamed: row.renamed,
-        pending: row.pending,
     };
-    Some((counts, DraftRecord::read(row)?))
+    let mut record = DraftRecord::read(row.clone())?;
+    let dirty = row.kept_ns.zip(earlier.or_else(|| content.clone()));
+    let dirty = dirty.map(|(since_ns, content)| DirtySnapshot {
+        content,
+        is_durable: row.durable,
+        since_ns,
+    });
+    // Version 0.2 does not say whether a file has changed. The content of a scratch file is replaced before it changes.
+    let is_published = row.unchanged || (record.is_scratch() && !record.maybe_stored);
+    record.maybe_stored |= dirty.is_some();
+    let snapshot = Snapshot {
+        record,
+        content,
+        is_changed: dirty.is_some() || row.backing.is_some() || (!is_published && row.writers > 0),
+        dirty,
+        is_claimed: row.claimed,
+        is_shared: row.backing.is_some(),
+    };
+    Some(Noted {
+        snapshot,
+        counts,
+        backing: row.backing.map(|number| (number, row.mappable)),
+        is_locked: row.locked,
+    })
 }

@@ -1,11 +1,16 @@
 //! `RENAME_EXCHANGE`: one operation in a scratch mount, and three renames where an under store has the files. The kernel
 //! holds both directories meanwhile, so programs that use this mount see only the result.
 
-use super::{Failure, Fs, Result, draft_log::Row, request::RequestId};
+use super::{
+    draft_log::Row,
+    failure::{Failure, Result},
+    file_system::Fs,
+    links,
+    request::RequestId,
+};
 use crate::inodes::Backing;
 use forebay_proto::v1::ExchangeRow;
-use forebay_types::{Code, Ino, Op};
-use forebay_vfs::Place;
+use forebay_types::{Code, Ino};
 
 /// Renames that make an exchange.
 const RENAMES: usize = 3;
@@ -37,7 +42,7 @@ impl Exchange<'_> {
 impl<B: Backing> Fs<B> {
     /// Begins an exchange, or continues that of a predecessor.
     pub fn begin_exchange(&self, request: RequestId) -> Exchange<'_> {
-        let log = self.draft_log.as_ref();
+        let log = self.drafts.log.as_ref();
         let (row, begun) = log.map(|log| log.exchange(request.number())).unzip();
         let begun = begun.flatten();
         Exchange {
@@ -61,52 +66,29 @@ impl<B: Backing> Fs<B> {
             self.place(one.0, one.1).await?,
             self.place(other.0, other.1).await?,
         );
-        if self.vfs.keys_in(first.0).await?.0 != self.vfs.keys_in(second.0).await?.0 {
-            return Err(Failure::of(
-                Code::CrossMount,
-                "the names are in different mounts",
-            ));
+        let volume = self.volume();
+        let (mount, is_scratch) = volume.mount_of(first.0).await?;
+        if volume.mount_of(second.0).await?.0 != mount {
+            let text = "the names are in different mounts";
+            return Err(Failure::of(Code::CrossMount, text));
         }
-        let (name, is_link) = self.stored_name(first.0, &first.1).await?;
-        let (other_name, is_other_link) = self.stored_name(second.0, &second.1).await?;
+        let (first, is_link) = links::resolve(volume, first).await?;
+        let (second, is_other_link) = links::resolve(volume, second).await?;
         // The masters have a symbolic link under another name.
-        if is_link != is_other_link || !self.is_scratch(first.0).await? {
+        if is_link != is_other_link || !is_scratch {
             return self.exchange_by_renames(one, other, exchange).await;
         }
-        self.exchange_at_once((first.0, name), (second.0, other_name), exchange)
-            .await
-    }
-
-    async fn exchange_at_once(
-        &self,
-        one: Place,
-        other: Place,
-        exchange: &Exchange<'_>,
-    ) -> Result<()> {
-        let both = [
-            self.named(one.0, &one.1).await?,
-            self.named(other.0, &other.1).await?,
-        ];
-        let written = both[0].written.as_ref().map(|(_, draft)| draft.attr());
-        let serial = both[0].attr.or(written).map(|attr| attr.serial);
-        if exchange
-            .begun
-            .is_some_and(|begun| begun.serial != serial.map(|serial| serial.0))
-        {
-            for (ino, draft) in both.iter().filter_map(|file| file.written.as_ref()) {
-                self.vfs.find_name(draft).await?;
-                self.record(*ino).await;
+        self.move_lease(one, other);
+        self.move_lease(other, one);
+        let is_due = |serial: Option<Ino>| {
+            let begun = exchange.begun;
+            let is_due = begun.is_none_or(|begun| begun.serial == serial.map(|serial| serial.0));
+            if is_due {
+                exchange.note(serial, 0);
             }
-            return Ok(());
-        }
-        exchange.note(serial, 0);
-        let swap = Op::Exchange {
-            parent: one.0,
-            name: one.1,
-            other_parent: other.0,
-            other_name: other.1,
+            is_due
         };
-        self.change_names(swap, &both, None).await
+        Ok(volume.exchange(first, second, is_due).await?)
     }
 
     async fn exchange_by_renames(

@@ -1,6 +1,6 @@
 //! Why a request fails: the errno that the caller gets, and a line for the log.
 
-use forebay_types::Code;
+use forebay_types::{Code, Ino, Name, NameError};
 
 /// A failed request.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -74,6 +74,20 @@ impl From<forebay_client::Error> for Failure {
             message: error.message,
         }
     }
+}
+
+/// For a node that leads nowhere any more. The kernel looks the path up again.
+pub(super) fn stale(node: Ino) -> Failure {
+    let text = format!("the file with inode {node} was replaced or removed");
+    Failure::of(Code::Stale, text)
+}
+
+/// A name that a request contains.
+pub(super) fn name_of(name: &[u8]) -> Result<Name> {
+    Name::new(name.to_vec()).map_err(|error| match error {
+        NameError::TooLong => Failure::new(Failure::NAME_TOO_LONG, "name is longer than 255 bytes"),
+        error => Failure::of(Code::NotFound, error.to_string()),
+    })
 }
 
 /// The result of a request.

@@ -3,14 +3,14 @@
 //! Under stores have none. As rclone does it, a link is a file whose content is the target, and whose name has a suffix.
 //! The masters and all other mounts show that file.
 
-use super::{Failure, Fs, Result};
-use crate::inodes::{Backing, is_link, link_ino, master_ino};
-use forebay_types::{Access, Attr, Code, FileKind, Ino, Name};
-use forebay_vfs::{Data, Leased, Listing};
+use super::failure::{Failure, Result};
+use crate::inodes::link_ino;
+use forebay_types::{Attr, FileKind, Ino, Name};
+use forebay_vfs::{Leased, Listing, Place, Volume};
 use std::{sync::Arc, time::Duration};
 
 /// Longest target (`PATH_MAX` of Linux).
-const TARGET: u64 = 4096;
+pub(super) const TARGET: u64 = 4096;
 
 /// The name of the file that is a link with this name; none if that would be too long.
 fn stored(name: &Name) -> Option<Name> {
@@ -25,7 +25,7 @@ fn too_long() -> Failure {
 
 /// The name of the link that a file is.
 fn shown(name: &Name, attr: &Attr) -> Option<Name> {
-    let link = name.as_bytes().strip_suffix(Name::LINK_SUFFIX)?;
+    let link = shown_name(name.as_bytes())?;
     let is_file = attr.kind == FileKind::File;
     Name::new(link.to_vec()).ok().filter(|_| is_file)
 }
@@ -52,102 +52,61 @@ pub(super) fn show(listing: Arc<Listing>) -> Arc<Listing> {
     })
 }
 
-impl<B: Backing> Fs<B> {
-    /// The link with a name, if there is one.
-    pub(super) async fn link(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
-        let Some(stored) = stored(name) else {
-            let valid = Duration::MAX;
-            return Ok(Leased { value: None, valid });
-        };
-        let file = self.vfs.lookup(dir, &stored).await?;
-        let file = Leased {
-            value: file.value.filter(|attr| attr.kind == FileKind::File),
-            ..file
-        };
-        Ok(Leased {
-            value: file.value.map(|attr| Attr {
-                ino: link_ino(attr.ino),
-                ..attr
-            }),
-            ..file
-        })
-    }
+/// The link with a name, if there is one.
+pub(super) async fn find(volume: &Volume, dir: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
+    let Some(stored) = stored(name) else {
+        let valid = Duration::MAX;
+        return Ok(Leased { value: None, valid });
+    };
+    let Leased { value, valid } = volume.lookup(dir, &stored).await?;
+    let is_published = |attr: &Attr| attr.kind == FileKind::File && attr.ino != Ino(0);
+    let file = value.map(|entry| entry.attr).filter(is_published);
+    let value = file.map(|attr| Attr {
+        ino: link_ino(attr.ino),
+        ..attr
+    });
+    Ok(Leased { value, valid })
+}
 
-    /// Creates a link.
-    pub async fn symlink(
-        &self,
-        parent: Ino,
-        name: &[u8],
-        target: &[u8],
-        access: Access,
-    ) -> Result<Attr> {
-        let (dir, name) = self.place(parent, name).await?;
-        let stored = stored(&name).ok_or_else(too_long)?;
-        let file = self.vfs.create(dir, &stored, access, None).await?;
-        let file = Arc::new(file);
-        self.vfs.write(&file, 0, target).await?;
-        let attr = self.store_new(&file).await?;
-        let ino = link_ino(attr.ino);
-        Ok(Attr { ino, ..attr })
-    }
+/// What the masters call what a program calls `name`, and whether it is a link.
+pub(super) async fn resolve(volume: &Volume, (dir, name): Place) -> Result<(Place, bool)> {
+    let is_link = volume.lookup(dir, &name).await?.value.is_none()
+        && find(volume, dir, &name).await?.value.is_some();
+    Ok(((dir, stored_as(&name, is_link)?), is_link))
+}
 
-    /// Where a link leads.
-    pub async fn readlink(&self, ino: Ino) -> Result<Data> {
-        if !is_link(ino) {
-            let text = format!("inode {ino} is no symbolic link");
-            return Err(Failure::of(Code::InvalidArgument, text));
-        }
-        Ok(self.vfs.read_start(master_ino(ino), TARGET).await?)
+/// The name that the masters get for a file or a link.
+pub(super) fn stored_as(name: &Name, is_link: bool) -> Result<Name> {
+    if is_link {
+        stored(name).ok_or_else(too_long)
+    } else {
+        Ok(name.clone())
     }
+}
 
-    /// Whether the masters have a name, or a file is written under it.
-    async fn exists(&self, dir: Ino, name: &Name) -> Result<bool> {
-        Ok(
-            self.drafts.at(dir, name).is_some()
-                || self.vfs.lookup(dir, name).await?.value.is_some(),
-        )
+/// Removes what had a name before something of the other kind got it: the file beside a link, or the link beside a file.
+pub(super) async fn remove_other(
+    volume: &Volume,
+    (dir, name): &Place,
+    is_link: bool,
+) -> Result<()> {
+    if let Ok(other) = stored_as(name, !is_link)
+        && volume.lookup(*dir, &other).await?.value.is_some()
+    {
+        volume.remove((*dir, other)).await?;
     }
+    Ok(())
+}
 
-    /// What the masters call what a program calls `name`, and whether it is a link.
-    pub(super) async fn stored_name(&self, dir: Ino, name: &Name) -> Result<(Name, bool)> {
-        if !self.exists(dir, name).await?
-            && let Some(stored) = stored(name)
-            && self.link(dir, name).await?.value.is_some()
-        {
-            return Ok((stored, true));
-        }
-        Ok((name.clone(), false))
-    }
-
-    /// Removes what had a name before something of the other kind got it: the file beside a link, or the link beside a
-    /// file.
-    pub(super) async fn remove_other(&self, dir: Ino, name: &Name, is_link: bool) -> Result<()> {
-        let other = if is_link {
-            Some(name.clone())
-        } else {
-            stored(name)
-        };
-        if let Some(other) = other
-            && self.exists(dir, &other).await?
-        {
-            self.remove(dir, &other).await?;
-        }
-        Ok(())
-    }
-
-    /// The name that a link gets when it is renamed.
-    pub(super) fn renamed(name: &Name, is_link: bool) -> Result<Name> {
-        if is_link {
-            stored(name).ok_or_else(too_long)
-        } else {
-            Ok(name.clone())
-        }
-    }
+/// The name of the link that a file with this name would be.
+pub(super) fn shown_name(name: &[u8]) -> Option<&[u8]> {
+    name.strip_suffix(Name::LINK_SUFFIX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inodes::{is_link, master_ino};
 
     #[test]
     fn a_listing_shows_links_under_their_names() {

@@ -1,6 +1,6 @@
 //! How a successor of this process recognizes what its predecessor has done already.
 
-use super::Result;
+use super::failure::Result;
 use forebay_types::Code;
 
 /// Set by the kernel when it repeats a request (`FUSE_UNIQUE_RESEND` of `fuse.h`).

@@ -181,8 +181,13 @@ impl<B: Backing> Inodes<B> {
 
     /// Whether it is open, by an open that this process answered or a predecessor.
     pub fn is_open(&self, ino: Ino) -> bool {
+        self.opens(ino) > 0
+    }
+
+    /// How often it is open.
+    pub fn opens(&self, ino: Ino) -> u64 {
         let table = self.table.lock();
-        table.slots.get(&ino).is_some_and(|slot| slot.opens > 0)
+        table.slots.get(&ino).map_or(0, |slot| slot.opens)
     }
 
     /// Counts a release.

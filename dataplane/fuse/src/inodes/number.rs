@@ -7,7 +7,7 @@ use forebay_types::Ino;
 const STEP: u64 = 1 << 56;
 /// How many there are.
 const NUMBERS: u64 = 127;
-/// The first number of symbolic links. Files that are written have the numbers behind them.
+/// The first number of symbolic links. Files that can be written have the numbers behind them.
 const LINKS: u64 = NUMBERS * STEP;
 
 /// The masters' number of what the kernel knows as `ino`.

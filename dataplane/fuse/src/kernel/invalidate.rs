@@ -4,155 +4,230 @@
 //! our answers, so a thread that answers requests must never do it.
 //!
 //! Not even SIGKILL ends that wait. If this process were killed while it invalidates a name, it could neither answer nor
-//! exit, and no successor would start. So the keeper sends those notifications, and writable mounts, where a directory
-//! is locked most of the time, need none.
+//! exit, and no successor would start. So the keeper sends those notifications. In writable mounts, where a directory
+//! is locked most of the time, they are sent only for names that may have a lease.
 
 use super::{
     backing::BackingFile,
     protocol::notification::{
-        forget_attributes, forget_content, forget_name, raise_epoch, send_all,
+        expire_name, forget_attributes, forget_content, forget_name, raise_epoch, send_all,
     },
 };
 use crate::{fs::Fs, keeper::KeeperClient};
-use forebay_types::Ino;
+use forebay_types::{Ino, Name};
 use forebay_vfs::Invalidation;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, VecDeque},
     fs::File,
     io,
     sync::{Arc, Once},
     thread,
+    time::Duration,
 };
 use tokio::{
     runtime::Handle,
-    sync::broadcast::{
-        Receiver,
-        error::{RecvError, TryRecvError},
+    sync::{
+        broadcast::{
+            Receiver,
+            error::{RecvError, TryRecvError},
+        },
+        mpsc, oneshot,
     },
+    time::{Instant, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
 
 /// Changes that are passed on together, so that each directory is invalidated once.
 const BATCH: usize = 1024;
-/// Names in one request to the keeper: 288 bytes each at most, in a packet of 64 KiB.
+/// Notifications in one request to the keeper: 288 bytes each at most, in a packet of 64 KiB.
 const NAMES: usize = 200;
+/// When the lease of a name is ended a second time. A program that had the answer to its lookup just before the first time
+/// may have renewed the lease with it.
+const AGAIN: Duration = Duration::from_millis(500);
+/// Requests that wait for the thread.
+const WAITING: usize = 64;
+
+/// Waits for invalidations. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Invalidations(mpsc::Sender<Job>);
+
+struct Job {
+    /// A node whose page cache is outdated.
+    content: Option<Ino>,
+    /// Dropped when that is gone, and all earlier changes are passed on.
+    _done: oneshot::Sender<()>,
+}
+
+impl Invalidations {
+    /// Returns when the kernel knows of all changes that the namespace has reported, and has forgotten `content`.
+    pub(crate) async fn flush(&self, content: Option<Ino>) {
+        let (done, is_done) = oneshot::channel();
+        let job = Job {
+            content,
+            _done: done,
+        };
+        // Both fail only when the mount has ended.
+        let _ = self.0.send(job).await;
+        let _ = is_done.await;
+    }
+}
+
+/// What the thread needs to know of its mount.
+pub(crate) struct Mount {
+    pub(crate) fs: Arc<Fs<BackingFile>>,
+    pub(crate) device: Arc<File>,
+    pub(crate) keeper: Option<Arc<KeeperClient>>,
+    /// No other mount has the same session with the masters, so the kernel knows all its changes.
+    pub(crate) is_alone: bool,
+}
 
 /// Passes invalidations of the namespace on until `ended`. If the queue overflows, everything is invalidated; so it is
 /// if the kernel may have answers of a predecessor.
 pub(crate) fn start(
-    fs: &Arc<Fs<BackingFile>>,
-    device: Arc<File>,
-    keeper: Option<Arc<KeeperClient>>,
+    mount: Mount,
     inherited: bool,
     ended: CancellationToken,
-) -> io::Result<thread::JoinHandle<()>> {
-    let mut changes = fs.namespace().invalidations();
-    let runtime = Handle::current();
-    let invalidator = Invalidator {
-        fs: fs.clone(),
-        device,
-        keeper,
-        runtime: runtime.clone(),
+) -> io::Result<(Invalidations, thread::JoinHandle<()>)> {
+    let (jobs, received) = mpsc::channel(WAITING);
+    let mut invalidator = Invalidator {
+        changes: mount.fs.namespace().invalidations(),
+        mount,
+        runtime: Handle::current(),
+        again: VecDeque::new(),
     };
-    thread::Builder::new()
-        .name("fuse-notify".to_owned())
-        .spawn(move || {
-            if inherited {
-                // The kernel may still have answers of a predecessor.
-                invalidator.all();
-            }
-            while let Some(first) = runtime.block_on(next(&mut changes, &ended)) {
-                invalidator.pass_on(first, &mut changes);
-            }
-        })
-}
-
-async fn next(
-    changes: &mut Receiver<Invalidation>,
-    ended: &CancellationToken,
-) -> Option<Invalidation> {
-    tokio::select! {
-        () = ended.cancelled() => None,
-        change = changes.recv() => match change {
-            Ok(change) => Some(change),
-            Err(RecvError::Lagged(_)) => Some(Invalidation::All),
-            Err(RecvError::Closed) => None,
-        },
-    }
+    let thread = thread::Builder::new().name("fuse-notify".to_owned());
+    let thread = thread.spawn(move || {
+        if inherited {
+            invalidator.all();
+        }
+        invalidator.run(received, &ended);
+    })?;
+    Ok((Invalidations(jobs), thread))
 }
 
 struct Invalidator {
-    fs: Arc<Fs<BackingFile>>,
-    device: Arc<File>,
-    keeper: Option<Arc<KeeperClient>>,
+    mount: Mount,
+    changes: Receiver<Invalidation>,
     runtime: Handle,
+    /// Notifications to send a second time, and when.
+    again: VecDeque<(Instant, Vec<Vec<u8>>)>,
+}
+
+/// Why the thread wakes up.
+enum Wake {
+    Change(Invalidation),
+    Job(Job),
+    Again,
+    End,
 }
 
 impl Invalidator {
-    /// Passes on a change and those that have come meanwhile; each directory once.
-    fn pass_on(&self, first: Invalidation, changes: &mut Receiver<Invalidation>) {
-        let (mut inodes, mut parents) = (BTreeSet::new(), BTreeSet::new());
-        let mut names = Vec::new();
-        let mut next = Some(first);
-        for _ in 0..BATCH {
-            let change = match next.take() {
-                Some(change) => change,
-                None => match changes.try_recv() {
-                    Ok(change) => change,
-                    Err(TryRecvError::Lagged(_)) => Invalidation::All,
-                    Err(TryRecvError::Empty | TryRecvError::Closed) => break,
-                },
-            };
-            match change {
-                Invalidation::Entry(parent, name) | Invalidation::OwnEntry(parent, name)
-                    if self.fs.root().leads_through(parent, &name) =>
-                {
-                    self.all();
+    fn run(&mut self, mut jobs: mpsc::Receiver<Job>, ended: &CancellationToken) {
+        loop {
+            let again = self.again.front().map(|(at, _)| *at);
+            let wake = self.runtime.block_on(async {
+                tokio::select! {
+                    () = ended.cancelled() => Wake::End,
+                    Some(job) = jobs.recv() => Wake::Job(job),
+                    () = sleep_until(again.unwrap_or_else(Instant::now)), if again.is_some() => Wake::Again,
+                    change = self.changes.recv() => match change {
+                        Ok(change) => Wake::Change(change),
+                        Err(RecvError::Lagged(_)) => Wake::Change(Invalidation::All),
+                        Err(RecvError::Closed) => Wake::End,
+                    },
                 }
+            });
+            match wake {
+                Wake::Change(first) => self.pass_on(Some(first), BATCH),
+                Wake::Job(job) => {
+                    self.pass_on(None, self.changes.len());
+                    self.send(job.content.map(forget_content).as_slice());
+                }
+                Wake::Again => {
+                    let (_, names) = self.again.pop_front().expect("it was due");
+                    self.send(&names);
+                }
+                Wake::End => return,
+            }
+        }
+    }
+
+    /// Passes on a change and up to `most` that have come meanwhile; each directory once.
+    fn pass_on(&mut self, first: Option<Invalidation>, most: usize) {
+        let waiting = std::iter::from_fn(|| match self.changes.try_recv() {
+            Ok(change) => Some(change),
+            Err(TryRecvError::Lagged(_)) => Some(Invalidation::All),
+            Err(TryRecvError::Empty | TryRecvError::Closed) => None,
+        });
+        let changes: Vec<_> = first.into_iter().chain(waiting.take(most)).collect();
+        let (fs, device) = (&self.mount.fs, &self.mount.device);
+        let (mut inodes, mut parents) = (BTreeSet::new(), BTreeSet::new());
+        let (mut names, mut files) = (Vec::new(), Vec::new());
+        for change in changes {
+            let is_known = self.mount.is_alone && matches!(change, Invalidation::OwnEntry(..));
+            match change {
                 Invalidation::Entry(parent, name) | Invalidation::OwnEntry(parent, name) => {
-                    let parent = self.fs.root().kernel_ino(parent);
-                    if !self.fs.is_writable() && forget_attributes(&self.device, parent) {
-                        names.push(forget_name(parent, name.as_bytes()));
+                    if fs.root().leads_through(parent, &name) {
+                        self.all();
+                        continue;
+                    }
+                    let parent = fs.root().kernel_ino(parent);
+                    if !is_known {
+                        names.extend(self.about_name(parent, &name));
                     }
                     parents.insert(parent);
                 }
                 Invalidation::Inode(ino) => {
-                    self.fs.inodes().forget(ino);
-                    inodes.insert(self.fs.root().kernel_ino(ino));
+                    fs.inodes().forget(ino);
+                    inodes.insert(fs.root().kernel_ino(ino));
+                    files.extend(fs.mutable_node(ino));
                 }
                 Invalidation::All => self.all(),
             }
         }
-        for names in names.chunks(NAMES) {
-            self.forget_names(&names.concat());
-        }
+        self.send(&names);
         for ino in inodes.union(&parents) {
             self.inode(*ino);
         }
-        for ino in inodes.difference(&parents) {
-            if forget_attributes(&self.device, *ino) {
-                self.ask_attributes(*ino);
+        for node in inodes.difference(&parents).chain(&files) {
+            if forget_attributes(device, *node) {
+                self.ask_attributes(*node);
             }
+        }
+        if fs.is_writable() && !names.is_empty() {
+            self.again.push_back((Instant::now() + AGAIN, names));
         }
     }
 
-    fn forget_names(&self, notifications: &[u8]) {
-        if let Some(keeper) = &self.keeper {
-            match self
-                .runtime
-                .block_on(keeper.notify(&*self.device, notifications))
-            {
-                Ok(()) => return,
-                Err(error) => tracing::debug!(%error, "the keeper cannot invalidate names"),
-            }
+    /// The notifications for a name that has changed.
+    fn about_name(&self, parent: Ino, name: &Name) -> Vec<Vec<u8>> {
+        let (fs, name) = (&self.mount.fs, name.as_bytes());
+        if fs.is_writable() {
+            let leased = fs.leased(parent, name).into_iter();
+            return leased.map(|name| expire_name(parent, name)).collect();
         }
-        send_all(&self.device, notifications);
+        let is_known = forget_attributes(&self.mount.device, parent);
+        Vec::from_iter(is_known.then(|| forget_name(parent, name)))
+    }
+
+    /// Sends notifications that may wait for requests.
+    fn send(&self, notifications: &[Vec<u8>]) {
+        for notifications in notifications.chunks(NAMES).map(<[_]>::concat) {
+            if let Some(keeper) = &self.mount.keeper {
+                let sent = keeper.notify(&*self.mount.device, &notifications);
+                match self.runtime.block_on(sent) {
+                    Ok(()) => continue,
+                    Err(error) => tracing::debug!(%error, "the keeper cannot invalidate names"),
+                }
+            }
+            send_all(&self.mount.device, &notifications);
+        }
     }
 
     /// Asks for the attributes of an inode that the kernel still has although they changed. If it is a file that was
     /// replaced, a program may know it by nothing but its number; by the question the master learns to keep that.
     fn ask_attributes(&self, ino: Ino) {
-        let fs = self.fs.clone();
+        let fs = self.mount.fs.clone();
         self.runtime.spawn(async move {
             // The answer is not needed here.
             let _ = fs.getattr(ino).await;
@@ -162,10 +237,10 @@ impl Invalidator {
     fn inode(&self, ino: Ino) {
         // The content of an open file has not changed, and its pages are left alone: the kernel would wait for reads that
         // this process has yet to answer, and a process killed meanwhile could not end.
-        if self.fs.inodes().is_open(ino) {
-            forget_attributes(&self.device, ino);
+        if self.mount.fs.inodes().is_open(ino) {
+            forget_attributes(&self.mount.device, ino);
         } else {
-            forget_content(&self.device, ino);
+            send_all(&self.mount.device, &forget_content(ino));
         }
     }
 
@@ -176,7 +251,7 @@ impl Invalidator {
         let raised = if super::features::are_off() {
             Err(io::ErrorKind::InvalidInput.into())
         } else {
-            raise_epoch(&self.device)
+            raise_epoch(&self.mount.device)
         };
         match raised {
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => LOGGED.call_once(|| {

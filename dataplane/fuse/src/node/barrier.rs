@@ -6,12 +6,9 @@ use crate::{fs::Fs, kernel::backing::BackingFile};
 use forebay_client::SocketWorker;
 use forebay_proto::v1::{AwaitRequest, DirtyRequest};
 use forebay_types::Code;
+use forebay_vfs::now_ns;
 use parking_lot::Mutex;
-use std::{
-    collections::HashMap,
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
@@ -27,7 +24,7 @@ pub(super) struct Barrier {
     /// For each starting pod, the time of the newest file that it waits for, by the clocks of the workers.
     starting: Mutex<HashMap<String, i64>>,
     /// For each ending pod, the time of its first call.
-    ending: Mutex<HashMap<String, SystemTime>>,
+    ending: Mutex<HashMap<String, i64>>,
 }
 
 impl Barrier {
@@ -108,9 +105,9 @@ impl Barrier {
             .ending
             .lock()
             .entry(pod.target.clone())
-            .or_insert_with(SystemTime::now);
+            .or_insert_with(now_ns);
         let deadline = Instant::now() + PATIENCE;
-        while let Some(dirty) = self.fs.dirty(ended) {
+        while let Some(dirty) = self.fs.volume().dirty(ended) {
             if Instant::now() >= deadline {
                 return Err(Status::unavailable(dirty.to_string()));
             }

@@ -7,7 +7,7 @@ use super::{
     handover::{self, Handover},
 };
 use crate::{
-    fs::{Fs, MountRoot, draft_log::DraftLog},
+    fs::{Fs, MountRoot, Writable, draft_log::DraftLog},
     host::{FuseHost, Link},
     inodes::handover_table::{HandoverTable, Row},
     keeper::memory_file,
@@ -29,6 +29,7 @@ use forebay_proto::{
 use forebay_service::Shutdown;
 use forebay_types::{Addresses, Code, Ino, NameError};
 use forebay_vfs::Vfs;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use std::{
     fs::File,
@@ -77,9 +78,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         .check(Path::new(&volume.mount_point))
         .await
         .map_err(|error| Status::failed_precondition(error.to_string()))?;
-    let prepared = prepare(node, &volume).await?;
-    let ticket = prepared.cluster.await_ticket(&volume.id).await;
-    ticket.map_err(|error| status(Code::Unavailable, error.message))?;
+    let prepared = prepare(node, &volume, false).await?;
     let root = prepared.fs.getattr(Ino::ROOT).await;
     root.map_err(|failure| {
         let code = if failure.errno == Code::NotFound.errno() {
@@ -146,7 +145,7 @@ pub(super) async fn take_over(
     let volume = handover.volume.clone();
     let mount_point = PathBuf::from(&volume.mount_point);
     let refused = |status: Status| TakeoverError::NotYet(status.message().to_owned());
-    let prepared = prepare(node, &volume).await.map_err(refused)?;
+    let prepared = prepare(node, &volume, true).await.map_err(refused)?;
     let table = handover.file.try_clone().and_then(HandoverTable::open);
     let (mut table, rows) = table.map_err(failed)?;
     let written = prepared.fs.written_backings();
@@ -171,13 +170,21 @@ struct Prepared {
     cluster: Arc<Cluster>,
 }
 
-async fn prepare(node: &NodeContext, volume: &Volume) -> Result<Prepared, Status> {
+async fn prepare(
+    node: &NodeContext,
+    volume: &Volume,
+    is_inherited: bool,
+) -> Result<Prepared, Status> {
     let masters = volume.masters.parse::<Addresses>();
     let masters = masters.map_err(|why| bad(volume, &why))?;
     let root = volume.path.parse::<MountRoot>();
     let root = root.map_err(|why: NameError| bad(volume, &why.to_string()))?;
     let cluster = node.clusters.of(&masters).await;
     let cluster = cluster.map_err(|error| status(error.code, error.message))?;
+    if !is_inherited {
+        let ticket = cluster.await_ticket(&volume.id).await;
+        ticket.map_err(|error| status(Code::Unavailable, error.message))?;
+    }
     let part = Ending(node.shutdown.part());
     let worker = (!volume.worker_socket.is_empty()).then(|| {
         let path = Path::new(&volume.worker_socket);
@@ -190,14 +197,24 @@ async fn prepare(node: &NodeContext, volume: &Volume) -> Result<Prepared, Status
     let device = Device::default();
     if volume.writable {
         let internal = |error: io::Error| Status::internal(error.to_string());
-        let queue = memory_file(node.keeper.as_deref(), "queue", &volume.id).await;
-        let queue = queue.map_err(internal)?;
-        if let Some(keeper) = &node.keeper {
-            let adopt = |number| BackingFile::adopt(&device, number);
-            let drafts = DraftLog::open(keeper, &volume.id, adopt).await;
-            fs = fs.with_drafts(drafts.map_err(internal)?);
-        }
-        fs = fs.writable(queue).map_err(internal)?;
+        let file = |purpose| memory_file(node.keeper.as_deref(), purpose, &volume.id);
+        let log = node
+            .keeper
+            .as_ref()
+            .map(|keeper| DraftLog::open(keeper, &volume.id));
+        let with = Writable {
+            queue: file("queue").await.map_err(internal)?,
+            nodes: file("nodes").await.map_err(internal)?,
+            log: OptionFuture::from(log)
+                .await
+                .transpose()
+                .map_err(internal)?,
+            is_inherited,
+        };
+        let writable = fs.writable(with, |number| BackingFile::adopt(&device, number));
+        fs = writable
+            .await
+            .map_err(|error| Status::unavailable(format!("{error:#}")))?;
         if let Some(worker) = &worker {
             worker.announce_writes();
         }

@@ -11,8 +11,8 @@ use crate::{
 };
 use forebay_meta::{Command, LockChange, LockCommand, LockPlan, Locks, Meta};
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
-use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId};
-use std::{sync::Arc, time::Instant};
+use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec};
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path, sync::Arc, time::Instant};
 use tonic::{Request, Response, Status};
 
 /// Proposals for one request. More than one is needed only if a concurrent change gets in between.
@@ -201,6 +201,14 @@ impl Call<'_> {
     }
 }
 
+fn has_cluster_locks_below(meta: &Meta, dir: Ino) -> Result<bool> {
+    let path = meta.path(dir)?.ok_or_else(|| unknown(dir))?;
+    let path = Path::new(OsStr::from_bytes(&path));
+    let is_below =
+        |spec: &MountSpec| spec.has_cluster_locks() && Path::new(&spec.path).starts_with(path);
+    Ok(meta.mounts().iter().any(|(_, mount)| is_below(&mount.spec)))
+}
+
 fn has_cluster_locks(meta: &Meta, dir: Ino) -> Result<bool> {
     let state = meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
     let mount = state.mount.and_then(|mount| meta.mount(mount));
@@ -215,11 +223,15 @@ impl locks_server::Locks for LockService {
     ) -> std::result::Result<Response<v1::LocksEnabledResponse>, Status> {
         self.metrics.call("LocksEnabled");
         let (node, dir) = (node_of(&request), Ino(request.get_ref().dir));
+        let or_below = request.get_ref().or_below;
         let term = self.leadership.confirmed_term().await?;
         if let Some(node) = self.authorizer.restrict(node.as_deref()) {
-            node.admit(Need::Traverse, &node.path(dir)?).await?;
+            let need = if or_below { Need::Read } else { Need::Traverse };
+            node.admit(need, &node.path(dir)?).await?;
         }
-        let enabled = has_cluster_locks(term.namespace.meta(), dir)?;
+        let meta = term.namespace.meta();
+        let enabled =
+            has_cluster_locks(meta, dir)? || (or_below && has_cluster_locks_below(meta, dir)?);
         Ok(Response::new(v1::LocksEnabledResponse { enabled }))
     }
 

@@ -234,8 +234,16 @@ async fn locks_need_the_option_and_claims_do_not() {
     let plain = spec("/plain", &[("write", "through")]);
     group.client.mount(&plain).await.unwrap();
     let (session, plain) = (group.session(1), resolve(&group.client, "/plain").await);
-    assert!(session.is_enabled(group.dir).await.unwrap());
-    assert!(!session.is_enabled(plain).await.unwrap());
+    let root = forebay_types::Ino::ROOT;
+    for (dir, or_below, is_on) in [
+        (group.dir, false, true),
+        (plain, true, false),
+        (root, false, false),
+        (root, true, true),
+    ] {
+        let found = forebay_client::has_cluster_locks(&group.client, dir, or_below).await;
+        assert_eq!(found.unwrap(), is_on, "{dir} {or_below}");
+    }
     let mut lock = group.lock(Shared, 0);
     lock.file.dir = plain;
     let refused = session.set_lock(lock).await.unwrap_err();

@@ -1,7 +1,10 @@
 //! Changes the attributes of drafts. The masters get them with the content, unless they have that already.
 
-use super::{Draft, State, now_ns};
-use crate::vfs::Vfs;
+use super::{
+    dirty::Durability,
+    disk::now_ns,
+    file::{Draft, State},
+};
 use forebay_client::{DraftRecord, Error, Result};
 use forebay_types::{Attr, Ino, Op, SetAttr, XattrChange};
 use futures::future::OptionFuture;
@@ -16,8 +19,7 @@ fn apply(attr: &mut Attr, set: SetAttr) {
 
 impl Draft {
     /// Takes over a change of attributes that the masters have made, so that the next content does not undo it.
-    pub fn follow_attributes(&self, op: &Op) {
-        self.notice_writes();
+    pub(crate) fn follow_attributes(&self, op: &Op) {
         let record = &mut self.state.lock().record;
         match op {
             Op::SetAttr { set, .. } => apply(&mut record.attr, *set),
@@ -34,22 +36,17 @@ impl Draft {
         }
         record.attr.ctime_ns = now_ns();
     }
-}
 
-impl Vfs {
-    /// Changes the attributes of a file that is written.
-    pub async fn set_attr(&self, draft: &Draft, set: SetAttr) -> Result<()> {
+    pub(crate) async fn set_attr(&self, set: SetAttr) -> Result<()> {
         let change = |DraftRecord { attr, .. }: &mut DraftRecord| {
             apply(attr, set);
             Ok(Op::SetAttr { ino: attr.ino, set })
         };
-        // Otherwise an earlier write would overwrite the new mtime.
-        draft.notice_writes();
-        self.change_record(draft, change).await
+        self.change_record(change).await
     }
 
-    /// Sets or removes an extended attribute of a file that is written. Fails as [`forebay_types::Xattrs::change`] does.
-    pub async fn set_xattr(&self, draft: &Draft, change: XattrChange) -> Result<()> {
+    /// Sets or removes an extended attribute. Fails as [`forebay_types::Xattrs::change`] does.
+    pub(crate) async fn set_xattr(&self, change: XattrChange) -> Result<()> {
         let change = |record: &mut DraftRecord| {
             let changed = record.xattrs.change(&change);
             changed.map_err(|error| Error::new(error.code(), error.to_string()))?;
@@ -61,26 +58,22 @@ impl Vfs {
             let ino = record.attr.ino;
             Ok(Op::SetXattr { ino, change })
         };
-        self.change_record(draft, change).await
+        self.change_record(change).await
     }
 
     /// `change` returns the operation that makes the same change at the masters. If they refuse it, the draft stays as it is.
-    async fn change_record(
-        &self,
-        draft: &Draft,
-        change: impl Fn(&mut DraftRecord) -> Result<Op>,
-    ) -> Result<()> {
+    async fn change_record(&self, change: impl Fn(&mut DraftRecord) -> Result<Op>) -> Result<()> {
         let change_now = |state: &mut State| {
             change(&mut state.record)?;
             state.record.attr.ctime_ns = now_ns();
             Ok::<_, Error>(())
         };
         // A rename gives the file another inode. There is no upload to wait for unless the file has changed.
-        let _alone = OptionFuture::from((!draft.is_changed()).then(|| draft.turn.lock())).await;
+        let _alone = OptionFuture::from((!self.is_changed()).then(|| self.turn.lock())).await;
         // Decided under the lock under which an upload ends, so that exactly one of the two reports the change.
         let op = {
-            let mut state = draft.state.lock();
-            if state.changes == state.stored_changes && state.record.place.is_some() {
+            let mut state = self.state.lock();
+            if !state.progress.is_changed() && state.record.place.is_some() {
                 Some(change(&mut state.record.clone())?)
             } else {
                 change_now(&mut state)?;
@@ -88,11 +81,11 @@ impl Vfs {
             }
         };
         if let Some(op) = op {
-            self.namespace().apply(op).await?;
-            change_now(&mut draft.state.lock())?;
+            self.context.vfs.namespace().apply(op).await?;
+            change_now(&mut self.state.lock())?;
         }
-        if draft.is_at_rest() {
-            self.keep_draft(draft, false).await;
+        if self.is_at_rest() {
+            self.report(Durability::Crash).await;
         }
         Ok(())
     }

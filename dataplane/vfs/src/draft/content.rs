@@ -1,36 +1,64 @@
-//! Opens drafts, and changes their content.
+//! Starts drafts, and reads and changes their content.
 
-use super::{Change, Draft, EDITED_FOLIO, failed, now_ns, write_at};
-use crate::{data::Data, vfs::Vfs};
-use forebay_client::{Error, Result};
-use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
+use super::{
+    context::{Claim, Context, DraftId, Place},
+    disk::{self, EDITED_FOLIO, FOLIO, failed, now_ns, write_at},
+    file::{Content, Draft, NameState, State},
+    progress::{Custody, Event, Progress},
+    room::Room,
+};
+use crate::{
+    data::{Buffer, Data},
+    vfs::OpenFile,
+};
+use bytes::Bytes;
+use forebay_client::{DraftRecord, Error, Result};
+use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Special, Xattrs};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::File,
     future::ready,
     hash::{BuildHasher as _, RandomState},
-    io::{self, Seek as _},
+    io,
     ops::Range,
+    os::unix::fs::FileExt as _,
     sync::Arc,
 };
+use tokio::sync::{OnceCell, OwnedRwLockReadGuard};
 
 /// Bytes that are copied at once …
 const PIECE: u64 = 1 << 20;
-/// … and how many pieces at the same time, when a file with content is opened for writing.
+/// … and how many pieces at the same time, when a published version is fetched.
 const PIECES: usize = 8;
 
-impl Vfs {
-    /// Creates a file. Masters and under store get it with [`Vfs::store`].
-    pub async fn create(
-        &self,
-        dir: Ino,
-        name: &Name,
-        access: Access,
-        special: Option<Special>,
+/// A change of content under way.
+pub(super) struct Change {
+    _others: OwnedRwLockReadGuard<()>,
+    pub(super) file: Arc<File>,
+    room: Arc<parking_lot::Mutex<Room>>,
+}
+
+impl Change {
+    fn of(state: &State, others: OwnedRwLockReadGuard<()>) -> Change {
+        Change {
+            _others: others,
+            file: state.content.file.clone(),
+            room: state.content.room.clone(),
+        }
+    }
+}
+
+impl Draft {
+    /// A new file. `file`: where the under store gets it. Without a `place`, it is saved nowhere.
+    pub(crate) async fn create(
+        context: &Arc<Context>,
+        id: DraftId,
+        (file, place): (FileRef, Option<Place>),
+        (access, special): (Access, Option<Special>),
+        claim: Option<Claim>,
     ) -> Result<Draft> {
-        let file = self.namespace().new_file(dir, name).await?;
-        let content = self.writer()?.create_draft(file.mount).await?;
+        let content = context.worker()?.create_draft(file.mount).await?;
         let attr = Attr {
             mode: access.mode,
             uid: access.uid,
@@ -39,237 +67,335 @@ impl Vfs {
             special,
             ..Attr::new(Ino(0), FileKind::File, now_ns())
         };
-        Ok(Draft::new(
-            content,
-            file,
-            attr,
-            Xattrs::default(),
-            (dir, name.clone()),
-            1,
-        ))
+        let record = DraftRecord::new(file, attr, Xattrs::default(), place);
+        let progress = Progress::unchanged(Custody::Own).after(Event::Wrote);
+        let mut draft = Draft::new(context, id, record, Arc::new(content), progress);
+        if let Some(claim) = claim {
+            claim.keep();
+            draft.state.get_mut().name = NameState::Claimed;
+        }
+        Ok(draft)
     }
 
-    /// Opens the file with a name for writing; `truncated`: without its content. `Stale`: it was just replaced.
-    pub async fn edit(&self, dir: Ino, name: &Name, truncated: bool) -> Result<Draft> {
-        let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
-        let mut attr = self.lookup(dir, name).await?.value.ok_or_else(gone)?;
-        let file = self.namespace().file_to_write(attr.ino).await;
-        let file = file.map_err(|error| self.vanished(attr.ino, error))?;
-        // What was changed in the under store before this moment is no conflict.
-        if !self.namespace().is_current(&file).await? {
-            return Err(self.stale(&file));
-        }
-        let xattrs = self.namespace().xattrs(&attr).await?;
-        let content = self.writer()?.create_draft(file.mount).await?;
-        if truncated {
-            attr.mtime_ns = now_ns();
-            attr.ctime_ns = attr.mtime_ns;
-        } else if file.size() > 0 {
-            self.copy(&file, &share(&content)?).await?;
-        }
-        let place = (dir, name.clone());
-        Ok(Draft::new(
-            content,
-            file,
-            attr,
-            xattrs,
-            place,
-            truncated.into(),
-        ))
+    /// The draft of a published file, whose content is not fetched yet.
+    pub(crate) async fn edit(
+        context: &Arc<Context>,
+        id: DraftId,
+        record: DraftRecord,
+    ) -> Result<Draft> {
+        // The worker knows whether the mount can be written.
+        let content = context.worker()?.create_draft(record.mount).await?;
+        let custody = if record.attr.size == 0 {
+            Custody::Own
+        } else {
+            Custody::Unfetched
+        };
+        let progress = Progress::unchanged(custody);
+        Ok(Draft::new(context, id, record, Arc::new(content), progress))
     }
 
-    async fn copy(&self, file: &FileRef, content: &Arc<File>) -> Result<()> {
-        let original = &self.open_briefly(file.id.ino).await?;
-        if original.handle().file().id != file.id {
-            return Err(self.stale(file));
+    /// Takes over what the masters know of the file now, unless the draft has changes and the caller does not want to
+    /// `discard` them. Returns whether that is another content.
+    pub(crate) async fn refresh(&self, record: DraftRecord, discard: bool) -> bool {
+        let _alone = self.turn.lock().await;
+        let _rest = self.rest().await;
+        // So that none is applied later.
+        let _ = self.try_apply_queued();
+        let mut state = self.state.lock();
+        let (is_changed, is_shared) = (
+            state.progress.is_changed(),
+            state.progress.custody == Custody::Shared,
+        );
+        if (is_changed && !discard) || state.dirty.is_some() || is_shared {
+            return false;
         }
-        self.reserve_copy(content, file.size()).await?;
-        let pieces = stream::iter((0..file.size()).step_by(PIECE as usize));
-        let pieces = pieces.map(|offset| async move {
-            let piece = self.read(original.handle(), offset..offset + PIECE).await?;
-            let write = || {
-                let written = write_at(content, offset, &piece, EDITED_FOLIO);
-                ready(written.map_err(|error| failed("write", &error)))
-            };
-            self.with_room(content, PIECE, write).await
-        });
-        pieces.buffer_unordered(PIECES).try_collect().await
+        let ino = record.attr.ino;
+        let is_another = is_changed || ino != state.record.attr.ino;
+        let adopted = state.record.adopted;
+        state.record = DraftRecord { adopted, ..record };
+        if is_another {
+            state.content = Content::new(state.content.file.clone());
+            state.unanswered = None;
+            state.apply(if discard {
+                Event::Discarded
+            } else {
+                Event::Outdated
+            });
+            drop(state);
+            self.announce(ino);
+        }
+        is_another
     }
 
     /// Reads; cut at the end of the file.
-    pub async fn read_draft(&self, draft: &Draft, range: Range<u64>) -> Result<Data> {
-        let end = range.end.min(draft.attr().size);
+    pub(crate) async fn read(&self, range: Range<u64>) -> Result<Data> {
+        if let Some((ino, original)) = self.unfetched() {
+            return self.open_original(ino, &original).await?.read(range).await;
+        }
+        let range = range.start..range.end.min(self.attr().size);
         // Programs do not expect `ENOSPC` from a read.
-        let applied = self.apply_queued(draft).await;
+        let applied = self.apply_queued().await;
         applied.map_err(|error| Error::new(Code::Internal, error.message))?;
-        draft.read(range.start..end)
+        if range.is_empty() {
+            return Ok(Data::Shared(Bytes::new()));
+        }
+        let (content, length) = (self.content(), (range.end - range.start) as usize);
+        let read = match Buffer::read(&content, range.start, length) {
+            // It was truncated meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                let mut rest = vec![0; length];
+                let read = content.read_at(&mut rest, range.start);
+                read.map(|length| Data::Shared(Bytes::from(rest).slice(..length)))
+            }
+            read => read.map(Data::Pooled),
+        };
+        read.map_err(|error| failed("read", &error))
     }
 
-    /// Writes at an offset.
-    pub async fn write(&self, draft: &Draft, offset: u64, bytes: &[u8]) -> Result<()> {
-        let change = self.begin_change(draft).await?;
+    fn unfetched(&self) -> Option<(Ino, Arc<OnceCell<OpenFile>>)> {
+        let state = self.state.lock();
+        let is_unfetched = state.progress.custody == Custody::Unfetched;
+        is_unfetched.then(|| (state.record.attr.ino, state.content.original.clone()))
+    }
+
+    async fn open_original<'a>(
+        &self,
+        ino: Ino,
+        original: &'a OnceCell<OpenFile>,
+    ) -> Result<&'a OpenFile> {
+        let open = || Box::pin(self.context.vfs.open_file(ino, true));
+        original.get_or_try_init(open).await
+    }
+
+    /// Writes at an offset if nothing has to be waited for.
+    pub(crate) fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
         let range = offset..offset.saturating_add(bytes.len() as u64);
-        self.reserve(&change.content, &change.room, range).await?;
-        let write = || ready(draft.write(&change, offset, bytes));
-        self.with_room(&change.content, bytes.len() as u64, write)
+        match self.write_now(&self.try_begin_write(&range)?, offset, bytes) {
+            Err(error) if error.code == Code::NoSpace => None,
+            written => Some(written),
+        }
+    }
+
+    /// `None`: the content may not change now, or the worker has to be asked for space.
+    pub(super) fn try_begin_write(&self, range: &Range<u64>) -> Option<Change> {
+        let state = self.state.lock();
+        let others = state.content.changing.clone().try_read_owned().ok()?;
+        let may_write = state.progress.is_writable() && state.content.room.lock().take(range);
+        may_write.then(|| Change::of(&state, others))
+    }
+
+    pub(crate) async fn write(&self, offset: u64, bytes: &[u8]) -> Result<()> {
+        let change = self.begin_change().await?;
+        let range = offset..offset.saturating_add(bytes.len() as u64);
+        let context = &self.context;
+        context.reserve(&change.file, &change.room, range).await?;
+        let write = || ready(self.write_now(&change, offset, bytes));
+        context
+            .with_room(&change.file, bytes.len() as u64, write)
             .await
     }
 
-    /// Cuts the content, or extends it with zeros. In passthrough, [`Vfs::preserve_kept`] precedes a size of 0.
-    pub async fn resize(&self, draft: &Draft, size: u64) -> Result<()> {
-        let record = draft.record().0;
-        let is_needed = draft.is_kept() || (record.is_scratch() && record.adopted);
-        if size == 0 && is_needed && draft.passthrough().is_none() {
-            return self.empty(draft).await;
+    fn write_now(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
+        self.try_apply_queued()?;
+        let written = write_at(&change.file, offset, bytes, FOLIO);
+        let end = offset.saturating_add(bytes.len() as u64);
+        let mut state = self.state.lock();
+        state.content.streaming.wrote(offset..end);
+        state.change(Event::Wrote);
+        written.map_err(|error| failed("write", &error))
+    }
+
+    /// Cuts the content, or extends it with zeros.
+    pub(crate) async fn resize(&self, size: u64) -> Result<()> {
+        let must_stay = {
+            let state = self.state.lock();
+            let is_needed = state.dirty.is_some() || !state.progress.is_writable();
+            is_needed && state.progress.custody != Custody::Shared
+        };
+        if size == 0 && must_stay {
+            return self.empty().await;
         }
-        let change = self.begin_change(draft).await?;
+        let change = self.begin_change().await?;
         let resize = || {
-            let resized = change.content.set_len(size);
+            let resized = change.file.set_len(size);
             resized.map_err(|error| failed("resize", &error))
         };
-        let resized = if size == 0 {
-            draft.empty_with(resize)
+        let (resized, event) = if size == 0 {
+            (self.empty_with(resize), Event::Emptied)
         } else {
-            self.apply_queued(draft).await?;
-            resize()
+            self.apply_queued().await?;
+            (resize(), Event::Wrote)
         };
-        {
-            let mut state = draft.state.lock();
-            state.streaming.discarded(size);
-            change.room.lock().discarded(size);
-            if size == 0 {
-                state.emptied_changes = state.changes + 1;
-            }
-        }
-        draft.changed();
+        let mut state = self.state.lock();
+        state.content.streaming.discarded(size);
+        change.room.lock().discarded(size);
+        state.change(event);
         resized
     }
 
-    /// Allocates or zeroes a range, as `fallocate(2)` does. `Unsupported`: the mode moves bytes, or allocates space
-    /// beyond the end of the file, which neither quotas nor the cache would count.
-    pub async fn allocate(
-        &self,
-        draft: &Draft,
-        mode: FallocateFlags,
-        range: Range<u64>,
-    ) -> Result<()> {
-        let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        if ![FallocateFlags::empty(), FallocateFlags::ZERO_RANGE, punch].contains(&mode) {
+    /// Starts again in another file. What the cache has, and the under store may be getting, stays as it is.
+    async fn empty(&self) -> Result<()> {
+        let file = self.new_content().await?;
+        // The content may have been copied for an upload meanwhile. The copy is replaced, too.
+        self.empty_with(|| {
+            let mut state = self.state.lock();
+            state.replace_content(file);
+            state.change(Event::Emptied);
+            Ok(())
+        })
+    }
+
+    /// Allocates or zeroes a range, as `fallocate(2)` does. With `KEEP_SIZE`, space beyond the end of the file is checked for
+    /// but not taken, because neither quotas nor the cache would count it. `Unsupported`: the mode moves bytes.
+    pub(crate) async fn allocate(&self, mode: FallocateFlags, mut range: Range<u64>) -> Result<()> {
+        let (keeps_size, what) = (
+            mode.contains(FallocateFlags::KEEP_SIZE),
+            mode - FallocateFlags::KEEP_SIZE,
+        );
+        let punches = what == FallocateFlags::PUNCH_HOLE && keeps_size;
+        if !(punches || what.is_empty() || what == FallocateFlags::ZERO_RANGE) {
             let text = format!("fallocate does not support {mode:?}");
             return Err(Error::new(Code::Unsupported, text));
         }
-        let change = self.begin_change(draft).await?;
-        self.apply_queued(draft).await?;
-        let size = draft.attr().size;
-        let length = range.end - range.start;
-        if mode == punch {
+        let change = self.begin_change().await?;
+        self.apply_queued().await?;
+        let (context, size) = (&self.context, self.attr().size);
+        if punches {
             change.room.lock().discarded(range.start);
         } else {
-            self.reserve(&change.content, &change.room, range.clone())
+            context
+                .reserve(&change.file, &change.room, range.clone())
                 .await?;
         }
+        if keeps_size {
+            range.end = range.end.min(size);
+        }
+        if range.is_empty() {
+            return Ok(());
+        }
+        let length = range.end - range.start;
         let allocate = || {
-            let allocated = fallocate(&change.content, mode, range.start, length);
+            let allocated = fallocate(&change.file, mode, range.start, length);
             if allocated.is_err() && range.end > size {
                 // ext4 keeps what it could allocate, which may be all the free space of the disk.
-                let _ = change.content.set_len(size);
+                let _ = change.file.set_len(size);
                 change.room.lock().discarded(size);
             }
             ready(allocated.map_err(|errno| failed("allocate space for", &errno.into())))
         };
-        let allocated = self.with_room(&change.content, length, allocate).await;
-        if !mode.is_empty() {
-            draft.state.lock().streaming.discarded(range.start);
+        let allocated = context.with_room(&change.file, length, allocate).await;
+        let has_grown = self.attr().size != size;
+        let mut state = self.state.lock();
+        if !what.is_empty() {
+            state.content.streaming.discarded(range.start);
         }
-        if !mode.is_empty() || draft.attr().size != size {
-            draft.changed();
+        if !what.is_empty() || has_grown {
+            state.change(Event::Wrote);
         }
         allocated
     }
 
-    /// Begins anew in another file. What the cache keeps, and the under store may be getting, stays as it is until the
-    /// program has closed this one.
-    async fn empty(&self, draft: &Draft) -> Result<()> {
-        let content = self.writer()?.create_draft(draft.record().0.mount).await?;
-        // The content may have been copied for an upload meanwhile. The copy is replaced, too.
-        draft.empty_with(|| {
-            draft.state.lock().replace_content(content);
-            Ok(())
-        })?;
-        draft.changed();
-        Ok(())
+    /// Frees the memory that was allocated beyond the end, unless somebody is writing.
+    pub(crate) fn trim(&self) {
+        let state = self.state.lock();
+        let content = &state.content;
+        if matches!(*content.room.lock(), Room::Memory(_))
+            && state.progress.custody == Custody::Own
+            && let Ok(_rest) = content.changing.try_write()
+            && self.queue.is_empty()
+            && let Ok(size) = content.file.metadata().map(|file| file.len())
+            && content.room.lock().discarded(size)
+        {
+            // If it fails, the pages go with the file.
+            let _ = content.file.set_len(size);
+        }
     }
 
     /// Waits until the content may change.
-    async fn begin_change(&self, draft: &Draft) -> Result<Change> {
+    async fn begin_change(&self) -> Result<Change> {
         loop {
-            let writers = draft.state.lock().writers.clone();
-            let others = writers.clone().read_owned().await;
+            let changing = self.state.lock().content.changing.clone();
+            let others = changing.clone().read_owned().await;
             {
-                let state = draft.state.lock();
-                if !Arc::ptr_eq(&writers, &state.writers) {
+                let state = self.state.lock();
+                if !Arc::ptr_eq(&changing, &state.content.changing) {
                     continue;
                 }
-                if !state.record.adopted {
-                    return Ok(state.change(others));
+                if state.progress.is_writable() {
+                    return Ok(Change::of(&state, others));
                 }
             }
             drop(others);
-            self.take_back(draft).await?;
+            // Boxed, because it would enlarge the future of every write.
+            Box::pin(self.own_content()).await?;
         }
     }
 
-    /// Copies the content if the cache has it as it is.
-    pub(super) async fn take_back(&self, draft: &Draft) -> Result<()> {
-        let _alone = draft.turn.lock().await;
-        let (_rest, content) = draft.rest().await;
-        if draft.record().0.adopted {
-            self.continue_in_copy(draft, content).await?;
+    /// Copies the published version, unless the draft has a local file.
+    pub(crate) async fn fetch(&self) -> Result<()> {
+        if self.unfetched().is_some() {
+            self.own_content().await?;
         }
         Ok(())
     }
 
-    /// Lets programs write to a copy, so that the content `from` stays as it is. To be called while nobody writes to it.
-    pub(super) async fn continue_in_copy(&self, draft: &Draft, from: Arc<File>) -> Result<()> {
-        draft.continue_with(&from, self.copy_of(draft, &from).await?);
+    /// Gives the draft a local file that it may change.
+    async fn own_content(&self) -> Result<()> {
+        let _alone = self.turn.lock().await;
+        let (_rest, from) = self.rest().await;
+        let copy = match self.unfetched() {
+            Some((ino, original)) => {
+                self.download(self.open_original(ino, &original).await?)
+                    .await?
+            }
+            None if self.state.lock().progress.is_writable() => return Ok(()),
+            None => self.copy_of(&from).await?,
+        };
+        self.continue_with(&from, copy);
         Ok(())
     }
 
-    /// Copies a content of a draft to a new file.
-    pub(super) async fn copy_of(&self, draft: &Draft, from: &Arc<File>) -> Result<File> {
-        self.apply_queued(draft).await?;
-        let content = self.writer()?.create_draft(draft.record().0.mount).await?;
-        let to = share(&content)?;
-        self.reserve_copy(&to, draft.attr().size).await?;
-        self.with_room(&to, draft.attr().size, || {
-            copy_file(from.clone(), to.clone())
-        })
-        .await?;
-        Ok(content)
+    /// Continues with a copy of `from`, unless the file was emptied while that was copied.
+    pub(super) fn continue_with(&self, from: &Arc<File>, copy: Arc<File>) {
+        let mut state = self.state.lock();
+        if state.has(from) {
+            state.replace_content(copy);
+        }
+    }
+
+    async fn new_content(&self) -> Result<Arc<File>> {
+        let mount = self.state.lock().record.mount;
+        Ok(Arc::new(self.context.worker()?.create_draft(mount).await?))
+    }
+
+    async fn download(&self, original: &OpenFile) -> Result<Arc<File>> {
+        let (to, size) = (&self.new_content().await?, original.size());
+        self.context.reserve_copy(to, size).await?;
+        let pieces = stream::iter((0..size).step_by(PIECE as usize));
+        let pieces = pieces.map(|offset| async move {
+            let piece = original.read(offset..offset + PIECE).await?;
+            let write = || {
+                let written = write_at(to, offset, &piece, EDITED_FOLIO);
+                ready(written.map_err(|error| failed("write", &error)))
+            };
+            self.context.with_room(to, PIECE, write).await
+        });
+        pieces.buffer_unordered(PIECES).try_collect::<()>().await?;
+        Ok(to.clone())
+    }
+
+    /// Copies a content of the draft to a new file. To be called while nobody writes to it.
+    pub(super) async fn copy_of(&self, from: &Arc<File>) -> Result<Arc<File>> {
+        self.apply_queued().await?;
+        let (to, size) = (self.new_content().await?, self.attr().size);
+        self.context.reserve_copy(&to, size).await?;
+        let copy = || disk::copy(from.clone(), to.clone());
+        self.context.with_room(&to, size, copy).await?;
+        Ok(to)
     }
 }
 
 /// The serial number of a file that the masters do not know yet: random, from 2^62 to 2^63. The masters' numbers are smaller.
 fn new_serial() -> Ino {
     Ino((1 << 62) | (RandomState::new().hash_one(0) >> 2))
-}
-
-fn share(content: &File) -> Result<Arc<File>> {
-    content
-        .try_clone()
-        .map(Arc::new)
-        .map_err(|error| failed("copy", &error))
-}
-
-/// Leaves `to` empty if it fails.
-async fn copy_file(from: Arc<File>, to: Arc<File>) -> Result<()> {
-    let copy = move || {
-        // An earlier copy has moved their positions.
-        (&*from).rewind()?;
-        (&*to).rewind()?;
-        io::copy(&mut &*from, &mut &*to).inspect_err(|_| drop(to.set_len(0)))
-    };
-    let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
-    let copied = tokio::task::spawn_blocking(copy).await.map_err(stopped)?;
-    copied.map(drop).map_err(|error| failed("copy", &error))
 }

@@ -1,18 +1,19 @@
-//! Removes and renames files and directories while drafts are open.
+//! Changes the name of a draft.
 
-use super::{Draft, Place, invalid, now_ns};
-use crate::vfs::Vfs;
+use super::{
+    context::Place,
+    dirty::Durability,
+    disk::now_ns,
+    file::{Content, Draft, NameState},
+    progress::Custody,
+};
 use forebay_client::{DraftRecord, Error, Result, Upload};
-use forebay_types::{Attr, Code, FileKind, Ino, Name, Op};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use forebay_types::{Attr, Code, FileKind, Ino, Name};
 use std::sync::Arc;
 use tokio::sync::MutexGuard;
 
-/// Files that are stored at the same time before their directory is renamed.
-const UPLOADS: usize = 16;
-
-/// Locks drafts, always in the same order to avoid deadlocks.
-pub(super) async fn turns<'a>(
+/// Waits for the turns of drafts, always in the same order to avoid deadlocks. Everything below is called in them.
+pub(crate) async fn turns<'a>(
     drafts: impl IntoIterator<Item = &'a Arc<Draft>>,
 ) -> Vec<MutexGuard<'a, ()>> {
     let mut drafts: Vec<_> = drafts.into_iter().collect();
@@ -25,44 +26,11 @@ pub(super) async fn turns<'a>(
     turns
 }
 
-impl Vfs {
-    /// Removes a file, which may be open as a `draft`: that stays until it is closed, and is not stored again.
-    pub async fn remove(
-        self: &Arc<Vfs>,
-        parent: Ino,
-        name: &Name,
-        draft: Option<&Arc<Draft>>,
-    ) -> Result<()> {
-        let _alone = turns(draft).await;
-        if let Some(draft) = draft.filter(|draft| draft.is_kept()) {
-            self.retract(draft).await?;
-        }
-        let mut removed = Ok(());
-        let record = draft.map(|draft| draft.record().0);
-        let is_known = record.as_ref().is_none_or(|record| record.stored.is_some());
-        if is_known || record.is_some_and(|record| record.is_scratch() && record.maybe_stored) {
-            let name = name.clone();
-            let remove = self.namespace().apply(Op::Remove { parent, name });
-            removed = match remove.await {
-                Err(error) if error.code == Code::NotFound && !is_known => Ok(()),
-                removed => removed.map(drop),
-            };
-        }
-        let is_gone = match &removed {
-            Ok(()) => true,
-            // Somebody else has removed it, or a predecessor of this process.
-            Err(error) => error.code == Code::NotFound,
-        };
-        if let Some(draft) = draft.filter(|_| is_gone) {
-            self.set_removed(draft).await;
-        }
-        removed
-    }
-
-    /// Deletes what an upload without an answer may have stored. Otherwise a removed file would come back.
-    async fn retract(&self, draft: &Draft) -> Result<()> {
+impl Draft {
+    /// Deletes what an upload without an answer may have left. Otherwise a removed file would come back.
+    pub(crate) async fn retract(&self) -> Result<()> {
         let (record, unanswered) = {
-            let state = draft.state.lock();
+            let state = self.state.lock();
             (state.record.clone(), state.unanswered.clone())
         };
         if let (None, Some(content)) = (record.stored, unanswered) {
@@ -72,222 +40,199 @@ impl Vfs {
                 replaces: None,
                 is_streamed: false,
             };
-            self.writer()?.retract(content, from).await?;
-            draft.state.lock().unanswered = None;
+            self.context.worker()?.retract(content, from).await?;
+            self.state.lock().unanswered = None;
         }
         Ok(())
     }
 
-    /// Drops a draft whose name a predecessor of this process has given to another file.
-    pub async fn set_replaced(&self, draft: &Draft) {
-        let _alone = draft.turn.lock().await;
-        self.set_removed(draft).await;
+    /// Takes its name away. It stays until it is closed, and is not persisted again.
+    pub(crate) async fn set_removed(&self) {
+        let place = {
+            let mut state = self.state.lock();
+            state.content.streaming.discarded(0);
+            state.record.place.take()
+        };
+        if let Some(place) = place.filter(|_| self.end_claim()) {
+            self.context.unclaim(&place).await;
+        }
+        self.stream().await;
+        self.end_dirty().await;
     }
 
-    pub(super) async fn set_removed(&self, draft: &Draft) {
-        {
-            let mut state = draft.state.lock();
-            state.record.place = None;
-            state.streaming.discarded(0);
+    /// Leaves its name to the published version, if there is one. Unlike the other functions here, it waits for its turn.
+    pub(crate) async fn give_up(&self) {
+        if let Some(observer) = self.context.observer() {
+            observer.abandoned(self.id);
         }
-        self.stream(draft).await;
-        self.forget_kept(draft).await;
+        let _alone = self.turn.lock().await;
+        self.set_removed().await;
     }
 
-    /// Renames a file. `draft` and `replaced` are the open drafts of the file and of the one that it replaces.
-    pub async fn rename(
-        self: &Arc<Vfs>,
-        from: (Ino, &Name),
-        to: (Ino, &Name),
-        no_replace: bool,
-        draft: Option<&Arc<Draft>>,
-        replaced: Option<&Arc<Draft>>,
-    ) -> Result<()> {
-        if let Some(draft) = draft.filter(|draft| draft.is_kept()) {
-            let _alone = turns([draft].into_iter().chain(replaced)).await;
-            if self.rename_kept(draft, to, no_replace, replaced).await? {
-                return Ok(());
-            }
+    /// Gives a draft without a name its first one.
+    pub(crate) async fn set_name(&self, place: Place) -> Result<()> {
+        let namespace = self.context.vfs.namespace();
+        let file = namespace.new_file(place.0, &place.1).await?;
+        if file.mount != self.record().mount {
+            let text = format!("'{}' is in another mount", place.1);
+            return Err(Error::new(Code::CrossMount, text));
         }
-        if let Some(draft) = draft {
-            // The under store can rename only what it has.
-            self.write_through(draft).await?;
+        let claim = self.context.claim(&place).await?;
+        let mut state = self.state.lock();
+        (state.record.place, state.record.key) = (Some(place), file.key);
+        state.record.attr.ctime_ns = now_ns();
+        if let Some(claim) = claim {
+            claim.keep();
+            state.name = NameState::Claimed;
         }
-        let _alone = turns(draft.into_iter().chain(replaced)).await;
-        let rename = Op::Rename {
-            parent: from.0,
-            name: from.1.clone(),
-            new_parent: to.0,
-            new_name: to.1.clone(),
-            no_replace,
-        };
-        let renamed = self.namespace().apply(rename).await?;
-        if let Some(replaced) = replaced {
-            self.set_removed(replaced).await;
-        }
-        let (Some(draft), place) = (draft, (to.0, to.1.clone())) else {
-            return Ok(());
-        };
-        if let Some(attr) = renamed {
-            return self.settle(draft, place, attr.ino).await;
-        }
-        // In a scratch mount, the inode and its content stay.
-        {
-            let record = &mut draft.state.lock().record;
-            (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
-        }
-        self.update_kept(draft).await;
         Ok(())
     }
 
-    /// Renames a file of which the under store has nothing yet: it gets the new name only. To be called in the turns of both
-    /// drafts. Returns `false` if the masters have to do it.
-    async fn rename_kept(
+    /// Renames a dirty file of which the under store has nothing yet: it gets the new name only. `replaced`: the draft with
+    /// that name. Returns `false` if the masters have to do it.
+    pub(crate) async fn rename_dirty(
         &self,
-        draft: &Draft,
-        to: (Ino, &Name),
+        to: &Place,
         no_replace: bool,
-        replaced: Option<&Arc<Draft>>,
+        replaced: Option<&Draft>,
     ) -> Result<bool> {
-        let before = draft.record().0;
-        let mut both = [draft].into_iter().chain(replaced.map(Arc::as_ref));
+        let before = self.record();
+        let mut both = [self].into_iter().chain(replaced);
         let is_unclear = both.any(|draft| draft.state.lock().unanswered.is_some());
-        if !draft.is_changed() || before.stored.is_some() || is_unclear || before.conflict {
+        if !self.is_changed() || before.stored.is_some() || is_unclear || before.conflict {
             return Ok(false);
         }
-        let found = self.lookup(to.0, to.1).await?.value;
+        let found = self.context.vfs.lookup(to.0, &to.1).await?.value;
         let is_file = |attr: Attr| attr.kind == FileKind::File;
         if (replaced.is_some() || found.is_some()) && (no_replace || !found.is_none_or(is_file)) {
             return Ok(false);
         }
-        let target = match (replaced, found) {
-            (Some(replaced), _) => replaced.record().0,
-            (None, Some(attr)) => {
-                let file = match self.namespace().file_to_write(attr.ino).await {
-                    Err(error) if error.code == Code::Stale => return Ok(false),
-                    file => file?,
-                };
-                // What was changed in the under store before this moment is no conflict.
-                if !self.namespace().is_current(&file).await? {
-                    return Ok(false);
-                }
-                DraftRecord {
-                    mount: file.mount,
-                    attr,
-                    key: file.key,
-                    stored: Some(file.fingerprint),
-                    ..before.clone()
-                }
-            }
-            (None, None) => {
-                let file = self.namespace().new_file(to.0, to.1).await?;
-                DraftRecord {
-                    mount: file.mount,
-                    key: file.key,
-                    ..before.clone()
-                }
-            }
+        let target = match replaced {
+            Some(replaced) => Some(replaced.record()),
+            None => self.target(to, found).await?,
         };
-        if target.mount != before.mount {
+        let Some(target) = target.filter(|target| target.mount == before.mount) else {
             return Ok(false);
-        }
+        };
+        let claim = if no_replace {
+            self.context.claim(to).await?
+        } else {
+            None
+        };
         {
-            let record = &mut draft.state.lock().record;
-            record.place = Some((to.0, to.1.clone()));
+            let record = &mut self.state.lock().record;
+            record.place = Some(to.clone());
             (record.attr.ino, record.attr.ctime_ns) = (target.attr.ino, now_ns());
             (record.key, record.stored) = (target.key, target.stored);
         }
-        if !self.keep_draft(draft, false).await {
-            draft.state.lock().record = before;
+        if !self.report(Durability::Crash).await {
+            self.state.lock().record = before;
+            // The masters would refuse the rename to a claimed name.
+            if let Some(claim) = claim {
+                claim.keep();
+                self.context.unclaim(to).await;
+            }
             return Ok(false);
         }
+        if let Some(from) = before.place.filter(|_| self.end_claim()) {
+            self.context.unclaim(&from).await;
+        }
+        let is_claimed = claim.map(super::context::Claim::keep).is_some();
+        if is_claimed || replaced.is_some_and(Draft::end_claim) {
+            self.state.lock().name = NameState::Claimed;
+        }
         if let Some(replaced) = replaced {
-            self.set_removed(replaced).await;
+            replaced.set_removed().await;
         }
         Ok(true)
     }
 
-    /// Renames the directory `dir`. `open`: files of the mount that are written; those below continue under their new keys.
-    pub async fn rename_directory(
-        self: &Arc<Vfs>,
-        rename: Op,
-        dir: Ino,
-        open: Vec<Arc<Draft>>,
-    ) -> Result<()> {
-        let (mut below, mut start) = (Vec::new(), 0);
-        if !open.is_empty() {
-            let (mount, prefix) = self.keys_in(dir).await?;
-            start = prefix.len();
-            let is_below = |draft: &Arc<Draft>| {
-                let record = draft.record().0;
-                // The directories of a scratch mount keep their inodes.
-                !record.is_scratch() && record.mount == mount && record.key.starts_with(&prefix)
+    /// What the under store has under a name that has no draft. `None`: not what the masters have `found`.
+    async fn target(&self, to: &Place, found: Option<Attr>) -> Result<Option<DraftRecord>> {
+        let (namespace, own) = (self.context.vfs.namespace(), self.record());
+        let Some(attr) = found else {
+            return match namespace.new_file(to.0, &to.1).await {
+                Ok(file) => Ok(Some(DraftRecord::new(file, own.attr, own.xattrs, None))),
+                // Another node has just created it.
+                Err(error) if error.code == Code::AlreadyExists => Ok(None),
+                Err(error) => Err(error),
             };
-            below = open.into_iter().filter(is_below).collect();
-        }
-        let stored = stream::iter(below.clone()).map(|draft| async move {
-            // The under store can rename only what it has.
-            self.write_through(&draft).await
-        });
-        let stored = stored.buffer_unordered(UPLOADS);
-        stored.try_collect::<()>().await?;
-        let _alone = turns(&below).await;
-        let Some(new) = self.namespace().apply(rename).await? else {
-            self.follow_moves(&below).await;
-            return Ok(());
         };
-        for draft in &below {
-            self.follow(draft, new.ino, start).await?;
+        let file = match namespace.file_to_write(attr.ino).await {
+            Err(error) if error.code == Code::Stale => return Ok(None),
+            file => file?,
+        };
+        // What was changed in the under store before this moment is no conflict.
+        let is_current = namespace.is_current(&file).await?;
+        Ok(is_current.then(|| DraftRecord::new(file, attr, own.xattrs, None)))
+    }
+
+    /// Records the new name of a scratch file, whose inode and content stay.
+    pub(crate) fn set_place(&self, place: Place) {
+        let record = &mut self.state.lock().record;
+        (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
+    }
+
+    /// Records the name and the key that it has after a rename. `ino`: what the masters have there.
+    pub(crate) async fn settle(&self, place: Place, ino: Ino) -> Result<()> {
+        let namespace = self.context.vfs.namespace();
+        namespace.distrust(ino);
+        let file = namespace.file_ref(ino, true).await?;
+        {
+            let mut state = self.state.lock();
+            if state.progress.custody == Custody::Unfetched && state.record.attr.ino != ino {
+                state.content = Content::new(state.content.file.clone());
+            }
+            let record = &mut state.record;
+            (record.attr.ino, record.attr.ctime_ns) = (ino, now_ns());
+            record.place = Some(place);
+            (record.key, record.stored) = (file.key, Some(file.fingerprint));
+        }
+        self.announce(ino);
+        if self.is_dirty() {
+            // It was written again meanwhile.
+            self.report(Durability::Crash).await;
         }
         Ok(())
     }
 
-    /// Updates the keys of drafts after a predecessor of this process has renamed a directory.
-    pub async fn resume_rename(&self, drafts: &[Arc<Draft>]) {
-        let _alone = turns(drafts).await;
-        self.follow_moves(drafts).await;
-    }
-
-    /// Gives drafts the keys that they have when the under store has followed a rename. If that fails, their next uploads do.
-    async fn follow_moves(&self, drafts: &[Arc<Draft>]) {
-        for draft in drafts {
-            let mut state = draft.state.lock();
-            state.may_have_moved = !state.record.is_scratch();
-        }
-        for draft in drafts {
-            if let Err(error) = self.follow_move(draft).await {
-                return tracing::warn!(%error, "files of a renamed directory cannot be stored before the under store has followed");
-            }
+    /// Makes the next upload check the key, which the rename of a directory may have changed.
+    pub(crate) fn suspect_move(&self) {
+        let mut state = self.state.lock();
+        if !state.record.is_scratch() && state.name == NameState::Settled {
+            state.name = NameState::MayHaveMoved;
         }
     }
 
-    /// The same for one draft, in its turn.
-    pub(super) async fn follow_move(&self, draft: &Draft) -> Result<()> {
-        if !draft.state.lock().may_have_moved {
+    /// Takes the key that it has when the under store has followed such a rename.
+    pub(crate) async fn follow_move(&self) -> Result<()> {
+        if self.state.lock().name != NameState::MayHaveMoved {
             return Ok(());
         }
-        let record = draft.record().0;
+        let (vfs, record) = (&self.context.vfs, self.record());
         if let Some((dir, name)) = record.place {
-            self.namespace().await_renames(dir).await?;
-            if [&self.keys_in(dir).await?.1, name.as_bytes()].concat() != record.key {
+            vfs.namespace().await_renames(dir).await?;
+            let key = [&vfs.keys_in(dir).await?.1, name.as_bytes()].concat();
+            if key != record.key {
                 let ino = match record.attr.ino {
-                    // A predecessor has stored it for the rename.
-                    Ino(0) => self.lookup(dir, &name).await?.value.map(|attr| attr.ino),
+                    // A predecessor may have published it for the rename.
+                    Ino(0) => vfs.lookup(dir, &name).await?.value.map(|attr| attr.ino),
                     ino => Some(ino),
                 };
-                if let Some(ino) = ino {
-                    self.namespace().distrust(ino);
-                    self.settle(draft, (dir, name), ino).await?;
+                match ino {
+                    Some(ino) => self.settle((dir, name), ino).await?,
+                    None => self.state.lock().record.key = key.into(),
                 }
             }
         }
-        draft.state.lock().may_have_moved = false;
+        self.state.lock().name = NameState::Settled;
         Ok(())
     }
 
-    /// Updates the name and key of a draft below the renamed directory `dir`. `start`: length of the old key prefix.
-    async fn follow(&self, draft: &Draft, dir: Ino, start: usize) -> Result<()> {
-        let record = draft.record().0;
+    /// The same after a rename that gave the directory the new inode `dir`, as clusters at the level of version 0.2 do.
+    /// `start`: the length of the old key prefix.
+    pub(crate) async fn follow_into(&self, dir: Ino, start: usize) -> Result<()> {
+        let (vfs, record) = (&self.context.vfs, self.record());
         let Some((_, name)) = record.place else {
             return Ok(());
         };
@@ -296,27 +241,29 @@ impl Vfs {
         let directories = record.key[start..].split(|byte| *byte == b'/');
         let depth = directories.clone().count() - 1;
         for directory in directories.take(depth) {
-            let directory = Name::new(directory.to_vec()).map_err(invalid)?;
-            let found = self.lookup(parent, &directory).await?.value;
+            let directory = Name::new(directory.to_vec()).map_err(|_| gone())?;
+            let found = vfs.lookup(parent, &directory).await?.value;
             parent = found.ok_or_else(gone)?.ino;
         }
-        let attr = self.lookup(parent, &name).await?.value.ok_or_else(gone)?;
-        self.settle(draft, (parent, name), attr.ino).await
+        let attr = vfs.lookup(parent, &name).await?.value.ok_or_else(gone)?;
+        self.settle((parent, name), attr.ino).await
     }
 
-    /// Notes the name and the key that a draft has after a rename. `ino`: what the masters have there.
-    pub async fn settle(&self, draft: &Draft, place: Place, ino: Ino) -> Result<()> {
-        let file = self.namespace().file_ref(ino, true).await?;
-        {
-            let record = &mut draft.state.lock().record;
-            (record.attr.ino, record.attr.ctime_ns) = (ino, now_ns());
-            record.place = Some(place);
-            (record.key, record.stored) = (file.key, Some(file.fingerprint));
+    /// Takes a name that its scratch inode has now; `false` if there is none.
+    pub(crate) async fn find_name(&self) -> Result<bool> {
+        let (namespace, ino) = (self.context.vfs.namespace(), self.ino());
+        if ino == Ino(0) {
+            return Ok(false);
         }
-        if draft.is_kept() {
-            // It was written again meanwhile.
-            self.keep_draft(draft, false).await;
-        }
-        Ok(())
+        namespace.distrust(ino);
+        let found = match namespace.resolve_inode(ino).await {
+            Err(error) if error.code == Code::NotFound => return Ok(false),
+            found => found?,
+        };
+        let record = &mut self.state.lock().record;
+        record.place = found.name.map(|name| (found.parent, name));
+        record.attr.links = found.attr.links;
+        record.attr.ctime_ns = record.attr.ctime_ns.max(found.attr.ctime_ns);
+        Ok(true)
     }
 }

@@ -1,9 +1,10 @@
-//! Decides when a write has to ask the worker for space first. Pure.
+//! Decides when a write has to ask the worker for space first.
 //!
 //! On a disk, the worker sees to it that the tier's minimum stays free. In memory, it also allocates the pages: the kernel
 //! charges a page to the process that touches it first, and this one serves every volume of the node.
 
-use std::ops::Range;
+use forebay_client::is_in_memory;
+use std::{fs::File, ops::Range, os::unix::fs::MetadataExt as _};
 
 /// Bytes of the smallest block of a disk, and of the smallest page.
 const BLOCK: u64 = 4096;
@@ -23,7 +24,16 @@ pub(super) enum Room {
 }
 
 impl Room {
-    pub(super) const ON_DISK: Room = Room::Disk(UNASKED);
+    const ON_DISK: Room = Room::Disk(UNASKED);
+
+    /// The room of a content about which nothing else is known.
+    pub(super) fn of(content: &File) -> Room {
+        if is_in_memory(content) {
+            Room::Memory(0..dense_size(content))
+        } else {
+            Room::ON_DISK
+        }
+    }
 
     /// Counts a write. `false`: the worker has to be asked.
     pub(super) fn take(&mut self, write: &Range<u64>) -> bool {
@@ -76,6 +86,13 @@ impl Room {
         *known = known.start.min(offset)..known.end.min(offset);
         had_more
     }
+}
+
+/// The size of a content without holes; otherwise 0.
+pub(super) fn dense_size(content: &File) -> u64 {
+    let dense = content.metadata().ok();
+    let dense = dense.filter(|file| file.blocks() * 512 >= file.len());
+    dense.map_or(0, |file| file.len())
 }
 
 fn touch(one: &Range<u64>, other: &Range<u64>) -> bool {

@@ -125,6 +125,13 @@ impl Namespace {
         Namespace::new(master, UNCACHED)
     }
 
+    /// The same for a command that also applies operations.
+    #[must_use]
+    pub fn with_session(self, session: Session) -> Namespace {
+        let session = Some(session);
+        Namespace { session, ..self }
+    }
+
     fn new(master: Master, cache_bytes: u64) -> Namespace {
         Namespace {
             view: Arc::new(View::new(master, cache_bytes)),

@@ -4,10 +4,10 @@ use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
-    DraftRecord, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    DraftRecord, Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
     Reservation, Result, StreamEvent, Upload,
 };
-use forebay_types::{FileRef, Fingerprint, MountId};
+use forebay_types::{ContentId, FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -82,6 +82,10 @@ impl LocalWorker for LocalSession {
 
     async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
         self.engine.forget_draft(content).await
+    }
+
+    async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
+        Ok(self.engine.due(&ask))
     }
 
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {

@@ -1,8 +1,7 @@
 //! Receives a file over the network and stores it in an under store.
 
-use super::socket::upload_of;
 use crate::engine::Engine;
-use forebay_client::{Error, Result};
+use forebay_client::{Error, Result, Upload};
 use forebay_proto::v1::PutRequest;
 use forebay_types::{Code, Fingerprint};
 use std::{io::Write, sync::Arc};
@@ -22,7 +21,7 @@ pub(super) async fn put(engine: &Engine, mut pieces: Streaming<PutRequest>) -> R
         .ok()
         .flatten()
         .ok_or_else(incomplete)?;
-    let to = upload_of(piece.to.take().ok_or_else(incomplete)?);
+    let to = Upload::from(piece.to.take().ok_or_else(incomplete)?);
     let content = Arc::new(engine.create_draft(to.mount).await?);
     loop {
         let mut draft = content.clone();

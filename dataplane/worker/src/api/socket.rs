@@ -5,8 +5,8 @@ use super::local::LocalSession;
 use crate::engine::Engine;
 use anyhow::Context as _;
 use forebay_client::{
-    DraftRecord, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, Reservation,
-    Result, StreamEvent, Upload,
+    DraftRecord, Due, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    Reservation, Result, StreamEvent,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1::{
@@ -159,8 +159,15 @@ impl Connection {
             Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
             Some(Call::Retract(from)) => self.retract(from, passed).await,
-            Some(Call::Keep(keep)) => self.keep(keep, false, passed).await,
-            Some(Call::Guard(keep)) => self.keep(keep, true, passed).await,
+            // A FUSE host of version 0.2 then does without passthrough, or uploads the file at once.
+            Some(
+                Call::Guard(_)
+                | Call::Keep(LocalKeep {
+                    is_snapshot: true, ..
+                }),
+            ) => Ok((LocalResponse::default(), None)),
+            Some(Call::Keep(keep)) => self.keep(keep, passed).await,
+            Some(Call::Due(ask)) => Ok(self.due(&ask.into())),
             Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::MakeRoom(bytes)) => self.make_room(bytes, passed).await,
             Some(Call::Reserve(wanted)) => self.reserve(wanted, passed).await,
@@ -224,7 +231,7 @@ impl Connection {
     }
 
     async fn upload(&self, upload: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
-        let to = upload_of(upload);
+        let to = upload.into();
         let stored = self.session.upload(content(passed)?, to).await?;
         let response = LocalResponse {
             stored: Some(stored.into()),
@@ -234,51 +241,34 @@ impl Connection {
     }
 
     async fn retract(&self, from: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
-        self.session
-            .retract(content(passed)?, upload_of(from))
-            .await?;
+        self.session.retract(content(passed)?, from.into()).await?;
         Ok((LocalResponse::default(), None))
     }
 
-    async fn keep(
-        &self,
-        keep: LocalKeep,
-        is_guard: bool,
-        passed: Option<OwnedFd>,
-    ) -> Result<Answer> {
-        let LocalKeep {
-            file,
-            is_durable,
-            is_modified,
-            is_snapshot,
-            is_clean,
-            since_ns,
-        } = keep;
-        let record = file
-            .and_then(DraftRecord::read)
-            .ok_or_else(|| invalid("the record of a file is invalid"))?;
-        let is_kept = self
-            .session
-            .keep_draft(
-                content(passed)?,
-                Keep {
-                    record,
-                    is_durable,
-                    is_modified,
-                    is_snapshot,
-                    is_guard,
-                    is_clean,
-                    since_ns,
-                },
-            )
-            .await?;
-        Ok((
-            LocalResponse {
-                is_kept,
-                ..LocalResponse::default()
-            },
-            None,
-        ))
+    async fn keep(&self, keep: LocalKeep, passed: Option<OwnedFd>) -> Result<Answer> {
+        let record = keep.file.and_then(DraftRecord::read);
+        let keep = Keep {
+            record: record.ok_or_else(|| invalid("the record of a file is invalid"))?,
+            is_durable: keep.is_durable,
+            is_modified: keep.is_modified,
+            since_ns: keep.since_ns,
+        };
+        let response = LocalResponse {
+            is_kept: self.session.keep_draft(content(passed)?, keep).await?,
+            ..LocalResponse::default()
+        };
+        Ok((response, None))
+    }
+
+    fn due(&self, ask: &Due) -> Answer {
+        let due = self.session.engine.due(ask);
+        let files = (0..).zip(&ask.files);
+        let due = files.filter_map(|(at, file)| due.contains(&file.id).then_some(at));
+        let response = LocalResponse {
+            due: due.collect(),
+            ..LocalResponse::default()
+        };
+        (response, None)
     }
 
     async fn forget(&self, passed: Option<OwnedFd>) -> Result<Answer> {
@@ -325,15 +315,6 @@ impl Connection {
             ..LocalResponse::default()
         };
         Ok((response, None))
-    }
-}
-
-pub(super) fn upload_of(upload: LocalUpload) -> Upload {
-    Upload {
-        mount: MountId(upload.mount),
-        key: upload.key,
-        replaces: upload.replaces.map(Into::into),
-        is_streamed: upload.is_streamed,
     }
 }
 

@@ -3,10 +3,9 @@
 
 use super::table::Entry;
 use crate::{engine::Engine, source::from_ufs, upload::size};
-use forebay_cache::ContentId;
 use forebay_client::{DraftRecord, Result, Upload};
 use forebay_proto::v1::Digest;
-use forebay_types::{Code, Fingerprint, MountId, PAGE_SIZE};
+use forebay_types::{Code, ContentId, Fingerprint, MountId, PAGE_SIZE};
 use forebay_ufs::UnderStore;
 use futures::TryStreamExt as _;
 use std::{fs::File, ops::Range, sync::Arc};
@@ -66,9 +65,6 @@ impl Engine {
     ) -> Result<[Vec<Digest>; 2]> {
         let (mut earlier, stored) = (Vec::new(), record.stored.clone().map(Into::into));
         let mut attempted = Vec::new();
-        if record.is_scratch() {
-            return Ok([earlier, attempted]);
-        }
         for entry in self.versions(content, record.mount, &record.key) {
             // Otherwise the owner has learned since what the under store has.
             if entry
@@ -91,24 +87,6 @@ impl Engine {
             }
         }
         Ok([earlier, attempted])
-    }
-
-    /// Adds a snapshot that is about to be uploaded to the record of the guarded content that it was copied from.
-    pub(super) async fn note_attempt(
-        &self,
-        snapshot: &Arc<File>,
-        record: &DraftRecord,
-    ) -> Result<bool> {
-        let digest = self.digest(snapshot).await?;
-        let versions = self.versions(super::id_of(snapshot)?, record.mount, &record.key);
-        let Some(mut guarded) = versions.into_iter().max_by_key(|entry| entry.row.number) else {
-            return Ok(false);
-        };
-        let Some(content) = self.open_pending(&guarded).await? else {
-            return Ok(false);
-        };
-        remember(&mut guarded.row.attempted, [digest]);
-        self.put_pending(&content, &guarded.row, false).await
     }
 
     /// The version of an object, if that has an earlier content of this file.

@@ -1,19 +1,21 @@
 //! Dirty files: those in mounts with `write=back` that their under store does not have yet (decision 25).
 //!
-//! A FUSE host owns its dirty files, and stores them. The worker of its node, their *origin*, keeps a link and a record of
-//! each, and sends replicas to other workers, the *holders* ([`replicate`], [`holder`]). A file whose owner is gone is an
-//! *orphan*, and any worker that has it stores it ([`recovery`]). Uploads are conditional, so two may try at once.
+//! The worker of the node that wrote a file, its *origin*, keeps a link and a record of it, sends replicas to other workers,
+//! the *holders* ([`replicate`], [`holder`]), and decides when it is uploaded ([`queue`]). The FUSE host *owns* the file: it
+//! may still change or rename it, so it commits it. A file whose owner is gone is an *orphan*, and any worker that has it
+//! commits it ([`recovery`]). Uploads are conditional, so two may try at once.
 //!
-//! A scratch file is dirty only if it has a guard (decision 30). Workers may not publish such files, so they keep them
-//! only for a FUSE host in their own process, which resumes them.
+//! Version 0.2 also left records of files that programs had mapped, even of unchanged and of scratch files. They are
+//! recovered like others, but no new ones are accepted.
 
 pub(crate) mod digest;
 pub(crate) mod holder;
 mod power_cut;
+mod queue;
 pub(crate) mod recovery;
 mod replicate;
-mod suspended;
 pub(crate) mod table;
+mod turns;
 pub(crate) mod unsent;
 
 use crate::{
@@ -21,10 +23,10 @@ use crate::{
     upload::{size, unreadable},
 };
 use bytes::Bytes;
-use forebay_cache::{ContentId, Pending};
+use forebay_cache::Pending;
 use forebay_client::{DraftRecord, Error, Keep, KeptDraft, Result};
 use forebay_proto::v1::PendingFile;
-use forebay_types::{Fingerprint, MountId, MountSpec, error::chain};
+use forebay_types::{ContentId, Fingerprint, MountId, MountSpec, error::chain};
 use jiff::Timestamp;
 use prost::Message as _;
 use std::{collections::BTreeMap, fs::File, sync::Arc};
@@ -84,19 +86,6 @@ impl Engine {
 
     /// Keeps a file until [`Engine::forget_draft`]. `false`: its under store has to have it now.
     pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        if keep.is_guard && keep.is_snapshot {
-            // The FUSE host recognizes its own snapshot of a scratch file.
-            return Ok(keep.record.is_scratch() || self.note_attempt(&content, &keep.record).await?);
-        }
-        let snapshot = keep.is_snapshot.then(|| id_of(&content)).transpose()?;
-        let is_kept = self.keep_replicated(content, keep).await?;
-        if is_kept && let Some(snapshot) = snapshot {
-            self.suspend_original(snapshot).await;
-        }
-        Ok(is_kept)
-    }
-
-    async fn keep_replicated(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
         let (mount, id) = (keep.record.mount, id_of(&content)?);
         let mounted = self.written(mount).await?;
         let spec = mounted.spec();
@@ -106,31 +95,23 @@ impl Engine {
             .entries
             .get(&id)
             .map(|entry| entry.row.clone());
-        let copies = if spec.is_scratch() { 1 } else { spec.copies() };
-        let is_replicated =
-            copies > 1 || before.as_ref().is_some_and(|row| !row.holders.is_empty());
-        let is_refused = !(spec.writes_back() || (spec.is_scratch() && self.is_embedded))
-            || spec.is_isolated()
-            || (keep.is_guard && is_replicated)
-            || self.pending.lock().is_draining;
-        // A guard has to learn what the under store has, whatever has changed since it began.
-        let is_cleaned = keep.is_clean && before.as_ref().is_some_and(|row| row.holders.is_empty());
-        if is_refused && !is_cleaned {
+        if !spec.writes_back() || spec.is_isolated() || self.pending.lock().is_draining {
             return Ok(false);
         }
-        if !spec.is_scratch() {
-            // Gets its credentials while the masters are reachable.
-            mounted.store().await?;
-        }
+        // Gets its credentials while the masters are reachable.
+        mounted.store().await?;
         // The FUSE host and the keeper share this open file, so the lock lasts as long as one of them has it.
         content
             .try_lock_shared()
             .map_err(|error| unreadable(&error.into()))?;
-        let Some(mut row) = before.clone().or_else(|| self.new_row(mount, copies)) else {
+        let Some(mut row) = before
+            .clone()
+            .or_else(|| self.new_row(mount, spec.copies()))
+        else {
             return Ok(false);
         };
         [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
-        (row.since_ns, row.is_clean) = (keep.since_ns, keep.is_clean);
+        (row.since_ns, row.is_clean) = (keep.since_ns, false);
         row.mount_path.clone_from(&spec.path);
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
@@ -140,8 +121,7 @@ impl Engine {
             table.next += 1;
         }
         self.note_extent(&content, &mut row).await?;
-        // A guarded content may change at any time.
-        let is_modified = keep.is_modified || keep.is_guard || before.is_none();
+        let is_modified = keep.is_modified || before.is_none();
         if is_modified && !row.holders.is_empty() {
             digest::remember(&mut row.earlier, row.digest.take());
         }
@@ -191,7 +171,6 @@ impl Engine {
                 store.keep_pending(&content, &new.row.encode_to_vec(), new.row.is_durable)?;
             if is_kept {
                 let mut table = table.lock();
-                table.suspended.remove(&new.content);
                 let entry = table.entries.entry(new.content).or_insert(new.clone());
                 (entry.row, entry.size) = (new.row, new.size);
                 entry.uploaded.take_if(|_| is_modified);
@@ -237,10 +216,7 @@ impl Engine {
     async fn remove_pending(&self, content: Arc<File>) -> Result<()> {
         let (store, table, id) = (self.store.clone(), self.pending.clone(), id_of(&content)?);
         let removed = self.disk.run(move || {
-            let mut table = table.lock();
-            table.entries.remove(&id);
-            table.suspended.remove(&id);
-            drop(table);
+            table.lock().entries.remove(&id);
             store.remove_pending(&content)
         });
         removed.await.map_err(|error| from_cache(&error))

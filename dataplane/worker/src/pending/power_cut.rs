@@ -4,7 +4,7 @@
 //! must not replace an intact object. Files with replicas have a digest; for the others, one would slow `close` down.
 //! They are checked for what ext4 and XFS leave of unwritten data: a shorter file, or a hole.
 
-use super::{recovery::follows, table::Entry};
+use super::{queue::is_marked_by, table::Entry};
 use crate::{engine::Engine, upload::unreadable};
 use forebay_client::Result;
 use forebay_proto::v1::PendingFile;
@@ -75,7 +75,12 @@ impl Engine {
                 if !entries.iter().any(|other| other.supersedes(entry)) {
                     torn.push(entry);
                 }
-            } else if !entry.row.is_durable && torn.iter().any(|data| follows(entry, data)) {
+            } else if !entry.row.is_durable
+                && entry.size == 0
+                && torn
+                    .iter()
+                    .any(|data| is_marked_by(data, entry.mount(), entry.key()))
+            {
                 withheld.push((entry, "it may stand for files that a power cut has damaged"));
             }
         }

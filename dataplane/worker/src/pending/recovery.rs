@@ -1,11 +1,11 @@
 //! Finds dirty files whose owner is gone, and stores them.
 
-use super::{is_owned, table::Entry};
+use super::{is_owned, table::Entry, turns::now};
 use crate::engine::Engine;
 use forebay_client::{DraftRecord, Error, Master, Result, Upload};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow};
 use forebay_service::Shutdown;
-use forebay_types::Code;
+use forebay_types::{Code, ContentId, MountId};
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use std::{
     collections::{BTreeMap, HashSet},
@@ -21,8 +21,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const TAKEOVER: Duration = Duration::from_secs(20);
 /// Orphans of a mount that are stored at the same time.
 const PARALLEL: usize = 8;
-/// How long an orphan waits after a failure.
-const RETRY: Duration = Duration::from_secs(5);
+/// How long an origin that is reachable again may take to appear in the topology.
+const RETURN: Duration = Duration::from_secs(5);
 /// How often a stopping worker logs what it waits for.
 const LOG_EVERY: u32 = 30;
 
@@ -43,13 +43,6 @@ fn judge(replica: &Entry, origin: Option<&CheckDirtyResponse>, is_overdue: bool)
         // It may have lost the file.
         _ => Verdict::TakeOver,
     }
-}
-
-/// Whether an orphan must wait for an earlier one: markers such as `_SUCCESS` follow their data.
-pub(super) fn follows(file: &Entry, earlier: &Entry) -> bool {
-    file.size == 0
-        && file.mount() == earlier.mount()
-        && earlier.key().starts_with(file.directory(usize::MAX))
 }
 
 pub(crate) struct Recovery {
@@ -85,7 +78,6 @@ impl Recovery {
                 }
             }
             self.take_over(&unowned).await;
-            self.engine.remove_suspended().await;
             join_all(
                 origins
                     .into_iter()
@@ -157,27 +149,16 @@ impl Recovery {
     async fn store_orphans(&self) {
         let (mut running, mut busy) = (FuturesUnordered::new(), HashSet::new());
         loop {
-            let mut orphans = self.engine.pending.lock().select(|entry| entry.is_orphan);
-            let all = orphans.clone();
-            // Files that the store refuses must not hold up the others.
-            orphans.sort_by_key(|entry| entry.tried);
-            for orphan in orphans {
+            for orphan in self.due_orphans(&busy) {
                 let key = (orphan.mount(), orphan.content);
-                let mut earlier = all
-                    .iter()
-                    .take_while(|other| other.content != orphan.content);
-                if busy.iter().filter(|(mount, _)| *mount == key.0).count() < PARALLEL
-                    && !earlier.any(|other| follows(&orphan, other) && other.uploaded.is_none())
-                    && busy.insert(key)
-                {
-                    running.push(async move {
-                        if let Err(error) = self.recover(&orphan).await {
-                            tracing::warn!(%error, key = %orphan.key().escape_ascii(), "cannot store a dirty file; retrying");
-                            sleep(RETRY).await;
-                        }
-                        key
-                    });
-                }
+                busy.insert(key);
+                running.push(async move {
+                    if let Err(error) = self.recover(&orphan).await {
+                        let mut table = self.engine.pending.lock();
+                        table.fail(orphan.content, &error.message, Instant::now());
+                    }
+                    key
+                });
             }
             tokio::select! {
                 Some(key) = running.next() => drop(busy.remove(&key)),
@@ -186,11 +167,19 @@ impl Recovery {
         }
     }
 
+    fn due_orphans(&self, busy: &HashSet<(MountId, ContentId)>) -> Vec<Entry> {
+        let mut table = self.engine.pending.lock();
+        let orphans = table.entries.values().filter(|entry| entry.is_orphan);
+        let mounts: HashSet<_> = orphans.map(Entry::mount).collect();
+        let due = mounts.into_iter().flat_map(|mount| {
+            let most = PARALLEL - busy.iter().filter(|(of, _)| *of == mount).count();
+            table.due_orphans(mount, |id| busy.contains(&(mount, id)), most, now())
+        });
+        due.collect()
+    }
+
     async fn recover(&self, orphan: &Entry) -> Result<()> {
         let engine = &self.engine;
-        if let Some(entry) = engine.pending.lock().current(orphan) {
-            entry.tried = Some(Instant::now());
-        }
         let record = orphan.row.file.clone().and_then(DraftRecord::read);
         let (Some(content), Some(record)) = (engine.open_pending(orphan).await?, record) else {
             return Ok(());
@@ -247,7 +236,7 @@ impl Recovery {
         let mut origin = check().await;
         if origin.is_none() {
             // It can upload before the topology has it again.
-            sleep(RETRY).await;
+            sleep(RETURN).await;
             origin = check().await;
         }
         if judge(orphan, origin.as_ref(), true) == Verdict::TakeOver {

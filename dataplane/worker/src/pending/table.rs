@@ -1,9 +1,9 @@
 //! The dirty files of a worker in memory. Their records on disk are the truth; the rest ends with the process.
 
+use super::queue::Turn;
 use bytes::Bytes;
-use forebay_cache::ContentId;
 use forebay_proto::v1::{DirtyFiles, PendingFile};
-use forebay_types::{Attr, Fingerprint, MountId, SCRATCH_PREFIX};
+use forebay_types::{Attr, ContentId, Fingerprint, MountId, SCRATCH_PREFIX};
 use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
     hash::{BuildHasher as _, RandomState},
@@ -30,8 +30,7 @@ pub(crate) struct Entry {
     pub(super) silent_since: Option<Instant>,
     /// Its owner is gone, so this worker stores it. It no longer changes.
     pub(super) is_orphan: bool,
-    /// When this worker last tried that.
-    pub(super) tried: Option<Instant>,
+    pub(super) turn: Turn,
 }
 
 impl Entry {
@@ -44,7 +43,7 @@ impl Entry {
             error: None,
             silent_since: None,
             is_orphan: false,
-            tried: None,
+            turn: Turn::default(),
         }
     }
 
@@ -57,7 +56,7 @@ impl Entry {
     }
 
     /// The key of its directory with the slash, cut to `depth` names.
-    pub(super) fn directory(&self, depth: usize) -> &[u8] {
+    fn directory(&self, depth: usize) -> &[u8] {
         let slashes = (1..).zip(self.key()).filter(|(_, byte)| **byte == b'/');
         &self.key()[..slashes.take(depth).last().map_or(0, |(end, _)| end)]
     }
@@ -95,8 +94,6 @@ impl Entry {
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(super) entries: HashMap<ContentId, Entry>,
-    /// Contents that snapshots have replaced, and that their owners may ask to keep again.
-    pub(super) suspended: HashSet<ContentId>,
     /// The number of the next record.
     pub(super) next: u64,
     /// Changes whenever files may have been lost. Until then, a missing file was stored or removed.
@@ -114,7 +111,6 @@ impl Default for Table {
     fn default() -> Table {
         Table {
             entries: HashMap::new(),
-            suspended: HashSet::new(),
             next: 0,
             incarnation: random_id(),
             recovered: VecDeque::new(),
@@ -149,7 +145,7 @@ impl Table {
     }
 
     /// The entries that the under stores lack, as far as anybody knows.
-    fn unstored(&self) -> impl Iterator<Item = &Entry> {
+    pub(super) fn unstored(&self) -> impl Iterator<Item = &Entry> {
         let all = self.entries.values();
         all.filter(|entry| !entry.row.is_clean || entry.is_orphan)
     }

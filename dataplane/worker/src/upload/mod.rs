@@ -124,6 +124,9 @@ impl Engine {
             self.prepare_draft(to.mount);
             return kept;
         }
+        if size(content)? == 0 {
+            self.await_data(content, &to).await?;
+        }
         let store = &*mounted.store().await?;
         let conflict = match self.replace(store, content, &to).await {
             Err(error) if error.code == Code::Stale => error,

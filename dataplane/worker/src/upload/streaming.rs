@@ -6,9 +6,8 @@
 use super::{Multipart, PARTS, writer_of};
 use crate::engine::Engine;
 use bytes::Bytes;
-use forebay_cache::ContentId;
 use forebay_client::{Error, Result, StreamEvent, Upload};
-use forebay_types::{Code, MountId};
+use forebay_types::{Code, ContentId, MountId};
 use forebay_ufs::PART_SIZE;
 use futures::{Stream, TryStreamExt as _, stream};
 use parking_lot::Mutex;

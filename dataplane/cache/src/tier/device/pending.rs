@@ -49,7 +49,7 @@ impl Device {
     }
 
     /// Takes the record from a file that is no longer pending. Without it, the file is deleted with the next start.
-    pub(crate) fn remove_record(&self, number: u64) -> io::Result<()> {
+    fn remove_record(&self, number: u64) -> io::Result<()> {
         remove_if_present(&self.pending_path(number).with_extension(RECORD))
     }
 

@@ -1,8 +1,12 @@
 //! Turns results into replies, and decides how long the kernel may keep them.
 
+use super::stat::stat;
 use crate::{
     fs::{Failure, Fs},
-    kernel::{backing::BackingFile, protocol::reply::Reply},
+    kernel::{
+        backing::BackingFile,
+        protocol::{abi::Stat, reply::Reply},
+    },
     metrics::Op,
 };
 use forebay_types::Attr;
@@ -14,23 +18,22 @@ pub(super) fn kernel_lease(valid: Duration) -> Duration {
     valid.saturating_sub(Duration::from_millis(20))
 }
 
-/// The same for a name. What is renamed gets another inode, but the kernel moves the old one to the new name with its
-/// lease, and no invalidation can overtake the next call of the program: where names can change, they have none.
-/// Neither have missing names there, so that none has to be invalidated (see `invalidate`).
-pub(super) fn entry_lease(fs: &Fs<BackingFile>, valid: Duration) -> Duration {
-    if fs.is_writable() {
-        return Duration::ZERO;
-    }
-    kernel_lease(valid)
-}
-
-/// The same for attributes, unless a lookup returns them. `st_ino` of a renumbered file depends on its other versions, and
-/// no invalidation reports a change of it. Each call with a path starts with a lookup, but one with a descriptor has to ask.
-pub(super) fn attr_lease(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> Duration {
-    if fs.is_renumbered(attr) {
-        return Duration::ZERO;
-    }
-    kernel_lease(valid)
+/// What `stat` shows, and how long the kernel may keep it if the attributes are `valid` for so long.
+pub(super) fn leased_stat(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> (Stat, Duration) {
+    let (ino, stays) = fs.st_ino(attr);
+    let stat = Stat {
+        ino: ino.0,
+        ..stat(attr, fs.ownership())
+    };
+    // No invalidation reports that the readers of another version are gone.
+    (
+        stat,
+        if stays {
+            kernel_lease(valid)
+        } else {
+            Duration::ZERO
+        },
+    )
 }
 
 /// Counts a failure and replies with its errno.

@@ -2,32 +2,28 @@
 
 use super::{
     Adapter,
-    answer::{answer, attr_lease, fail},
+    answer::{answer, fail, leased_stat},
+    stat::{BLOCK, SECOND},
 };
 use crate::{
-    fs::{Failure, Fs, ownership::Ownership, usage::waiting, writing::time_ns},
-    inodes::is_link,
+    fs::{CURRENT_XATTR, Failure, Fs, usage::waiting},
     kernel::{
         backing::BackingFile,
         protocol::{
-            abi::{AttrOut, SetAttrIn, Stat, StatfsOut, fattr},
+            abi::{AttrOut, SetAttrIn, StatfsOut, fattr},
             reply::Reply,
             request::Request,
         },
     },
     metrics::Op,
 };
-use forebay_types::{Access, Attr, FileKind, Name, SetAttr, Special, XattrChange};
-use forebay_vfs::Leased;
+use forebay_types::{Access, Name, SetAttr, XattrChange};
+use forebay_vfs::{Leased, now_ns};
 use rustix::fs::XattrFlags;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-/// Block size of `statfs`.
-const BLOCK: u32 = 4096;
 /// Free blocks (1 PiB) and inodes of mounts that can be written.
 const FREE: (u64, u64) = (1 << 38, 1 << 32);
-/// In nanoseconds.
-const SECOND: i64 = 1_000_000_000;
 
 /// What the creator of a file or directory gives it.
 pub(super) fn access(by: Request, mode: u32) -> Access {
@@ -38,63 +34,12 @@ pub(super) fn access(by: Request, mode: u32) -> Access {
     }
 }
 
-/// What `stat` shows of an inode, with its node id as the number.
-pub(super) fn stat(attr: &Attr, owner: Ownership) -> Stat {
-    let Access { mode, uid, gid } = owner.show(attr);
-    let mode = if is_link(attr.ino) { 0o777 } else { mode };
-    let split = |ns: i64| (ns.div_euclid(SECOND), ns.rem_euclid(SECOND) as u32);
-    let [(atime, atimensec), (mtime, mtimensec), (ctime, ctimensec)] =
-        [attr.atime_ns, attr.mtime_ns, attr.ctime_ns].map(split);
-    Stat {
-        ino: attr.ino.0,
-        size: attr.size,
-        blocks: attr.size.div_ceil(512),
-        atime,
-        mtime,
-        ctime,
-        atimensec,
-        mtimensec,
-        ctimensec,
-        mode: file_type(attr) | u32::from(mode),
-        nlink: attr.links.into(),
-        uid,
-        gid,
-        rdev: match attr.special {
-            Some(Special::CharacterDevice(device) | Special::BlockDevice(device)) => device,
-            _ => 0,
-        },
-        blksize: BLOCK,
-        flags: 0,
-    }
-}
-
-/// The same with the number that programs see.
-pub(super) fn numbered_stat(fs: &Fs<BackingFile>, attr: &Attr) -> Stat {
-    Stat {
-        ino: fs.st_ino(attr).0,
-        ..stat(attr, fs.ownership())
-    }
-}
-
-/// The bits of `st_mode` under `S_IFMT`.
-pub(super) fn file_type(attr: &Attr) -> u32 {
-    match (attr.kind, attr.special) {
-        (FileKind::Directory, _) => libc::S_IFDIR,
-        _ if is_link(attr.ino) => libc::S_IFLNK,
-        (_, Some(Special::Fifo)) => libc::S_IFIFO,
-        (_, Some(Special::Socket)) => libc::S_IFSOCK,
-        (_, Some(Special::CharacterDevice(_))) => libc::S_IFCHR,
-        (_, Some(Special::BlockDevice(_))) => libc::S_IFBLK,
-        (_, None) => libc::S_IFREG,
-    }
-}
-
 /// The attributes that a request sets. Times are limited to the years 1678 to 2262.
 fn to_set(set: &SetAttrIn) -> SetAttr {
     let has = |field| set.valid & field != 0;
     let time = |now, seconds: i64, nanos: u32| {
         if has(now) {
-            return time_ns(SystemTime::now());
+            return now_ns();
         }
         seconds.saturating_mul(SECOND).saturating_add(nanos.into())
     };
@@ -131,8 +76,8 @@ impl Adapter {
         self.serve(Op::GetAttr, request, async move {
             match fs.getattr(request.ino).await {
                 Ok(Leased { value, valid }) => {
-                    let valid = attr_lease(&fs, &value, valid);
-                    reply.value(&AttrOut::new(numbered_stat(&fs, &value), valid));
+                    let (stat, valid) = leased_stat(&fs, &value, valid);
+                    reply.value(&AttrOut::new(stat, valid));
                 }
                 Err(failure) => fail(&fs, Op::GetAttr, &failure, reply),
             }
@@ -149,20 +94,29 @@ impl Adapter {
                 if clears {
                     set.mode = fs.mode_without_set_ids(request.ino).await?;
                 }
-                fs.setattr(request.ino, size, set, by_path, request.id)
-                    .await
+                if let Some(size) = size {
+                    fs.resize(request.ino, size, by_path).await?;
+                }
+                fs.setattr(request.ino, set).await
             };
             match changed.await {
-                Ok(attr) => reply.value(&AttrOut::new(numbered_stat(&fs, &attr), Duration::ZERO)),
+                Ok(attr) => {
+                    let (stat, valid) = leased_stat(&fs, &attr, Duration::ZERO);
+                    reply.value(&AttrOut::new(stat, valid));
+                }
                 Err(failure) => fail(&fs, Op::Other, &failure, reply),
             }
         });
     }
 
     pub(super) fn getxattr(&self, request: Request, name: Vec<u8>, size: u32, reply: Reply) {
-        let fs = self.fs.clone();
+        let (fs, invalidations) = (self.fs.clone(), self.invalidations.clone());
         self.serve(Op::GetXattr, request, async move {
-            answer_xattr(&fs, fs.getxattr(request.ino, &name).await, size, reply);
+            let value = fs.getxattr(request.ino, &name).await;
+            if name == CURRENT_XATTR.as_bytes() {
+                invalidations.flush(None).await;
+            }
+            answer_xattr(&fs, value, size, reply);
         });
     }
 

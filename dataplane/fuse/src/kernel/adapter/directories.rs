@@ -2,24 +2,22 @@
 
 use super::{
     Adapter,
-    answer::{answer, fail},
-    attributes::file_type,
-    names::entry,
+    answer::{answer, fail, kernel_lease},
+    stat::{file_type, stat},
 };
 use crate::{
     fs::directory::rows,
     kernel::{
         ahead::AHEAD,
         protocol::{
-            abi::{IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
+            abi::{EntryOut, IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
             reply::{Dirents, Reply},
             request::Request,
         },
     },
     metrics::Op,
 };
-use forebay_types::{Attr, Name};
-use std::time::Instant;
+use forebay_types::Attr;
 
 impl Adapter {
     pub(super) fn opendir(&self, request: Request, reply: Reply) {
@@ -45,10 +43,10 @@ impl Adapter {
             let mut dirents = Dirents::new(read.size);
             for row in rows(&listing, fs.root().ino(), read.offset) {
                 let kind = row.attr.map_or(libc::S_IFDIR, file_type);
-                let ino = fs.inodes().number(row.ino);
-                let ino = row
-                    .attr
-                    .map_or(ino, |attr| fs.st_ino(&Attr { ino, ..*attr }));
+                let ino = row.attr.map_or(row.ino, |attr| {
+                    let ino = fs.node_of(attr);
+                    fs.st_ino(&Attr { ino, ..*attr }).0
+                });
                 if !dirents.add(None, ino.0, row.next, kind, row.name) {
                     break;
                 }
@@ -67,22 +65,13 @@ impl Adapter {
             let mut dirents = Dirents::new(read.size);
             for row in rows(&listing, fs.root().ino(), read.offset) {
                 // The kernel takes only the number and the kind of `.` and `..`.
-                let mut attr = Attr {
+                let attr = Attr {
                     ino: fs.inodes().number(row.ino),
                     ..*row.attr.unwrap_or(&listing.directory)
                 };
-                if fs.is_writable()
-                    && let Ok(name) = Name::new(row.name.to_vec())
-                    && let Some(written) = fs.written(
-                        listing.directory.ino,
-                        &name,
-                        row.attr.copied(),
-                        Instant::now(),
-                    )
-                {
-                    attr = written;
-                }
-                let entry = entry(&fs, &attr, valid);
+                // Only read-only mounts get this request.
+                let (stat, lease) = (stat(&attr, fs.ownership()), kernel_lease(valid));
+                let entry = EntryOut::new(attr.ino.0, stat, lease, lease);
                 if !dirents.add(
                     Some(&entry),
                     entry.attr.ino,

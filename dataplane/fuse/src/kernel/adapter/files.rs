@@ -5,23 +5,17 @@ use super::{
     answer::{answer, fail},
     attributes::access,
     handle::{flock_owner, handle, has_created, writer},
-    killed::interrupted,
     names::created,
 };
 use crate::{
-    fs::{
-        drafts::is_draft,
-        passthrough::needs_host,
-        writing::{Attempt, OpenDraft},
-    },
-    inodes::master_ino,
+    fs::{Access, Fs, Opened},
     kernel::{
-        backing::BackingFile,
+        backing::{BackingFile, Device},
         closing::process_of,
         features,
         protocol::{
             abi::{
-                FallocateIn, IoIn, LockIn, OpenOut, RELEASE_FLOCK_UNLOCK, ReleaseIn,
+                FallocateIn, FlushIn, IoIn, OpenOut, RELEASE_FLOCK_UNLOCK, ReleaseIn,
                 WRITE_KILL_SUIDGID, capability, fopen,
             },
             notification::forget_attributes,
@@ -31,13 +25,10 @@ use crate::{
     },
     metrics::Op,
 };
-use forebay_types::{Code, FileKind};
-use forebay_vfs::WriteBuffer;
+use forebay_types::{Code, FileKind, Ino};
+use forebay_vfs::{Attempt, Durability, WriteBuffer};
 use rustix::fs::{FallocateFlags, OFlags};
-use std::{
-    pin::pin,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use zerocopy::IntoBytes as _;
 
@@ -48,12 +39,45 @@ fn flag_if(condition: bool, flag: u32) -> u32 {
     if condition { flag } else { 0 }
 }
 
-/// Saves the request of a reader's `close`. Kernels before 5.16 send it anyway.
-fn no_flush() -> u32 {
-    flag_if(!features::are_off(), fopen::NOFLUSH)
+/// Opens the published version of a node. `direct`: the flags for a reader of a draft.
+async fn answer_reader(
+    fs: &Fs<BackingFile>,
+    (node, device): (Ino, &Device),
+    (handle, quiet, direct): (u64, u32, u32),
+    reply: Reply,
+) {
+    let register = |file: &_| BackingFile::register(device, file);
+    let inode = match fs.open(node, register).await {
+        Ok(inode) => inode,
+        Err(failure) => return fail(fs, Op::Open, &failure, reply),
+    };
+    if fs.has_got_draft(node) {
+        return reply.value(&OpenOut::new(handle, quiet | direct | fopen::KEEP_CACHE));
+    }
+    let own = fs
+        .inode_of(node)
+        .is_ok_and(|ino| ino == inode.file().id.ino);
+    if let (false, Some(session)) = (own, device.get()) {
+        // It shows the content of another inode, and the kernel may still have the size of its own.
+        forget_attributes(session, node);
+    }
+    match inode.backing() {
+        Some(backing) => reply.value(&backing.opened(handle, quiet)),
+        // Only the kernel itself changes the content of a node: what the page cache has of it stays right.
+        None => reply.value(&OpenOut::new(
+            handle,
+            quiet | flag_if(own, fopen::KEEP_CACHE),
+        )),
+    }
 }
 
 impl Adapter {
+    /// Saves the request of a reader's `close`, unless that releases locks. Kernels before 5.16 send it anyway.
+    fn no_flush(&self) -> u32 {
+        let is_needed = features::are_off() || self.fs.has_cluster_locks();
+        flag_if(!is_needed, fopen::NOFLUSH)
+    }
+
     /// What a program only writes need not be in the page cache twice, as content of this mount and as that of the draft.
     /// What another one reads of it meanwhile must not be, because the kernel would go on showing it. `flags`: those of the
     /// open.
@@ -64,20 +88,29 @@ impl Adapter {
         flag_if(is_direct, fopen::DIRECT_IO | fopen::PARALLEL_DIRECT_WRITES)
     }
 
+    /// Without a name, the file is a temporary one.
     pub(super) fn create(
         &self,
         request: Request,
-        name: Vec<u8>,
+        name: Option<Vec<u8>>,
         mode: u32,
         flags: OFlags,
         reply: Reply,
     ) {
         let fs = self.fs.clone();
-        let access = fs.ownership().create(access(request, mode), FileKind::File);
-        let handle = handle(request.id, Some(process_of(request.thread)), true);
+        let mode = fs.ownership().create(access(request, mode), FileKind::File);
+        let access = Access {
+            flags,
+            process: process_of(request.thread),
+            request: request.id,
+        };
+        let handle = handle(request.id, Some(access.process), true);
         let opened = OpenOut::new(handle, self.past_page_cache(flags) | fopen::KEEP_CACHE);
         self.serve(Op::Create, request, async move {
-            match fs.create(request.ino, &name, access, request.id).await {
+            match fs
+                .create((request.ino, name.as_deref()), mode, access)
+                .await
+            {
                 Ok(attr) => {
                     let entry = created(&fs, &attr);
                     reply.value(&[entry.as_bytes(), opened.as_bytes()].concat()[..]);
@@ -95,68 +128,68 @@ impl Adapter {
     }
 
     pub(super) fn open(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
-        let ino = request.ino;
-        if is_draft(ino) {
-            return self.open_draft(request, flags, clears_set_ids, reply);
+        let (fs, device, node) = (self.fs.clone(), self.device.clone(), request.ino);
+        let writer = flags
+            .intersects(OFlags::ACCMODE)
+            .then(|| process_of(request.thread));
+        if writer.is_none() && !fs.is_written(node) {
+            return self.open_published(request, flags, reply);
         }
-        if flags.intersects(OFlags::ACCMODE) {
-            return reply.error(self.fs.claim(ino).errno);
-        }
-        let (fs, device) = (self.fs.clone(), self.device.clone());
-        let handle = handle(request.id, None, false);
-        self.serve(Op::Open, request, async move {
-            let inode = match fs
-                .open(ino, |file| BackingFile::register(&device, file))
-                .await
-            {
-                Ok(inode) => inode,
-                Err(failure) => return fail(&fs, Op::Open, &failure, reply),
-            };
-            let own = inode.file().id.ino == master_ino(ino);
-            if let (false, Some(session)) = (own, device.get()) {
-                // It shows the content of another inode, and the kernel may still have the size of its own.
-                forget_attributes(session, ino);
-            }
-            if let Some(backing) = inode.backing() {
-                return reply.value(&backing.opened(handle, no_flush()));
-            }
-            // The content of an inode never changes: what the page cache has of it stays right.
-            reply.value(&OpenOut::new(
-                handle,
-                no_flush() | flag_if(own, fopen::KEEP_CACHE),
-            ));
-        });
-    }
-
-    fn open_draft(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
-        let (fs, device, ino) = (self.fs.clone(), self.device.clone(), request.ino);
-        let (direct, writes) = (
-            self.past_page_cache(flags),
-            flags.intersects(OFlags::ACCMODE),
-        );
-        let writer = writes.then(|| process_of(request.thread));
-        let (handle, quiet) = (
+        let access = Access {
+            flags,
+            process: writer.unwrap_or(0),
+            request: request.id,
+        };
+        let (handle, direct) = (
             handle(request.id, writer, false),
-            flag_if(!writes, no_flush()),
+            self.past_page_cache(flags),
         );
+        let quiet = flag_if(writer.is_none(), self.no_flush());
         self.serve(Op::Open, request, async move {
-            let register = |file: &_| BackingFile::register(&device, file);
-            let opened = fs.open_draft(ino, flags, request.id, register).await;
-            if clears_set_ids && opened.is_ok() {
+            // Boxed, because it is large.
+            let opened = match Box::pin(fs.open_draft(node, access)).await {
+                Ok(Some(opened)) => opened,
+                // The draft has just ended.
+                Ok(None) => {
+                    return answer_reader(&fs, (node, &device), (handle, quiet, direct), reply)
+                        .await;
+                }
+                Err(failure) => return fail(&fs, Op::Open, &failure.of_opening(), reply),
+            };
+            if clears_set_ids {
                 // The file has changed, so the masters are not asked.
-                let _ = fs.clear_set_ids(ino).await;
+                let _ = fs.clear_set_ids(node).await;
             }
             match opened {
-                Ok(OpenDraft::Passthrough(backing)) => {
-                    let direct = flag_if(needs_host(flags), fopen::DIRECT_IO);
-                    reply.value(&backing.opened(handle, quiet | direct));
+                Opened::Passthrough(backing) => {
+                    // Each of these writes must be saved, or may end after its call.
+                    let needs_host = flags.intersects(OFlags::SYNC | OFlags::DIRECT);
+                    reply.value(
+                        &backing.opened(handle, quiet | flag_if(needs_host, fopen::DIRECT_IO)),
+                    );
                 }
-                Ok(OpenDraft::Served { keep_cache }) => {
+                Opened::Served { keep_cache } => {
+                    if let (false, Some(session)) = (keep_cache, device.get()) {
+                        forget_attributes(session, node);
+                    }
+                    // Those who opened the published version read through the page cache, so writes go there, too.
+                    let direct = flag_if(writer.is_none() || !fs.inodes().is_open(node), direct);
                     let keep = flag_if(keep_cache, fopen::KEEP_CACHE);
                     reply.value(&OpenOut::new(handle, quiet | direct | keep));
                 }
-                Err(failure) => fail(&fs, Op::Open, &failure.of_opening(), reply),
             }
+        });
+    }
+
+    fn open_published(&self, request: Request, flags: OFlags, reply: Reply) {
+        let (fs, device) = (self.fs.clone(), self.device.clone());
+        let how = (
+            handle(request.id, None, false),
+            self.no_flush(),
+            self.past_page_cache(flags),
+        );
+        self.serve(Op::Open, request, async move {
+            answer_reader(&fs, (request.ino, &device), how, reply).await;
         });
     }
 
@@ -184,24 +217,25 @@ impl Adapter {
         if length > buffer.len() {
             return reply.error(libc::EINVAL);
         }
-        let (attempt, data) = match fs.try_write(ino, offset, buffer, length) {
-            // To copy the data takes longer than to write it.
-            Attempt::MustWait => (Attempt::MustWait, buffer[..length].to_vec()),
-            attempt => (attempt, Vec::new()),
+        let (writer, attempt) = match fs.try_write(ino, offset, (buffer, length)) {
+            Ok(tried) => tried,
+            Err(failure) => return fail(&fs, Op::Write, &failure, reply),
         };
-        let queued = match &attempt {
-            Attempt::Queued(draft) => Some(draft.clone()),
-            _ => None,
+        let (data, queued) = match attempt {
+            // To copy the data takes longer than to write it.
+            Attempt::MustWait => (buffer[..length].to_vec(), None),
+            Attempt::Queued => (Vec::new(), Some(writer.clone())),
+            Attempt::Done(_) => (Vec::new(), None),
         };
         self.serve_since(started, Op::Write, request, async move {
             let written = async {
                 match attempt {
-                    Attempt::Queued(_) => fs.finish_write(ino).await,
+                    Attempt::Queued => writer.finish_write().await,
                     Attempt::Done(written) => {
-                        fs.finish_write(ino).await;
+                        writer.finish_write().await;
                         written?;
                     }
-                    Attempt::MustWait => fs.write(ino, offset, &data).await?,
+                    Attempt::MustWait => writer.write(offset, &data).await?,
                 }
                 if write.io_flags & WRITE_KILL_SUIDGID != 0 {
                     fs.clear_set_ids(ino).await?;
@@ -214,8 +248,8 @@ impl Adapter {
                 Err(failure) => fail(&fs, Op::Write, &failure, reply),
             }
         });
-        if let Some(draft) = queued {
-            draft.drain_queue();
+        if let Some(writer) = queued {
+            writer.drain();
         }
     }
 
@@ -235,69 +269,79 @@ impl Adapter {
         });
     }
 
-    /// Saves what was written when a program has closed its last descriptor to write.
-    pub(super) fn flush(&self, request: Request, handle: u64, reply: Reply) {
-        let Some(opener) = writer(handle) else {
+    /// Saves what was written when a program has closed its last descriptor to write, and releases its locks.
+    pub(super) fn flush(&self, request: Request, flush: FlushIn, reply: Reply) {
+        let (fs, mounter, node) = (self.fs.clone(), self.mounter.clone(), request.ino);
+        let (opener, thread) = (writer(flush.fh), request.thread);
+        if opener.is_none() && !fs.has_cluster_locks() {
             return reply.ok();
-        };
-        let (fs, mounter, ino) = (self.fs.clone(), self.mounter.clone(), request.ino);
-        self.serve(Op::Flush, request, async move {
-            let flushed = if let Some(serial) = fs.changed_serial(ino)
-                && mounter
-                    .stays_open(opener, request.thread, ino, serial)
-                    .await
-            {
-                fs.apply_queued(ino).await
-            } else {
-                fs.save(ino, false).await
+        }
+        let flushed = async move {
+            let saved = match (opener, fs.changed_serial(node)) {
+                (None, _) => Ok(()),
+                (Some(opener), Some(serial))
+                    if mounter.stays_open(opener, thread, node, serial).await =>
+                {
+                    fs.apply_queued(node).await
+                }
+                (Some(_), _) => fs.save(node, Durability::Crash).await,
             };
-            answer(&fs, Op::Flush, flushed, reply);
-        });
+            let unlocked = fs
+                .unlock_at_close(node, flush.lock_owner, || process_of(thread))
+                .await;
+            answer(&fs, Op::Flush, saved.and(unlocked), reply);
+        };
+        if self.fs.has_cluster_locks() {
+            // The locks of a program that is killed have to be released, too.
+            return drop(self.waiting.spawn_on(flushed, &self.runtime));
+        }
+        self.serve(Op::Flush, request, flushed);
     }
 
     /// Answers when what was written is safe.
     pub(super) fn fsync(&self, request: Request, reply: Reply) {
         let fs = self.fs.clone();
         self.serve(Op::Flush, request, async move {
-            answer(&fs, Op::Flush, fs.save(request.ino, true).await, reply);
+            let saved = fs.save(request.ino, Durability::PowerCut).await;
+            answer(&fs, Op::Flush, saved, reply);
         });
     }
 
     pub(super) fn release(&self, request: Request, release: ReleaseIn, reply: Reply) {
-        let (fs, ino) = (self.fs.clone(), request.ino);
-        if release.release_flags & RELEASE_FLOCK_UNLOCK != 0 {
-            fs.unlock(flock_owner(release.fh, release.lock_owner));
-        }
-        if is_draft(ino) {
-            let writes = release.flags & OFlags::ACCMODE.bits() != 0 || has_created(release.fh);
-            return self.serve(Op::Release, request, async move {
-                let mut released = pin!(fs.release_draft(ino, writes, request.id));
-                // The kernel waits for a limited number of answers to requests like this one and to reads ahead.
-                let in_time = timeout(RELEASE, &mut released).await.is_ok();
-                reply.ok();
-                if !in_time {
-                    released.await;
-                }
-            });
-        }
+        let (fs, node) = (self.fs.clone(), request.ino);
+        let writes = release.flags & OFlags::ACCMODE.bits() != 0 || has_created(release.fh);
+        let has_flock = release.release_flags & RELEASE_FLOCK_UNLOCK != 0;
+        let flock = has_flock.then(|| flock_owner(release.fh, release.lock_owner));
+        // Nobody waits for the answer, so the thread that sent it may be any.
+        let request = Request {
+            thread: 0,
+            ..request
+        };
         self.serve(Op::Release, request, async move {
-            // In this order, a crash in between leaves the successor with one open too many, not one too few.
-            reply.ok();
-            fs.release(ino);
-        });
-    }
-
-    pub(super) fn flock(&self, request: Request, lock: LockIn, waits: bool, reply: Reply) {
-        let (fs, owner) = (self.fs.clone(), flock_owner(lock.fh, lock.owner));
-        if lock.kind == libc::F_UNLCK {
-            fs.unlock(owner);
-            return reply.ok();
-        }
-        self.serve(Op::Other, request, async move {
-            tokio::select! {
-                biased;
-                locked = fs.flock(request.ino, owner, lock.kind == libc::F_WRLCK, waits) => answer(&fs, Op::Other, locked, reply),
-                () = interrupted(request.thread) => reply.error(libc::EINTR),
+            let unlocked = fs.unlock_at_release(node, release.fh, flock);
+            let is_counted = if fs.is_written(node) {
+                let process = writes.then(|| writer(release.fh).unwrap_or(0));
+                let mut released = Box::pin(async {
+                    unlocked.await;
+                    fs.release_draft(node, process, request.id).await
+                });
+                // The kernel waits for a limited number of answers to requests like this one and to reads ahead.
+                let in_time = timeout(RELEASE, &mut released).await;
+                reply.ok();
+                match in_time {
+                    Ok(is_counted) => is_counted,
+                    Err(_) => released.await,
+                }
+            } else {
+                if has_flock {
+                    Box::pin(unlocked).await;
+                }
+                // In this order, a crash in between leaves the successor with one open too many, not one too few.
+                reply.ok();
+                writes
+            };
+            if !is_counted {
+                fs.release(node).await;
             }
         });
     }

@@ -9,11 +9,14 @@ mod directories;
 mod files;
 mod handle;
 mod killed;
+mod locks;
 mod names;
+mod stat;
 
 use super::{
     backing::{BackingFile, Device},
     cpu_latency::CpuLatencyGuard,
+    invalidate::Invalidations,
     protocol::{
         abi::capability,
         reply::Reply,
@@ -37,6 +40,7 @@ pub(crate) struct Adapter {
     pub(crate) fs: Arc<Fs<BackingFile>>,
     pub(crate) device: Device,
     pub(crate) mounter: Mounter,
+    pub(crate) invalidations: Invalidations,
     /// What the kernel supports, by its first message.
     pub(crate) capabilities: u64,
     pub(crate) runtime: Handle,
@@ -47,7 +51,7 @@ pub(crate) struct Adapter {
 }
 
 /// The capabilities that a mount uses if the kernel has them.
-pub(crate) fn wanted_capabilities(is_writable: bool) -> u64 {
+pub(crate) fn wanted_capabilities(fs: &Fs<BackingFile>) -> u64 {
     // `ALLOW_IDMAP` is for pods with their own user namespace.
     let always = capability::ASYNC_READ
         | capability::ASYNC_DIO
@@ -55,17 +59,23 @@ pub(crate) fn wanted_capabilities(is_writable: bool) -> u64 {
         | capability::HAS_IOCTL_DIR
         | capability::PASSTHROUGH
         | capability::ALLOW_IDMAP;
-    if !is_writable {
+    if !fs.is_writable() {
         // In a writable mount, the kernel could not keep these attributes.
         return always | capability::DO_READDIRPLUS | capability::READDIRPLUS_AUTO;
     }
+    // Otherwise the kernel keeps the locks of `fcntl`.
+    let posix_locks = if fs.has_cluster_locks() {
+        capability::POSIX_LOCKS
+    } else {
+        0
+    };
     always
+        | posix_locks
         // An open that empties the file says so, and its content is not needed.
         | capability::ATOMIC_O_TRUNC
         | capability::DIRECT_IO_ALLOW_MMAP
         // Saves a request before each write.
         | capability::HANDLE_KILLPRIV_V2
-        // The locks of `fcntl` stay in the kernel.
         | capability::FLOCK_LOCKS
 }
 
@@ -81,7 +91,7 @@ impl Adapter {
     ) {
         match operation {
             Operation::Lookup(name) => self.lookup(request, name, reply),
-            // Inode numbers are the cluster's: there is no table to take anything out of.
+            // Lookups are not counted, because a successor of this process would not know the counts.
             Operation::Forget => reply.omit(),
             Operation::GetAttr => self.getattr(request, reply),
             Operation::SetAttr(set) => self.setattr(request, &set, reply),
@@ -106,15 +116,16 @@ impl Adapter {
             Operation::Write(write) => self.write(request, write, data, reply),
             Operation::Fallocate(allocate) => self.fallocate(request, allocate, reply),
             // The kernel does not ask again after `ENOSYS`.
-            Operation::Flush { .. } | Operation::Fsync | Operation::FsyncDir
+            Operation::Flush(_) | Operation::Fsync | Operation::FsyncDir
                 if !self.fs.is_writable() =>
             {
                 reply.error(libc::ENOSYS);
             }
-            Operation::Flush { handle } => self.flush(request, handle, reply),
+            Operation::Flush(flush) => self.flush(request, flush, reply),
             Operation::Fsync => self.fsync(request, reply),
             Operation::Release(release) => self.release(request, release, reply),
-            Operation::Lock { lock, waits } => self.flock(request, lock, waits, reply),
+            Operation::TestLock(lock) => self.test_lock(request, lock, reply),
+            Operation::Lock { lock, waits } => self.lock(request, lock, waits, reply),
             Operation::OpenDir => self.opendir(request, reply),
             Operation::ReadDir(read) => self.readdir(request, read, reply),
             Operation::ReadDirPlus(read) => self.readdirplus(request, read, reply),

@@ -2,15 +2,16 @@
 
 use super::{
     Adapter,
-    answer::{answer, attr_lease, entry_lease, fail, kernel_lease},
-    attributes::{access, numbered_stat, stat},
+    answer::{answer, fail, kernel_lease, leased_stat},
+    attributes::access,
+    stat::stat,
 };
 use crate::{
-    fs::{Failure, Fs, drafts::is_draft},
+    fs::{Failure, Found, Fs},
     kernel::{
         backing::BackingFile,
         protocol::{
-            abi::{EntryOut, Stat},
+            abi::{EntryOut, Stat, capability},
             reply::Reply,
             request::Request,
         },
@@ -22,51 +23,62 @@ use forebay_vfs::Leased;
 use rustix::fs::RenameFlags;
 use std::time::Duration;
 
-/// What the kernel learns of a name. `valid`: how long the answer may be kept.
-pub(super) fn entry(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> EntryOut {
-    let (name, attributes) = (entry_lease(fs, valid), attr_lease(fs, attr, valid));
-    EntryOut::new(attr.ino.0, stat(attr, fs.ownership()), name, attributes)
-}
-
-/// The same for a lookup. It has `st_ino`, so that `stat` and `open` need no further request.
-fn looked_up(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) -> EntryOut {
-    if is_draft(attr.ino) {
-        // Its attributes have no lease, and `close` recognizes its descriptors faster by the node id.
-        return entry(fs, attr, valid);
-    }
-    let (name, attributes) = (entry_lease(fs, valid), kernel_lease(valid));
-    EntryOut::new(attr.ino.0, numbered_stat(fs, attr), name, attributes)
+/// What the kernel learns of a name that it may keep for `lease`, and whose attributes are `valid` for so long.
+fn entry(fs: &Fs<BackingFile>, attr: &Attr, lease: Duration, valid: Duration) -> EntryOut {
+    let (stat, valid) = leased_stat(fs, attr, valid);
+    EntryOut::new(attr.ino.0, stat, kernel_lease(lease), valid)
 }
 
 /// The same for a file that is created and opened. The shortest lease spares the request with which the kernel checks the
 /// permissions next. Any lookup ends that lease, and the kernel knows what is done through the descriptor.
 pub(super) fn created(fs: &Fs<BackingFile>, attr: &Attr) -> EntryOut {
-    let (name, attributes) = (Duration::ZERO, Duration::from_nanos(1));
-    EntryOut::new(attr.ino.0, numbered_stat(fs, attr), name, attributes)
+    let (stat, name) = leased_stat(fs, attr, Duration::ZERO);
+    EntryOut::new(attr.ino.0, stat, name, Duration::from_nanos(1))
 }
 
 /// The reply to a request that creates a name without opening it.
 fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: Reply) {
     match made {
-        Ok(attr) => reply.value(&entry(fs, &attr, Duration::ZERO)),
+        Ok(attr) => reply.value(&entry(fs, &attr, Duration::ZERO, Duration::ZERO)),
         Err(failure) => fail(fs, op, &failure, reply),
     }
 }
 
 impl Adapter {
     pub(super) fn lookup(&self, request: Request, name: Vec<u8>, reply: Reply) {
-        let fs = self.fs.clone();
+        let (fs, parent) = (self.fs.clone(), request.ino);
+        // Without it, a change could only be reported by making the kernel drop the name, even of a working directory.
+        let can_expire = self.capabilities & capability::HAS_EXPIRE_ONLY != 0;
         self.serve(Op::Lookup, request, async move {
-            match fs.lookup(request.ino, &name).await {
-                Ok(Leased {
-                    value: Some(attr),
-                    valid,
-                }) => reply.value(&looked_up(&fs, &attr, valid)),
-                Ok(Leased { value: None, valid }) => match entry_lease(&fs, valid) {
-                    Duration::ZERO => reply.error(libc::ENOENT),
-                    valid => reply.value(&EntryOut::new(0, Stat::default(), valid, valid)),
-                },
-                Err(failure) => fail(&fs, Op::Lookup, &failure, reply),
+            let Leased { value, valid } = match fs.lookup(parent, &name).await {
+                Ok(found) => found,
+                Err(failure) => return fail(&fs, Op::Lookup, &failure, reply),
+            };
+            let (none, lease) = (Duration::ZERO, kernel_lease(valid));
+            match value {
+                // Its attributes have no lease, and `close` recognizes its descriptors faster by the node id.
+                Some(Found {
+                    attr,
+                    is_draft: true,
+                }) => {
+                    reply.value(&EntryOut::new(
+                        attr.ino.0,
+                        stat(&attr, fs.ownership()),
+                        none,
+                        none,
+                    ));
+                }
+                Some(Found { attr, .. }) => {
+                    let lease = match (fs.is_writable(), can_expire) {
+                        (false, _) => valid,
+                        (true, true) => fs.lease_name((parent, &name), attr.ino, valid),
+                        (true, false) => none,
+                    };
+                    reply.value(&entry(&fs, &attr, lease, valid));
+                }
+                // In a writable mount, each new file would need an invalidation.
+                None if fs.is_writable() || lease.is_zero() => reply.error(libc::ENOENT),
+                None => reply.value(&EntryOut::new(0, Stat::default(), lease, lease)),
             }
         });
     }
@@ -88,7 +100,7 @@ impl Adapter {
             .create(access(request, mode), FileKind::Directory);
         self.serve(Op::Other, request, async move {
             let made = fs.mkdir(request.ino, &name, access).await;
-            let made = fs.unless_made(made, request.ino, &name, request.id).await;
+            let made = fs.unless_made(made, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Other, made, reply);
         });
     }
@@ -96,8 +108,8 @@ impl Adapter {
     pub(super) fn symlink(&self, request: Request, name: Vec<u8>, target: Vec<u8>, reply: Reply) {
         let (fs, access) = (self.fs.clone(), access(request, 0o644));
         self.serve(Op::Other, request, async move {
-            let made = fs.symlink(request.ino, &name, &target, access).await;
-            let made = fs.unless_made(made, request.ino, &name, request.id).await;
+            let made = fs.symlink((request.ino, &name), &target, access).await;
+            let made = fs.unless_made(made, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Other, made, reply);
         });
     }
@@ -121,8 +133,8 @@ impl Adapter {
         let fs = self.fs.clone();
         let access = fs.ownership().create(access(request, mode), FileKind::File);
         self.serve(Op::Create, request, async move {
-            let made = fs.mknod(request.ino, &name, access, special).await;
-            let made = fs.unless_made(made, request.ino, &name, request.id).await;
+            let made = fs.mknod((request.ino, &name), access, special).await;
+            let made = fs.unless_made(made, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Create, made, reply);
         });
     }
@@ -130,7 +142,7 @@ impl Adapter {
     pub(super) fn link(&self, request: Request, name: Vec<u8>, file: Ino, reply: Reply) {
         let fs = self.fs.clone();
         self.serve(Op::Other, request, async move {
-            let linked = fs.hard_link(file, request.ino, &name, request.id).await;
+            let linked = fs.hard_link(file, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Other, linked, reply);
         });
     }

@@ -6,6 +6,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes};
 /// Flags of `INIT`: the kernel offers them, and the file system accepts some.
 pub(crate) mod capability {
     pub(crate) const ASYNC_READ: u64 = 1 << 0;
+    pub(crate) const POSIX_LOCKS: u64 = 1 << 1;
     pub(crate) const ATOMIC_O_TRUNC: u64 = 1 << 3;
     pub(crate) const BIG_WRITES: u64 = 1 << 5;
     pub(crate) const FLOCK_LOCKS: u64 = 1 << 10;
@@ -17,6 +18,7 @@ pub(crate) mod capability {
     pub(crate) const MAX_PAGES: u64 = 1 << 22;
     pub(crate) const HANDLE_KILLPRIV_V2: u64 = 1 << 28;
     pub(crate) const INIT_EXT: u64 = 1 << 30;
+    pub(crate) const HAS_EXPIRE_ONLY: u64 = 1 << 35;
     pub(crate) const DIRECT_IO_ALLOW_MMAP: u64 = 1 << 36;
     pub(crate) const PASSTHROUGH: u64 = 1 << 37;
     pub(crate) const HAS_RESEND: u64 = 1 << 39;
@@ -53,6 +55,10 @@ pub(crate) const OPEN_KILL_SUIDGID: u32 = 1 << 0;
 pub(crate) const WRITE_KILL_SUIDGID: u32 = 1 << 2;
 /// Flag of [`ReleaseIn`]: the file may have a `flock`.
 pub(crate) const RELEASE_FLOCK_UNLOCK: u32 = 1 << 1;
+/// Flag of [`LockIn`]: it is for `flock`, not `fcntl`.
+pub(crate) const LK_FLOCK: u32 = 1 << 0;
+/// Flag of `fuse_notify_inval_entry_out`: the name is looked up again, and stays if it leads to the same node.
+pub(crate) const EXPIRE_ONLY: u32 = 1 << 0;
 /// Flag of [`IoctlIn`]: it is for a directory.
 pub(crate) const IOCTL_DIR: u32 = 1 << 4;
 
@@ -125,16 +131,35 @@ pub(crate) struct ReleaseIn {
     pub(crate) lock_owner: u64,
 }
 
+/// `fuse_flush_in`.
+#[derive(Clone, Copy, Debug, Default, FromBytes)]
+#[repr(C)]
+pub(crate) struct FlushIn {
+    pub(crate) fh: u64,
+    _unused: u32,
+    _padding: u32,
+    pub(crate) lock_owner: u64,
+}
+
+/// `fuse_file_lock`, which is also all of `fuse_lk_out`. `end` is the last byte.
+#[derive(Clone, Copy, Debug, Default, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+pub(crate) struct FileLock {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    pub(crate) kind: i32,
+    pub(crate) pid: u32,
+}
+
 /// `fuse_lk_in`.
 #[derive(Clone, Copy, Debug, Default, FromBytes)]
 #[repr(C)]
 pub(crate) struct LockIn {
     pub(crate) fh: u64,
     pub(crate) owner: u64,
-    _start: u64,
-    _end: u64,
-    pub(crate) kind: i32,
-    _pid: u32,
+    pub(crate) lk: FileLock,
+    pub(crate) lk_flags: u32,
+    _padding: u32,
 }
 
 /// `fuse_ioctl_in`.

@@ -1,6 +1,9 @@
 //! Sends notifications: messages to the kernel that answer no request.
 
-use super::reply::{header, write};
+use super::{
+    abi::EXPIRE_ONLY,
+    reply::{header, write},
+};
 use forebay_types::Ino;
 use std::{
     fs::File,
@@ -31,21 +34,30 @@ pub(crate) fn forget_attributes(device: &File, ino: Ino) -> bool {
     write(device, 0, INVAL_INODE, [ino.0, u64::MAX, 0].as_bytes()).is_ok()
 }
 
-/// The same for its attributes and its page cache, which for a directory has the names. It waits for reads of the inode.
-pub(crate) fn forget_content(device: &File, ino: Ino) -> bool {
-    write(device, 0, INVAL_INODE, [ino.0, 0, 0].as_bytes()).is_ok()
+/// The notification for its attributes and its page cache, which for a directory has the names. Writing it waits for reads of
+/// the inode.
+pub(crate) fn forget_content(ino: Ino) -> Vec<u8> {
+    notification(INVAL_INODE, [ino.0, 0, 0].as_bytes())
 }
 
 /// The notification that makes the kernel forget a name. Writing it waits for all requests in the directory.
 pub(crate) fn forget_name(parent: Ino, name: &[u8]) -> Vec<u8> {
-    let body = [
-        parent.0.as_bytes(),
-        [name.len() as u32, 0].as_bytes(),
-        name,
-        &[0],
-    ]
-    .concat();
-    [header(0, INVAL_ENTRY, &body).as_bytes(), &body].concat()
+    about_name(parent, name, 0)
+}
+
+/// The same, but only its lease ends. A working directory or a mount point keeps the name if that is still right.
+pub(crate) fn expire_name(parent: Ino, name: &[u8]) -> Vec<u8> {
+    about_name(parent, name, EXPIRE_ONLY)
+}
+
+fn about_name(parent: Ino, name: &[u8], flags: u32) -> Vec<u8> {
+    let fixed = [name.len() as u32, flags];
+    let body = [parent.0.as_bytes(), fixed.as_bytes(), name, &[0]];
+    notification(INVAL_ENTRY, &body.concat())
+}
+
+fn notification(code: i32, body: &[u8]) -> Vec<u8> {
+    [header(0, code, body).as_bytes(), body].concat()
 }
 
 /// Writes concatenated notifications to a FUSE device, one at a time. Each starts with its length.

@@ -1,7 +1,7 @@
 //! Parses requests.
 
 use super::abi::{
-    FallocateIn, InHeader, IoIn, IoctlIn, LockIn, OPEN_KILL_SUIDGID, ReleaseIn, SetAttrIn,
+    FallocateIn, FlushIn, InHeader, IoIn, IoctlIn, LockIn, OPEN_KILL_SUIDGID, ReleaseIn, SetAttrIn,
 };
 use crate::fs::RequestId;
 use forebay_types::Ino;
@@ -59,8 +59,9 @@ pub(crate) enum Operation {
         name: Vec<u8>,
         file: Ino,
     },
+    /// Without a name, a temporary file.
     Create {
-        name: Vec<u8>,
+        name: Option<Vec<u8>>,
         mode: u32,
         flags: OFlags,
     },
@@ -72,11 +73,10 @@ pub(crate) enum Operation {
     /// Without its data.
     Write(IoIn),
     Fallocate(FallocateIn),
-    Flush {
-        handle: u64,
-    },
+    Flush(FlushIn),
     Fsync,
     Release(ReleaseIn),
+    TestLock(LockIn),
     Lock {
         lock: LockIn,
         waits: bool,
@@ -184,22 +184,24 @@ impl Arguments<'_> {
             }
             23 => Operation::ListXattr { size: self.take()? },
             24 => Operation::RemoveXattr(self.name()?),
-            25 => Operation::Flush {
-                handle: self.take()?,
-            },
+            25 => Operation::Flush(self.take()?),
             27 => Operation::OpenDir,
             28 => Operation::ReadDir(self.take()?),
             29 => Operation::ReleaseDir {
                 handle: self.take()?,
             },
             30 => Operation::FsyncDir,
+            31 => Operation::TestLock(self.take()?),
             32 | 33 => Operation::Lock {
                 lock: self.take()?,
                 waits: opcode == 33,
             },
-            35 => {
+            35 | 51 => {
                 let ([flags, mode, _umask, _], name) = (self.take()?, self.name()?);
-                let flags = OFlags::from_bits_retain(flags);
+                let (name, flags) = (
+                    (opcode == 35).then_some(name),
+                    OFlags::from_bits_retain(flags),
+                );
                 Operation::Create { name, mode, flags }
             }
             39 => Operation::Ioctl(self.take()?, self.0.to_vec()),

@@ -4,20 +4,24 @@
 //! applies the queue itself. A write that fails stays in the queue, so each such call retries it and reports the error.
 
 mod buffer;
+pub(super) mod queue;
 mod slots;
 
 pub use buffer::WriteBuffer;
 
-use super::{Draft, FOLIO, failed, write_at};
-use crate::vfs::Vfs;
+use super::{
+    disk::{FOLIO, failed, write_at},
+    file::Draft,
+    progress::{Custody, Event},
+};
 use forebay_client::{Error, Result};
 use forebay_types::Code;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
+use queue::MIN_LENGTH;
 use rustix::fs::fstatfs;
-use slots::{Header, Slot, Slots, content_id};
+use slots::{Header, Slots, content_id};
 use std::{
-    collections::VecDeque,
     fs::File,
     future::ready,
     io,
@@ -26,8 +30,6 @@ use std::{
 };
 use tokio::time::sleep;
 
-/// Bytes of the smallest write for which the second thread pays off.
-const MIN_LENGTH: u64 = 256 << 10;
 /// Large writes in a row that must go to one file before the next is queued. Several writers keep the cores busy anyway.
 /// For a small file, `close` would wait at once.
 const MIN_STREAK: u64 = 4;
@@ -38,59 +40,7 @@ const PATIENCE: Duration = Duration::from_millis(10);
 /// How long the slots keep their memory after the last write.
 const IDLE: Duration = Duration::from_secs(1);
 
-/// The acknowledged writes that the content of a draft still lacks.
-#[derive(Debug, Default)]
-pub(super) struct Queue {
-    /// Held while a write is applied, and until its slot is free. Locked before the state of the draft.
-    applying: Mutex<()>,
-    /// Locked after the state of the draft.
-    writes: Mutex<Writes>,
-}
-
-#[derive(Debug, Default)]
-struct Writes {
-    /// Oldest first.
-    slots: VecDeque<Arc<Slot>>,
-    /// The number of the next one. It never starts again, because a slot leaves the queue before it is free.
-    next: u64,
-    /// The last attempt to apply the first one failed.
-    has_failed: bool,
-    /// A thread is in [`Draft::drain_queue`].
-    is_draining: bool,
-    /// How many were dropped because the file was emptied.
-    dropped: usize,
-}
-
-impl Writes {
-    fn push(&mut self, slot: Slot) {
-        self.next = slot.header.number + 1;
-        self.slots.push_back(Arc::new(slot));
-    }
-}
-
-impl Queue {
-    pub(super) fn is_empty(&self) -> bool {
-        self.writes.lock().slots.is_empty()
-    }
-
-    /// The size that the content has at least once the writes are applied.
-    pub(super) fn end(&self) -> u64 {
-        let writes = self.writes.lock();
-        let ends = writes.slots.iter().map(|slot| slot.end());
-        ends.max().unwrap_or(0)
-    }
-
-    /// Whether the last write is large and ends at `offset`. The kernel splits a write of 1 MiB from an unaligned buffer, and
-    /// the small rest must not wait for the first part.
-    fn is_continued_at(&self, offset: u64) -> bool {
-        let writes = self.writes.lock();
-        let last = writes.slots.back();
-        last.is_some_and(|last| last.end() == offset && last.header.length >= MIN_LENGTH)
-    }
-}
-
 /// Queues the large writes of a mount.
-#[derive(Debug)]
 pub struct WriteBehind {
     slots: Arc<Slots>,
     /// The draft of the last large write, and how many it has had in a row.
@@ -100,7 +50,7 @@ pub struct WriteBehind {
 impl WriteBehind {
     /// Keeps writes in `memory`, a memory file that grows to 8 MiB. Writes that a predecessor left there are applied to
     /// `drafts`. If the result is dropped before the drafts, failed writes stay in `memory` for a successor.
-    pub fn start(memory: File, drafts: &[Arc<Draft>]) -> io::Result<WriteBehind> {
+    pub(crate) fn start(memory: File, drafts: &[Arc<Draft>]) -> io::Result<WriteBehind> {
         let ids = drafts
             .iter()
             .map(|draft| Ok(content_id(&draft.content().metadata()?)));
@@ -122,7 +72,7 @@ impl WriteBehind {
 
     /// Queues a write of the first `length` bytes of `buffer` if that is faster. Returns whether it did. In that case, `buffer`
     /// has lost the bytes, and [`Draft::drain_queue`] has to follow.
-    pub fn try_queue(
+    pub(crate) fn try_queue(
         &self,
         draft: &Arc<Draft>,
         offset: u64,
@@ -170,20 +120,27 @@ impl WriteBehind {
     ) -> Option<()> {
         let range = offset..offset.saturating_add(length as u64);
         let change = draft.try_begin_write(&range)?;
-        let disk = fstatfs(&change.content).ok()?;
+        let disk = fstatfs(&change.file).ok()?;
         if disk.f_bavail.saturating_mul(disk.f_bsize as u64) < MIN_FREE
-            || draft.passthrough().is_some()
+            || draft.state.lock().progress.custody == Custody::Shared
         {
             return None;
         }
         // The end of the queue first, because writes move from there to the content.
-        let (end, content) = (draft.queue.end(), change.content.metadata().ok()?);
+        let (end, content) = (draft.queue.end(), change.file.metadata().ok()?);
         // An offset beyond the end may be too large for the disk, and that write could never be applied.
         if offset > end.max(content.len()) {
             return None;
         }
         // Only writes that were applied are announced, and the upload must not wait for a further one.
-        if !draft.is_scratch() && draft.state.lock().streaming.may_complete_step(range) {
+        if !draft.is_scratch()
+            && draft
+                .state
+                .lock()
+                .content
+                .streaming
+                .may_complete_step(range)
+        {
             return None;
         }
         let is_draining = draft.queue.writes.lock().is_draining;
@@ -195,8 +152,8 @@ impl WriteBehind {
             })
         };
         let (slot, next) = (buffer.slot(length, take)?, take()?);
-        let state = draft.state.lock();
-        if !Arc::ptr_eq(&state.content, &change.content) {
+        let mut state = draft.state.lock();
+        if !state.has(&change.file) {
             return None;
         }
         let mut writes = draft.queue.writes.lock();
@@ -208,20 +165,19 @@ impl WriteBehind {
         };
         self.slots.commit(slot, header).ok()?;
         writes.push(std::mem::replace(slot, next));
-        drop((writes, state));
-        draft.changed();
+        state.change(Event::Wrote);
         Some(())
     }
 }
 
 impl Draft {
     /// Applies queued writes until there are none or one fails, unless another thread is doing that.
-    pub fn drain_queue(&self) {
+    pub(crate) fn drain_queue(&self) {
         if std::mem::replace(&mut self.queue.writes.lock().is_draining, true) {
             return;
         }
         let applied = loop {
-            let applied = self.apply_queued();
+            let applied = self.try_apply_queued();
             let mut writes = self.queue.writes.lock();
             if applied.is_err() || writes.slots.is_empty() {
                 writes.is_draining = false;
@@ -229,7 +185,7 @@ impl Draft {
             }
         };
         if let Err(error) = applied {
-            let file = self.record().0.key;
+            let file = self.record().key;
             tracing::warn!(%error, file = %file.escape_ascii(), "a queued write failed: the next call on the file retries it");
         }
     }
@@ -237,7 +193,7 @@ impl Draft {
     /// Calls `empty`, which removes all bytes of the draft. If that succeeds, writes that cannot be applied are dropped.
     pub(super) fn empty_with(&self, empty: impl FnOnce() -> Result<()>) -> Result<()> {
         // The cache may keep the old content.
-        let _ = self.apply_queued();
+        let _ = self.try_apply_queued();
         let _applying = self.queue.applying.lock();
         empty()?;
         let mut writes = self.queue.writes.lock();
@@ -247,7 +203,7 @@ impl Draft {
     }
 
     /// Applies the writes that were queued before this call.
-    pub(super) fn apply_queued(&self) -> Result<()> {
+    pub(super) fn try_apply_queued(&self) -> Result<()> {
         let count = self.queue.writes.lock().slots.len();
         // At least once: a successor would repeat a write whose slot is not free yet, and undo the caller's change.
         for _ in 0..count.max(1) {
@@ -260,19 +216,21 @@ impl Draft {
             let mut writes = self.queue.writes.lock();
             writes.has_failed = written.is_err();
             written.map_err(|error| failed("write", &error))?;
-            state.streaming.wrote(slot.header.offset..slot.end());
+            state
+                .content
+                .streaming
+                .wrote(slot.header.offset..slot.end());
             writes.slots.pop_front();
         }
         Ok(())
     }
-}
 
-impl Vfs {
-    /// Applies the writes that were queued before this call. If the disk is full, cached files have to give way.
-    pub async fn apply_queued(&self, draft: &Draft) -> Result<()> {
-        let dropped = || draft.queue.writes.lock().dropped;
-        let (before, apply) = (dropped(), || ready(draft.apply_queued()));
-        self.with_room(&draft.content(), slots::CAPACITY, apply)
+    /// The same, but cached files give way if the disk is full.
+    pub(crate) async fn apply_queued(&self) -> Result<()> {
+        let dropped = || self.queue.writes.lock().dropped;
+        let (before, apply) = (dropped(), || ready(self.try_apply_queued()));
+        self.context
+            .with_room(&self.content(), slots::CAPACITY, apply)
             .await?;
         if dropped() != before {
             let text = "the file was emptied before earlier writes could be applied";

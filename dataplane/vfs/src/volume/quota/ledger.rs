@@ -1,4 +1,4 @@
-//! What a FUSE mount knows of the quotas of a mount. Pure.
+//! What a volume knows of the quotas of a mount. Pure.
 //!
 //! Usage is the last count plus what files have grown here since. Only a count lowers it.
 
@@ -8,13 +8,13 @@ use std::{collections::BTreeMap, iter::once, time::Instant};
 
 /// A quota and its usage, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Space {
-    pub(crate) limit: u64,
-    pub(crate) used: u64,
+pub struct Space {
+    pub limit: u64,
+    pub used: u64,
 }
 
 impl Space {
-    pub(crate) fn free(self) -> u64 {
+    pub fn free(self) -> u64 {
         self.limit.saturating_sub(self.used)
     }
 }

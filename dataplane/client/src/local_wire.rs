@@ -1,0 +1,64 @@
+//! The requests to the worker of this node as messages.
+
+use crate::{Due, OwnedFile, Upload};
+use forebay_proto::v1::{LocalDue, LocalUpload, local_due};
+use forebay_types::{ContentId, MountId};
+
+/// Characters of a failure that are sent. A packet has room for one of each commit that can run at the same time.
+const FAILURE: usize = 300;
+
+impl From<Upload> for LocalUpload {
+    fn from(to: Upload) -> LocalUpload {
+        LocalUpload {
+            mount: to.mount.0,
+            key: to.key,
+            replaces: to.replaces.map(Into::into),
+            is_streamed: to.is_streamed,
+        }
+    }
+}
+
+impl From<LocalUpload> for Upload {
+    fn from(upload: LocalUpload) -> Upload {
+        Upload {
+            mount: MountId(upload.mount),
+            key: upload.key,
+            replaces: upload.replaces.map(Into::into),
+            is_streamed: upload.is_streamed,
+        }
+    }
+}
+
+impl From<Due> for LocalDue {
+    fn from(ask: Due) -> LocalDue {
+        let file = |file: OwnedFile| local_due::File {
+            device: file.id.device,
+            inode: file.id.inode,
+            is_open: file.is_open,
+            failure: file.failure.map(|why| why.chars().take(FAILURE).collect()),
+        };
+        LocalDue {
+            files: ask.files.into_iter().map(file).collect(),
+            most: ask.most as u32,
+            is_urgent: ask.is_urgent,
+        }
+    }
+}
+
+impl From<LocalDue> for Due {
+    fn from(ask: LocalDue) -> Due {
+        let file = |file: local_due::File| OwnedFile {
+            id: ContentId {
+                device: file.device,
+                inode: file.inode,
+            },
+            is_open: file.is_open,
+            failure: file.failure,
+        };
+        Due {
+            files: ask.files.into_iter().map(file).collect(),
+            most: ask.most as usize,
+            is_urgent: ask.is_urgent,
+        }
+    }
+}

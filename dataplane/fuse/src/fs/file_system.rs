@@ -1,0 +1,473 @@
+//! The parts of the file system, and the requests that only look: names, attributes and directories.
+
+use super::{
+    directory::Directories,
+    draft_log::{DraftLog, Left},
+    failure::{Result, name_of, stale},
+    flocks::Flocks,
+    leased_names::LeasedNames,
+    links,
+    mount_root::MountRoot,
+    nodes::{Nodes, Settings, is_mutable},
+    open_drafts::{OpenDrafts, id},
+    ownership::Ownership,
+    reading::Reading,
+    serial::Serials,
+    usage::{self, LastUsage},
+};
+use crate::{
+    inodes::{Backing, Inodes, is_link, master_ino},
+    metrics::Metrics,
+};
+use forebay_client::{LocalWorker, LockSession, has_cluster_locks};
+use forebay_types::{Attr, Code, FileKind, Ino, Level, Name, Special};
+use forebay_vfs::{
+    Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume, WriteBehind,
+};
+use futures::FutureExt as _;
+use parking_lot::{Mutex, RwLock};
+use quick_cache::sync::Cache;
+use std::{
+    collections::HashMap,
+    fs::File,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Nodes whose last lookup is remembered.
+const LOOKUPS: usize = 16_384;
+
+/// The file system. `B` is what keeps a backing file registered with the kernel.
+pub struct Fs<B> {
+    pub(super) vfs: Arc<Vfs>,
+    pub(super) root: MountRoot,
+    pub(super) reading: Arc<Reading<B>>,
+    /// `None` in a read-only mount. Declared before the drafts, so that it is dropped first and their queued writes are
+    /// left to a successor.
+    pub(super) writing: Option<Writing>,
+    pub(super) drafts: Arc<OpenDrafts<B>>,
+    directories: Directories,
+    ownership: RwLock<Ownership>,
+    usage: LastUsage,
+    /// Counters.
+    pub metrics: Metrics,
+}
+
+/// What only a writable mount has.
+pub(super) struct Writing {
+    pub(super) behind: WriteBehind,
+    pub(super) session: LockSession,
+    pub(super) has_cluster_locks: bool,
+    pub(super) flocks: Flocks,
+    /// With cluster locks: by file handle, the owners that have taken a lock of `fcntl` through it.
+    pub(super) lock_owners: Mutex<HashMap<u64, Vec<u64>>>,
+    /// By node, the name and the serial number with which the kernel has looked it up last.
+    pub(super) lookups: Cache<Ino, (Place, Ino)>,
+    leased: Mutex<LeasedNames>,
+    serials: Serials,
+}
+
+/// What a writable mount starts with.
+pub(crate) struct Writable {
+    /// Memory files, with what a predecessor has left there: large writes that wait, and the [`Nodes`].
+    pub(crate) queue: File,
+    pub(crate) nodes: File,
+    /// `None`: there will be no successor.
+    pub(crate) log: Option<(DraftLog, Vec<Left>)>,
+    /// The kernel has had another FUSE host.
+    pub(crate) is_inherited: bool,
+}
+
+/// What a name leads to.
+#[derive(Clone, Copy, Debug)]
+pub struct Found {
+    /// With the node id as its inode.
+    pub attr: Attr,
+    /// It is a draft, whose attributes can change at any time.
+    pub is_draft: bool,
+}
+
+/// An open directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenDir {
+    /// Names it in further requests.
+    pub handle: u64,
+    /// What the kernel may have cached of the directory is still right.
+    pub keep_cache: bool,
+}
+
+impl<B: Backing> Fs<B> {
+    /// Shows what is below `root`, read-only. With `passthrough`, the kernel reads files that are whole on the node by
+    /// itself, as far as it can.
+    pub fn new(vfs: Vfs, root: MountRoot, passthrough: bool, metrics: Metrics) -> Fs<B> {
+        let vfs = Arc::new(vfs);
+        let reading = Arc::new(Reading::new(vfs.clone(), passthrough, metrics.clone()));
+        let (parts, dirty) = ((Nodes::default(), None), metrics.pending.clone());
+        Fs {
+            drafts: OpenDrafts::new((vfs.clone(), None), parts, reading.clone(), dirty),
+            vfs,
+            root,
+            reading,
+            writing: None,
+            directories: Directories::default(),
+            ownership: RwLock::default(),
+            usage: LastUsage::default(),
+            metrics,
+        }
+    }
+
+    /// The same, but programs can write. `adopt` names a backing file of a predecessor by its number.
+    pub(crate) async fn writable(
+        self,
+        with: Writable,
+        adopt: impl Fn(u32) -> B,
+    ) -> anyhow::Result<Fs<B>> {
+        let left_settings = Settings::read(&with.nodes);
+        let settings = match left_settings {
+            Some(settings) => settings,
+            // Version 0.2 has left the locks of `fcntl` to the kernel, for good.
+            None if with.is_inherited => Settings::create(&with.nodes, false)?,
+            None => Settings::create(&with.nodes, self.wants_cluster_locks().await?)?,
+        };
+        let session = LockSession::new(self.namespace().master().clone(), settings.session);
+        let (log, left) = with.log.unzip();
+        let (flocks, left) = (Flocks::new(log.as_ref()), left.unwrap_or_default());
+        let drafts = OpenDrafts::new(
+            (self.vfs.clone(), Some(session.clone())),
+            (Nodes::open(with.nodes)?, log),
+            self.reading.clone(),
+            self.metrics.pending.clone(),
+        );
+        let locked = left.iter().filter(|left| left.noted.is_locked);
+        let locked: Vec<_> = locked.map(|left| id(left.node)).collect();
+        for left in left {
+            drafts.resume(left, &adopt)?;
+        }
+        if left_settings.is_some() && self.namespace().level() >= Level::V0_3 {
+            drafts.volume.resume_locks(&locked).await?;
+        }
+        let writing = Writing {
+            behind: drafts.volume.write_behind(with.queue)?,
+            session,
+            has_cluster_locks: settings.has_cluster_locks,
+            flocks,
+            lock_owners: Mutex::default(),
+            lookups: Cache::new(LOOKUPS),
+            leased: Mutex::new(LeasedNames::new(Instant::now(), with.is_inherited)),
+            serials: Serials::default(),
+        };
+        Ok(Fs {
+            writing: Some(writing),
+            drafts,
+            ..self
+        })
+    }
+
+    /// Whether the mount of the root, or one below it, has `locks=cluster`. A missing root is reported later.
+    async fn wants_cluster_locks(&self) -> Result<bool> {
+        match self.root.cluster_ino(self.namespace(), Ino::ROOT).await {
+            Ok(root) => Ok(has_cluster_locks(self.namespace().master(), root.value, true).await?),
+            Err(failure) if failure.errno == Code::NotFound.errno() => Ok(false),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Whether programs can write.
+    pub fn is_writable(&self) -> bool {
+        self.writing.is_some()
+    }
+
+    /// Whether all locks are taken at the masters.
+    pub(crate) fn has_cluster_locks(&self) -> bool {
+        self.writing.as_ref().is_some_and(|it| it.has_cluster_locks)
+    }
+
+    /// Whether a FUSE host of version 0.2 may take the mount over; see [`Nodes`].
+    pub(super) fn may_be_rolled_back(&self) -> bool {
+        self.drafts.log.is_some() && self.namespace().level() < Level::V0_3
+    }
+
+    pub(crate) fn ownership(&self) -> Ownership {
+        *self.ownership.read()
+    }
+
+    /// Sets the `fsGroup`; returns whether it has changed.
+    pub(crate) fn set_group(&self, group: Option<u32>) -> bool {
+        std::mem::replace(&mut self.ownership.write().fs_group, group) != group
+    }
+
+    /// Ends passthrough, which the kernel refuses. Returns whether it was on.
+    pub fn disable_passthrough(&self) -> bool {
+        self.reading.disable_passthrough()
+    }
+
+    /// The namespace below.
+    pub fn namespace(&self) -> &Namespace {
+        self.vfs.namespace()
+    }
+
+    /// The write path below.
+    pub fn volume(&self) -> &Volume {
+        &self.drafts.volume
+    }
+
+    /// The node's worker below.
+    pub fn local_worker(&self) -> Option<&Arc<dyn LocalWorker>> {
+        self.vfs.local_worker()
+    }
+
+    /// The directory that the mount shows.
+    pub fn root(&self) -> &MountRoot {
+        &self.root
+    }
+
+    /// Open inodes.
+    pub fn inodes(&self) -> &Inodes<B> {
+        &self.reading.inodes
+    }
+
+    /// Number and size of the files in the mount.
+    pub async fn usage(&self) -> Usage {
+        let path = self.root.to_string();
+        self.usage.get(self.namespace(), &path).await
+    }
+
+    /// The quota that `df` shows for a node.
+    pub(crate) async fn space(&self, node: Ino) -> Option<Space> {
+        self.writing.as_ref()?;
+        let deadline = Instant::now() + usage::WAIT;
+        let target = tokio::time::timeout_at(deadline.into(), self.target(node));
+        self.volume()
+            .space(target.await.ok()?.ok()?, deadline)
+            .await
+    }
+
+    pub(super) async fn place(&self, parent: Ino, name: &[u8]) -> Result<Place> {
+        let name = name_of(name)?;
+        let parent = self.root.cluster_ino(self.namespace(), parent).await?;
+        Ok((parent.value, name))
+    }
+
+    /// The inode that a node shows when it has no draft.
+    pub(crate) fn inode_of(&self, node: Ino) -> Result<Ino> {
+        if is_mutable(node) {
+            return self.drafts.nodes.ino(node).ok_or_else(|| stale(node));
+        }
+        Ok(master_ino(node))
+    }
+
+    pub(super) async fn target(&self, node: Ino) -> Result<Target> {
+        if is_mutable(node) && self.volume().draft_mode(id(node)).is_some() {
+            return Ok(Target::Draft(id(node)));
+        }
+        let ino = self
+            .root
+            .cluster_ino(self.namespace(), self.inode_of(node)?);
+        Ok(Target::Inode(ino.await?.value))
+    }
+
+    /// Calls `act` for what a node leads to, and again if that was a draft that has ended just then.
+    pub(super) async fn with_target<T, F: Future<Output = forebay_client::Result<T>>>(
+        &self,
+        node: Ino,
+        act: impl Fn(Target) -> F,
+    ) -> Result<T> {
+        let target = self.target(node).await?;
+        match act(target).await {
+            Err(error) if error.code == Code::Stale && matches!(target, Target::Draft(_)) => {
+                Ok(act(self.target(node).await?).await?)
+            }
+            done => Ok(done?),
+        }
+    }
+
+    /// The node id under which the kernel gets to know an inode now.
+    pub(crate) fn node_of(&self, attr: &Attr) -> Ino {
+        let nodes = &self.drafts.nodes;
+        if is_mutable(attr.ino) || is_link(attr.ino) {
+            attr.ino
+        } else if attr.kind != FileKind::File || !self.is_writable() {
+            self.inodes().number(attr.ino)
+        } else if self.may_be_rolled_back() {
+            let claimed = nodes.claimed(attr.ino);
+            claimed.unwrap_or_else(|| self.inodes().number(attr.ino))
+        } else {
+            nodes.node(attr.ino)
+        }
+    }
+
+    /// The other node id under which the kernel may know an inode.
+    pub(crate) fn mutable_node(&self, ino: Ino) -> Option<Ino> {
+        self.is_writable().then(|| self.drafts.nodes.peek(ino))
+    }
+
+    /// A name in a directory.
+    pub async fn lookup(&self, parent: Ino, name: &[u8]) -> Result<Leased<Option<Found>>> {
+        let name = name_of(name)?;
+        let parent = self.root.cluster_ino(self.namespace(), parent).await?;
+        let found = self.find(parent.value, &name).await?;
+        if let Some((writing, file)) = self.writing.as_ref().zip(found.value)
+            && file.attr.kind == FileKind::File
+        {
+            let looked_up = ((parent.value, name), file.attr.serial);
+            writing.lookups.insert(file.attr.ino, looked_up);
+        }
+        let valid = found.valid.min(parent.valid);
+        Ok(Leased { valid, ..found })
+    }
+
+    async fn find(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Found>>> {
+        let Leased { value, mut valid } = self.volume().lookup(dir, name).await?;
+        let value = match value {
+            Some(Entry { attr, draft }) => {
+                let ino = draft.map_or_else(|| self.node_of(&attr), |draft| Ino(draft.0));
+                Some((Attr { ino, ..attr }, draft.is_some()))
+            }
+            None if self.is_writable() => {
+                let link = links::find(self.volume(), dir, name).await?;
+                valid = valid.min(link.valid);
+                link.value.map(|attr| (attr, false))
+            }
+            None => None,
+        };
+        let value = value.map(|(attr, is_draft)| Found { attr, is_draft });
+        Ok(Leased { value, valid })
+    }
+
+    /// How long the kernel may keep a name of a writable mount that leads to `node`, if that answer is `valid` for so long.
+    pub(crate) fn lease_name(
+        &self,
+        (parent, name): (Ino, &[u8]),
+        node: Ino,
+        valid: Duration,
+    ) -> Duration {
+        // At the level of version 0.2, a rename gives the file another inode, but the kernel moves the old one with its lease.
+        let may_lease = !self.has_cluster_locks() && self.namespace().level() >= Level::V0_3;
+        let Some(writing) = self.writing.as_ref().filter(|_| may_lease) else {
+            return Duration::ZERO;
+        };
+        let lease = (writing.leased.lock()).grant((parent, name), valid, Instant::now());
+        // A change until now has found no lease to end.
+        let is_same = || {
+            let found = self.lookup(parent, name).now_or_never()?.ok()?;
+            (found.value?.attr.ino == node).then_some(found.valid)
+        };
+        if lease.is_zero() {
+            return lease;
+        }
+        lease.min(is_same().unwrap_or_default())
+    }
+
+    /// Those of the names that a change of `name` concerns for which the kernel may have a lease in a writable mount.
+    pub(crate) fn leased<'a>(&self, parent: Ino, name: &'a [u8]) -> Vec<&'a [u8]> {
+        let Some(writing) = &self.writing else {
+            return Vec::new();
+        };
+        let (leased, now) = (writing.leased.lock(), Instant::now());
+        let names = [name].into_iter().chain(links::shown_name(name));
+        names
+            .filter(|name| leased.may_have((parent, name), now))
+            .collect()
+    }
+
+    pub(super) fn move_lease(&self, from: (Ino, &[u8]), to: (Ino, &[u8])) {
+        if let Some(writing) = &self.writing {
+            writing.leased.lock().rename(from, to, Instant::now());
+        }
+    }
+
+    /// Attributes.
+    pub async fn getattr(&self, node: Ino) -> Result<Leased<Attr>> {
+        if is_mutable(node)
+            && let Some(attr) = self.volume().draft_attr(id(node))
+        {
+            let (value, valid) = (Attr { ino: node, ..attr }, Duration::ZERO);
+            return Ok(Leased { value, valid });
+        }
+        let (root, namespace) = (&self.root, self.namespace());
+        let known = root.cluster_ino(namespace, self.inode_of(node)?).await?;
+        let attr = self.volume().attr(Target::Inode(known.value)).await?;
+        let mut shown = Leased {
+            value: Attr {
+                ino: node,
+                ..attr.value
+            },
+            valid: attr.valid.min(known.valid),
+        };
+        if attr.value.ino != known.value
+            && let Some(writing) = &self.writing
+            && writing.serials.has_passed_on(attr.value.serial, node)
+        {
+            // The file was replaced, and the number belongs to its successor.
+            shown.value.serial = node;
+        }
+        if self.inodes().shows_another(node, attr.value.ino) {
+            // One of the two is older. If the inode is not open, the next open shows the present content.
+            self.inodes().forget(node);
+            if let Some(open) = self.inodes().get(node) {
+                // A reader must see the size of what it reads.
+                shown.value.size = open.file().size();
+                shown.valid = Duration::ZERO;
+            }
+        }
+        Ok(shown)
+    }
+
+    /// `st_ino` of the node id in `attr.ino`, and whether it stays that.
+    pub fn st_ino(&self, attr: &Attr) -> (Ino, bool) {
+        // The kernel finds the listener of a socket by that number, so it must not change with each answer.
+        let is_socket = attr.special == Some(Special::Socket);
+        // Records of earlier versions have no number for a new file.
+        let has_serial = !is_socket && attr.ino != Ino::ROOT && attr.serial != Ino(0);
+        let Some(writing) = self.writing.as_ref().filter(|_| has_serial) else {
+            return (attr.ino, true);
+        };
+        // A lock moves a node on to the latest version.
+        if attr.kind != FileKind::File || attr.serial == attr.ino || writing.has_cluster_locks {
+            return (attr.serial, true);
+        }
+        let size_read = |old| match self.drafts.reader(old) {
+            Some(draft) => self.drafts.writer(old).is_none().then(|| draft.size()),
+            None if self.inodes().is_open(old) => Some(self.inodes().get(old)?.file().size()),
+            None => None,
+        };
+        let shown = (writing.serials).show((attr.ino, attr.serial, attr.size), size_read);
+        (shown, shown == attr.serial)
+    }
+
+    /// Opens a directory: a snapshot.
+    pub async fn opendir(&self, ino: Ino) -> Result<OpenDir> {
+        let listing = self.listing(ino).await?;
+        let (handle, keep_cache) = self.directories.open(listing);
+        Ok(OpenDir { handle, keep_cache })
+    }
+
+    /// The snapshot of an open directory, and how long the kernel may keep what is in it: no longer
+    /// than nothing of it has changed. Ready at the first poll, unless a predecessor of this process opened it.
+    pub async fn snapshot(&self, ino: Ino, handle: u64) -> Result<(Arc<Listing>, Duration)> {
+        let listing = if let Some(listing) = self.directories.get(handle) {
+            listing
+        } else {
+            let listing = self.listing(ino).await?;
+            self.directories.resume(handle, listing.clone());
+            listing
+        };
+        let valid = self.namespace().lease_of(&listing);
+        Ok((listing, valid))
+    }
+
+    async fn listing(&self, ino: Ino) -> Result<Arc<Listing>> {
+        let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
+        let listing = self.volume().read_dir(ino, |draft| Ino(draft.0)).await?;
+        Ok(if self.is_writable() {
+            links::show(listing)
+        } else {
+            listing
+        })
+    }
+
+    /// Closes a directory.
+    pub fn releasedir(&self, handle: u64) {
+        self.directories.close(handle);
+    }
+}

@@ -1,0 +1,416 @@
+//! Requests for files, from `open` to the last `close`.
+
+use super::{
+    failure::{Failure, Result, stale},
+    file_system::Fs,
+    nodes::is_mutable,
+    open_drafts::id,
+    request::RequestId,
+};
+use crate::inodes::{Backing, Inode, master_ino};
+use forebay_client::DraftRecord;
+use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
+use forebay_vfs::{Attempt, Data, Durability, NewFile, Start, WriteBuffer, Writer};
+use rustix::fs::{FallocateFlags, OFlags};
+use std::{
+    fs::File,
+    io,
+    ops::Range,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+/// How often the table of nodes is checked for those that the kernel has forgotten.
+const SWEEP: Duration = Duration::from_secs(30);
+/// How long a program waits for a file that another node is creating: longer than the claim of a lost node lasts.
+const CLAIMED: Duration = Duration::from_secs(40);
+const CLAIM_POLL: Duration = Duration::from_millis(20);
+
+/// Who opens a file, and how.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Access {
+    pub(crate) flags: OFlags,
+    /// 0 if it cannot be seen.
+    pub(crate) process: u32,
+    pub(crate) request: RequestId,
+}
+
+/// How the kernel reads and writes an open draft.
+#[derive(Debug)]
+pub(crate) enum Opened<B> {
+    /// By itself.
+    Passthrough(B),
+    /// Through this process.
+    Served {
+        /// What the kernel may have cached of the file is still right.
+        keep_cache: bool,
+    },
+}
+
+fn lost(node: Ino) -> Failure {
+    let text = format!("what was written to the file with inode {node} is lost");
+    Failure::of(Code::Internal, text)
+}
+
+impl<B: Backing> Fs<B> {
+    /// Opens a published version for reading. `register` makes a descriptor known to the kernel as a backing file; it is
+    /// called at most once, when this is the first open and the file is whole on the node.
+    pub async fn open(
+        &self,
+        node: Ino,
+        register: impl FnOnce(&File) -> io::Result<B>,
+    ) -> Result<Arc<Inode<B>>> {
+        let find = || self.inode_of(node);
+        let opened = self.reading.open(node, find, register).await;
+        if opened.is_err() && self.is_written(node) {
+            Box::pin(self.drafts.settle(node)).await;
+        }
+        opened
+    }
+
+    /// Whether a node has a draft.
+    pub(crate) fn is_written(&self, node: Ino) -> bool {
+        is_mutable(node) && self.volume().draft_mode(id(node)).is_some()
+    }
+
+    /// Makes a reader that has just opened the published version read the draft, if the node has got one meanwhile.
+    pub(crate) fn has_got_draft(&self, node: Ino) -> bool {
+        self.is_written(node) && self.drafts.attach(node)
+    }
+
+    /// Opens the draft of a node; a writer starts one if necessary. `None`: a reader has to [open](Fs::open) the published version.
+    pub(crate) async fn open_draft(&self, node: Ino, access: Access) -> Result<Option<Opened<B>>> {
+        let Access { flags, request, .. } = access;
+        let mut keep_cache = true;
+        if self.drafts.done(request).is_some() {
+            keep_cache = false;
+        } else if flags.intersects(OFlags::ACCMODE) {
+            let writer;
+            (writer, keep_cache) = self.edit(node, flags).await?;
+            let writer = Some((access.process, writer));
+            if !self.drafts.open(node, writer, request).await {
+                return Err(stale(node));
+            }
+        } else if !is_mutable(node) || !self.drafts.open(node, None, request).await {
+            return Ok(None);
+        }
+        let can_map = flags & OFlags::ACCMODE == OFlags::RDWR;
+        Ok(Some(match self.drafts.shared(node, can_map) {
+            Some(shared) => Opened::Passthrough(shared.backing),
+            None => Opened::Served { keep_cache },
+        }))
+    }
+
+    /// A writer of a node. Also returns whether it continues with the version that the node has shown so far.
+    async fn edit(&self, node: Ino, flags: OFlags) -> Result<(Writer, bool)> {
+        let nodes = &self.drafts.nodes;
+        if !is_mutable(node) {
+            // The kernel looks the name up again, and gets a node that it may write to.
+            nodes.claim(master_ino(node));
+            return Err(stale(node));
+        }
+        let shown = nodes.ino(node);
+        let is_meant = |record: &DraftRecord| {
+            let ino = record.attr.ino;
+            // The kernel would append where the old version ends.
+            let may_move_on = !flags.contains(OFlags::APPEND)
+                && !self.is_open(node)
+                && !self.is_open(nodes.peek(ino));
+            self.was_looked_up(node, record) && (Some(ino) == shown || may_move_on)
+        };
+        let start = self.start_of(node, flags).await;
+        let find = || nodes.ino(node);
+        let writer = self.volume().edit(id(node), find, start, is_meant).await?;
+        if self.inodes().is_open(node) {
+            self.drafts.attach(node);
+        }
+        Ok((writer, shown.is_none() || shown == nodes.ino(node)))
+    }
+
+    /// Whether a file still has the name under which the kernel knows its node: another node may just have renamed it.
+    /// The next attempt succeeds in any case, since a program may also open a descriptor or a bind mount.
+    fn was_looked_up(&self, node: Ino, file: &DraftRecord) -> bool {
+        let Some(lookups) = self.writing.as_ref().map(|writing| &writing.lookups) else {
+            return false;
+        };
+        let has_moved = |(place, _)| Some(place) != file.place && file.attr.links < 2;
+        !lookups.get(&node).is_some_and(has_moved) || lookups.remove(&node).is_none()
+    }
+
+    /// `touch` opens a file for writing, and a database also if it is only going to read.
+    async fn start_of(&self, node: Ino, flags: OFlags) -> Start {
+        if flags.contains(OFlags::TRUNC) {
+            return Start::Empty;
+        }
+        // A small file is fetched when it is opened for reading, too.
+        let is_wanted = flags.contains(OFlags::APPEND)
+            || (flags & OFlags::ACCMODE == OFlags::RDWR
+                && (self.getattr(node).await).is_ok_and(|attr| attr.value.size <= PAGE_SIZE));
+        if self.may_be_rolled_back() || (is_wanted && !self.has_cluster_locks()) {
+            Start::Fetched
+        } else {
+            Start::Unfetched
+        }
+    }
+
+    fn is_open(&self, node: Ino) -> bool {
+        self.inodes().is_open(node) || self.drafts.opens(node) > 0
+    }
+
+    /// Creates a file, and opens it. Without a name, it is a temporary one.
+    pub(crate) async fn create(
+        &self,
+        (parent, name): (Ino, Option<&[u8]>),
+        mode: forebay_types::Access,
+        access: Access,
+    ) -> Result<Attr> {
+        if let Some(node) = self.drafts.done(access.request) {
+            return Ok(self.getattr(node).await?.value);
+        }
+        let (dir, named) = self.place(parent, name.unwrap_or(b"unnamed")).await?;
+        let new = NewFile {
+            dir,
+            name: name.map(|_| named),
+            access: mode,
+            special: None,
+            is_exclusive: access.flags.contains(OFlags::EXCL),
+        };
+        let node = self.drafts.nodes.allocate();
+        let writer = if self.has_cluster_locks() && name.is_some() {
+            self.create_for_all(node, new).await?
+        } else {
+            self.volume().create(id(node), new).await?
+        };
+        let writer = Some((access.process, writer));
+        self.drafts.open(node, writer, access.request).await;
+        Ok(self.getattr(node).await?.value)
+    }
+
+    /// Publishes a new file at once, so that all nodes lock the same one.
+    async fn create_for_all(&self, node: Ino, new: NewFile) -> Result<Writer> {
+        let deadline = Instant::now() + CLAIMED;
+        let exclusive = NewFile {
+            is_exclusive: true,
+            ..new.clone()
+        };
+        loop {
+            let taken = match self.volume().create(id(node), exclusive.clone()).await {
+                Ok(writer) => {
+                    writer.commit().await?;
+                    return Ok(writer);
+                }
+                Err(error) if error.code == Code::AlreadyExists && !new.is_exclusive => error,
+                Err(error) => return Err(error.into()),
+            };
+            self.namespace().catch_up().await?;
+            if let Some(name) = &new.name
+                && self.volume().lookup(new.dir, name).await?.value.is_none()
+                && Instant::now() < deadline
+            {
+                sleep(CLAIM_POLL).await;
+                continue;
+            }
+            return Err(taken.into());
+        }
+    }
+
+    /// Reads from an open file; cut at the end of the file.
+    pub async fn read(&self, node: Ino, range: Range<u64>) -> Result<Data> {
+        let Some(draft) = is_mutable(node).then(|| self.drafts.reader(node)).flatten() else {
+            return self.reading.read(node, range).await;
+        };
+        // Boxed, because it would enlarge the future of every read.
+        let read = Box::pin(async move {
+            /// For a file that others replace all the time.
+            const ATTEMPTS: usize = 8;
+            let mut attempts = 0;
+            loop {
+                attempts += 1;
+                match draft.read(range.clone()).await {
+                    // SQLite reads the header of a database before it takes a lock.
+                    Err(error) if error.code == Code::Stale && range.start == 0 => {
+                        let may_move_on = self.has_cluster_locks() && attempts < ATTEMPTS;
+                        if !may_move_on || !self.volume().revalidate_draft(id(node)).await? {
+                            return Err(error);
+                        }
+                    }
+                    read => return read,
+                }
+            }
+        });
+        Ok(read.await?)
+    }
+
+    fn writer(&self, node: Ino) -> Result<Arc<Writer>> {
+        self.drafts.writer(node).ok_or_else(|| lost(node))
+    }
+
+    /// Writes the first `length` bytes of `buffer` to an open file if nothing has to be waited for.
+    pub(crate) fn try_write(
+        &self,
+        node: Ino,
+        offset: u64,
+        data: (&mut WriteBuffer, usize),
+    ) -> Result<(Arc<Writer>, Attempt)> {
+        let (writer, writing) = (self.writer(node)?, self.writing.as_ref());
+        let attempt = writer.try_write(&writing.ok_or_else(|| lost(node))?.behind, offset, data);
+        Ok((writer, attempt))
+    }
+
+    /// Allocates or zeroes a range of an open file.
+    pub(crate) async fn allocate(
+        &self,
+        node: Ino,
+        mode: FallocateFlags,
+        range: Range<u64>,
+    ) -> Result<()> {
+        Ok(self.writer(node)?.allocate(mode, range).await?)
+    }
+
+    /// Sets the size of a file. `by_path`: the program has no descriptor, so no `close` follows.
+    pub(crate) async fn resize(&self, node: Ino, size: u64, by_path: bool) -> Result<()> {
+        if !by_path {
+            return Ok(self.writer(node)?.resize(size).await?);
+        }
+        // Opens, truncates and closes the file, even if it counts as open: the kernel releases it after `close` has returned.
+        let empties = if size == 0 {
+            OFlags::TRUNC
+        } else {
+            OFlags::empty()
+        };
+        let (writer, _) = self.edit(node, OFlags::WRONLY | empties).await?;
+        let resized = async {
+            writer.resize(size).await?;
+            writer.sync(Durability::Crash).await
+        };
+        let resized = resized.await;
+        // It fails in the same way.
+        let _ = writer.close().await;
+        Ok(resized?)
+    }
+
+    /// The serial number of a file, if the under store lacks something that was written to it.
+    pub(crate) fn changed_serial(&self, node: Ino) -> Option<Ino> {
+        let is_changed = self.drafts.writer(node)?.is_changed();
+        let attr = self.volume().draft_attr(id(node)).filter(|_| is_changed)?;
+        Some(attr.serial)
+    }
+
+    /// Applies the writes to a file that were answered early, for a `close` that does not save it.
+    pub(crate) async fn apply_queued(&self, node: Ino) -> Result<()> {
+        let applied = self.writer(node)?.flush().await;
+        applied.map_err(|error| Failure::from(error).of_saving())
+    }
+
+    /// Saves a write with `O_SYNC`, `O_DSYNC` or their flags of `pwritev2`. The kernel syncs only what it has written
+    /// through the page cache.
+    pub(crate) async fn sync_write(&self, node: Ino, flags: OFlags) -> Result<()> {
+        if flags.intersects(OFlags::SYNC)
+            && (flags & OFlags::ACCMODE == OFlags::WRONLY
+                || self.drafts.shared(node, false).is_some())
+        {
+            // Boxed, because it would enlarge the future of every write.
+            Box::pin(self.save(node, Durability::PowerCut)).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until what was written to a file is as safe as its mount promises.
+    pub(crate) async fn save(&self, node: Ino, durability: Durability) -> Result<()> {
+        let saved = match self.drafts.reader(node) {
+            Some(draft) => draft.sync(durability).await.map_err(Failure::from),
+            None if durability == Durability::PowerCut && self.inodes().is_open(node) => {
+                self.reading.sync(node).await
+            }
+            None => Err(lost(node)),
+        };
+        saved.map_err(Failure::of_saving)
+    }
+
+    /// Counts the close of a draft. `process`: of the writer, if it is one. `false`: it is a reader of the published
+    /// version, and [`Fs::release`] has to follow.
+    pub(crate) async fn release_draft(
+        &self,
+        node: Ino,
+        process: Option<u32>,
+        request: RequestId,
+    ) -> bool {
+        is_mutable(node) && self.drafts.release(node, process, request).await
+    }
+
+    /// A published version is closed.
+    pub async fn release(&self, node: Ino) {
+        self.inodes().release(node);
+        if self.is_written(node) {
+            // Boxed, because it would enlarge the future of every close.
+            Box::pin(self.drafts.settle(node)).await;
+        }
+    }
+
+    /// See [`Reading::renew_leases`](super::reading::Reading::renew_leases).
+    pub(crate) async fn renew_leases(&self) {
+        self.reading.renew_leases().await;
+    }
+
+    /// The numbers of the backing files that the kernel writes to.
+    pub(crate) fn written_backings(&self) -> Vec<u32> {
+        self.drafts.backings()
+    }
+
+    /// Goes on with the dirty files that a worker in this process has had since its last start. After a failure the mount
+    /// must not serve, because it would show older contents than were acknowledged.
+    pub(crate) async fn resume_dirty(&self) -> Result<()> {
+        let next = || id(self.drafts.nodes.allocate());
+        let files = self.volume().resume_dirty(next).await?;
+        if files > 0 {
+            tracing::info!(files, "stores what was written before the last stop");
+        }
+        Ok(())
+    }
+
+    /// Continues with the drafts of a predecessor. To be called once, before the first request.
+    pub(crate) fn start(&self) {
+        self.drafts.start();
+    }
+
+    /// The background work of a writable mount; never ends there. `is_known`: whether the kernel still has a node.
+    pub(crate) async fn maintain(
+        self: &Arc<Self>,
+        is_known: Arc<dyn Fn(Ino) -> bool + Send + Sync>,
+    ) {
+        let Some(writing) = &self.writing else {
+            return;
+        };
+        let sweep = async {
+            loop {
+                sleep(SWEEP).await;
+                let (drafts, is_known) = (self.drafts.clone(), is_known.clone());
+                let _ = tokio::task::spawn_blocking(move || {
+                    let in_use =
+                        |node| drafts.volume.draft_mode(id(node)).is_some() || is_known(node);
+                    drafts.nodes.sweep(Instant::now(), in_use);
+                })
+                .await;
+            }
+        };
+        tokio::join!(
+            self.volume().run(),
+            writing.behind.shrink_when_idle(),
+            sweep
+        );
+    }
+
+    /// Saves what is open and gives up all locks, before the mount ends.
+    pub(crate) async fn finish(&self) {
+        self.volume().save_all().await;
+        // Other nodes must not get a lock or a name before the files are in the under store.
+        if let Some(writing) = &self.writing
+            && self.volume().dirty_files() == 0
+            && writing.session.is_valid()
+            && let Err(error) = writing.session.close().await
+        {
+            tracing::debug!(%error, "the locks of a mount stay until they expire");
+        }
+    }
+}

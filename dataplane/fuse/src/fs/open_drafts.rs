@@ -1,0 +1,325 @@
+//! The kernel's opens of drafts. The id of a draft is its node id.
+//!
+//! A reader that came before the draft is counted with the published version that it has opened. It reads the draft all the
+//! same, which lasts until that reader has closed the file, too.
+
+use super::{
+    draft_log::{Counts, DraftLog, Left, Noted},
+    nodes::Nodes,
+    reading::Reading,
+    request::RequestId,
+    shared_content::{SharedContent, unmapped},
+};
+use crate::inodes::Backing;
+use async_trait::async_trait;
+use forebay_client::LockSession;
+use forebay_types::Ino;
+use forebay_vfs::{DraftId, Durability, Observer, Reader, Vfs, Volume, Writer};
+use parking_lot::Mutex;
+use prometheus_client::metrics::gauge::Gauge;
+use std::{
+    collections::HashMap,
+    io,
+    sync::{Arc, Weak},
+};
+
+pub(super) struct OpenDrafts<B> {
+    pub(super) volume: Volume,
+    pub(super) nodes: Nodes,
+    pub(super) log: Option<DraftLog>,
+    reading: Arc<Reading<B>>,
+    table: Mutex<HashMap<Ino, Entry<B>>>,
+    /// Counts the dirty ones.
+    dirty: Gauge,
+}
+
+struct Entry<B> {
+    /// Set while the node is open in any way.
+    reader: Option<Arc<Reader>>,
+    /// One for each open, with the process that made it; 0 if that is not known.
+    writers: Vec<(u32, Arc<Writer>)>,
+    counts: Counts,
+    shared: Option<SharedContent<B>>,
+    is_dirty: bool,
+}
+
+impl<B> Default for Entry<B> {
+    fn default() -> Entry<B> {
+        Entry {
+            reader: None,
+            writers: Vec::new(),
+            counts: Counts::default(),
+            shared: None,
+            is_dirty: false,
+        }
+    }
+}
+
+impl<B> Drop for OpenDrafts<B> {
+    fn drop(&mut self) {
+        let dirty = self.table.get_mut().values().filter(|it| it.is_dirty);
+        self.dirty.dec_by(dirty.count() as i64);
+    }
+}
+
+pub(super) fn id(node: Ino) -> DraftId {
+    DraftId(node.0)
+}
+
+impl<B: Backing> OpenDrafts<B> {
+    pub(super) fn new(
+        (vfs, locks): (Arc<Vfs>, Option<LockSession>),
+        (nodes, log): (Nodes, Option<DraftLog>),
+        reading: Arc<Reading<B>>,
+        dirty: Gauge,
+    ) -> Arc<OpenDrafts<B>> {
+        Arc::new_cyclic(|this: &Weak<OpenDrafts<B>>| OpenDrafts {
+            volume: Volume::new(vfs, locks, Some(this.clone())),
+            nodes,
+            log,
+            reading,
+            table: Mutex::default(),
+            dirty,
+        })
+    }
+
+    /// Continues with a draft of a predecessor. [`OpenDrafts::start`] has to follow.
+    pub(super) fn resume(&self, left: Left, adopt: impl Fn(u32) -> B) -> io::Result<()> {
+        let Left { node, noted } = left;
+        let (counts, snapshot) = (noted.counts, noted.snapshot);
+        if !snapshot.is_changed && snapshot.record.attr.ino != Ino(0) {
+            self.nodes.set(node, snapshot.record.attr.ino);
+        }
+        // The predecessor was about to close it.
+        let is_left_open = snapshot.is_changed && (snapshot.dirty.is_none() || snapshot.is_shared);
+        let writers = counts.writers.max(is_left_open.into());
+        let writers = self.volume.resume(id(node), snapshot, writers)?.into_iter();
+        let entry = Entry {
+            reader: self.volume.open_draft(id(node)).map(Arc::new),
+            writers: writers.map(|writer| (0, Arc::new(writer))).collect(),
+            counts,
+            shared: noted.backing.map(|(number, is_mappable)| SharedContent {
+                backing: adopt(number),
+                is_mappable,
+            }),
+            is_dirty: false,
+        };
+        self.table.lock().insert(node, entry);
+        Ok(())
+    }
+
+    /// Closes the drafts of a predecessor that no program has open. To be called once its readers are known.
+    pub(super) fn start(self: &Arc<Self>) {
+        for (node, entry) in self.table.lock().iter_mut() {
+            let spare = (entry.counts.writers == 0).then(|| entry.writers.pop());
+            let (this, node) = (self.clone(), *node);
+            tokio::spawn(async move {
+                if let Some((_, writer)) = spare.flatten() {
+                    this.close(node, &writer).await;
+                }
+                this.settle(node).await;
+            });
+        }
+    }
+
+    /// The node that a predecessor has opened, closed or renamed for a request that is repeated.
+    pub(super) fn done(&self, request: RequestId) -> Option<Ino> {
+        if !request.is_repeated() {
+            return None;
+        }
+        let table = self.table.lock();
+        let is_done = |counts: Counts| [counts.last, counts.renamed].contains(&request.number());
+        let done = table.iter().find(|(_, entry)| is_done(entry.counts));
+        done.map(|(node, _)| *node)
+    }
+
+    pub(super) fn set_renamed(&self, node: Ino, request: RequestId) {
+        if let Some(entry) = self.table.lock().get_mut(&node) {
+            entry.counts.renamed = request.number();
+        }
+    }
+
+    /// Counts an open, with its writer and process if it has one. `false`: the node has no draft.
+    pub(super) async fn open(
+        &self,
+        node: Ino,
+        writer: Option<(u32, Writer)>,
+        request: RequestId,
+    ) -> bool {
+        {
+            let mut table = self.table.lock();
+            let Some(reader) = self.volume.open_draft(id(node)) else {
+                return false;
+            };
+            let entry = table.entry(node).or_default();
+            entry.reader.get_or_insert_with(|| Arc::new(reader));
+            entry.counts.opens += 1;
+            entry.counts.writers += u64::from(writer.is_some());
+            entry.counts.last = request.number();
+            let writer = writer.map(|(process, writer)| (process, Arc::new(writer)));
+            entry.writers.extend(writer);
+        }
+        self.changed(id(node)).await;
+        true
+    }
+
+    /// Makes those who have the published version open read the draft. Returns whether there is one.
+    pub(super) fn attach(&self, node: Ino) -> bool {
+        let mut table = self.table.lock();
+        let Some(reader) = self.volume.open_draft(id(node)) else {
+            return false;
+        };
+        let entry = table.entry(node).or_default();
+        entry.reader.get_or_insert_with(|| Arc::new(reader));
+        true
+    }
+
+    /// Counts a close. `process`: of the writer, if it is one. `false`: it is a reader of the published version.
+    pub(super) async fn release(
+        &self,
+        node: Ino,
+        process: Option<u32>,
+        request: RequestId,
+    ) -> bool {
+        if self.done(request).is_some() {
+            return true;
+        }
+        let writer = process.and_then(|process| {
+            let mut table = self.table.lock();
+            let writers = &mut table.get_mut(&node)?.writers;
+            let own = writers.iter().position(|(opener, _)| *opener == process);
+            let at = own.or(writers.len().checked_sub(1))?;
+            Some(writers.swap_remove(at).1)
+        });
+        if let Some(writer) = &writer {
+            self.close(node, writer).await;
+        }
+        {
+            let mut table = self.table.lock();
+            let counts = table.get_mut(&node).map(|entry| &mut entry.counts);
+            let is_counted =
+                |counts: &&mut Counts| writer.is_some() || counts.opens > counts.writers;
+            let Some(counts) = counts.filter(is_counted) else {
+                return process.is_some();
+            };
+            counts.opens = counts.opens.saturating_sub(1);
+            counts.writers = counts.writers.saturating_sub(writer.is_some().into());
+            counts.last = request.number();
+        }
+        self.settle(node).await;
+        true
+    }
+
+    /// No program waits for this: `close` has returned, with the error if there was one.
+    async fn close(&self, node: Ino, writer: &Writer) {
+        let is_mappable = self.shared(node, false).is_some_and(|it| it.is_mappable);
+        if is_mappable && self.writer(node).is_none() {
+            let _ = writer.sync(Durability::Crash).await;
+            if let Some(content) = self.volume.snapshot(id(node)).and_then(|it| it.content) {
+                unmapped(&content).await;
+            }
+        }
+        let _ = writer.close().await;
+    }
+
+    /// Lets a draft end if the node is no longer open.
+    pub(super) async fn settle(&self, node: Ino) {
+        let reader = {
+            let mut table = self.table.lock();
+            let Some(entry) = table.get_mut(&node) else {
+                return;
+            };
+            let is_closed = entry.counts.opens == 0 && !self.reading.inodes.is_open(node);
+            entry.reader.take_if(|_| is_closed)
+        };
+        drop(reader);
+        self.changed(id(node)).await;
+    }
+
+    pub(super) fn reader(&self, node: Ino) -> Option<Arc<Reader>> {
+        self.table.lock().get(&node)?.reader.clone()
+    }
+
+    /// Any of the writers of a node.
+    pub(super) fn writer(&self, node: Ino) -> Option<Arc<Writer>> {
+        Some(self.table.lock().get(&node)?.writers.last()?.1.clone())
+    }
+
+    /// The drafts that a process may be writing.
+    pub(super) fn written_by(&self, process: u32) -> Vec<DraftId> {
+        let table = self.table.lock();
+        let is_own = |(opener, _): &(u32, _)| *opener == process || *opener == 0;
+        let written = table.iter().filter(|(_, it)| it.writers.iter().any(is_own));
+        written.map(|(node, _)| id(*node)).collect()
+    }
+
+    /// How often a node is open, other than by readers of the published version.
+    pub(super) fn opens(&self, node: Ino) -> u64 {
+        let table = self.table.lock();
+        table.get(&node).map_or(0, |entry| entry.counts.opens)
+    }
+
+    /// What the kernel writes to by itself. `can_map`: an open for reading and writing joins it.
+    pub(super) fn shared(&self, node: Ino, can_map: bool) -> Option<SharedContent<B>> {
+        let mut table = self.table.lock();
+        let shared = table.get_mut(&node)?.shared.as_mut()?;
+        shared.is_mappable |= can_map;
+        Some(shared.clone())
+    }
+
+    /// The numbers of the backing files that the kernel writes to.
+    pub(super) fn backings(&self) -> Vec<u32> {
+        let table = self.table.lock();
+        let shared = table.values().filter_map(|entry| entry.shared.as_ref());
+        shared.map(|shared| shared.backing.number()).collect()
+    }
+
+    /// What a successor must know of a node now. Also brings its entry up to date.
+    fn note(&self, node: Ino) -> Option<Noted> {
+        let mut table = self.table.lock();
+        let snapshot = self.volume.snapshot(id(node));
+        let is_dirty = snapshot.as_ref().is_some_and(|it| it.dirty.is_some());
+        let entry = table.entry(node).or_default();
+        let was_dirty = std::mem::replace(&mut entry.is_dirty, is_dirty);
+        self.dirty
+            .inc_by(i64::from(is_dirty) - i64::from(was_dirty));
+        if entry.reader.is_none() && !is_dirty {
+            table.remove(&node);
+            return None;
+        }
+        let shared = entry.shared.as_ref();
+        Some(Noted {
+            snapshot: snapshot?,
+            counts: entry.counts,
+            backing: shared.map(|shared| (shared.backing.number(), shared.is_mappable)),
+            is_locked: self.volume.is_locked(id(node)),
+        })
+    }
+}
+
+#[async_trait]
+impl<B: Backing> Observer for OpenDrafts<B> {
+    async fn changed(&self, id: DraftId) {
+        let node = Ino(id.0);
+        match &self.log {
+            Some(log) => log.record(node, || self.note(node)).await,
+            None => drop(self.note(node)),
+        }
+    }
+
+    fn published(&self, id: DraftId, ino: Ino) {
+        self.nodes.set(Ino(id.0), ino);
+    }
+
+    fn abandoned(&self, id: DraftId) {
+        self.nodes.retire(Ino(id.0));
+    }
+
+    async fn before_replacing(&self, ino: Ino) {
+        for node in [ino, self.nodes.peek(ino)] {
+            if self.reader(node).is_none() {
+                self.reading.retain(node).await;
+            }
+        }
+    }
+}

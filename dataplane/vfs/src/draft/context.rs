@@ -1,0 +1,124 @@
+//! What all drafts of a volume share.
+
+use super::{directory_times::DirectoryTimes, held::Held};
+use crate::vfs::Vfs;
+use async_trait::async_trait;
+use forebay_client::{Error, LocalWorker, Result};
+use forebay_types::{Code, Ino, Name};
+use std::sync::{Arc, Weak};
+use tokio::runtime::Handle;
+
+/// A name in a directory.
+pub type Place = (Ino, Name);
+
+/// Identifies a draft within its volume. The front end chooses it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct DraftId(pub u64);
+
+/// A front end that keeps state of its own about the files of a volume.
+#[async_trait]
+pub trait Observer: Send + Sync {
+    /// A draft has changed or ended. No program learns of that before this returns, so it is the moment to write down a
+    /// [`Snapshot`](crate::Snapshot) for a successor of the process.
+    async fn changed(&self, id: DraftId);
+
+    /// The masters know the file of a draft as `ino` now.
+    fn published(&self, id: DraftId, ino: Ino);
+
+    /// What was written to a draft will never be published.
+    fn abandoned(&self, id: DraftId);
+
+    /// The under store is about to lose the content of `ino`.
+    async fn before_replacing(&self, ino: Ino);
+}
+
+pub(crate) struct Context {
+    pub(crate) vfs: Arc<Vfs>,
+    pub(crate) observer: Option<Weak<dyn Observer>>,
+    /// Without one, other nodes can create the same name until it is published.
+    pub(crate) locks: Option<Held>,
+    pub(crate) times: DirectoryTimes,
+    pub(crate) runtime: Handle,
+}
+
+impl Context {
+    pub(crate) fn worker(&self) -> Result<&Arc<dyn LocalWorker>> {
+        let none = || Error::new(Code::ReadOnly, "writing needs a worker on this node");
+        self.vfs.local_worker().ok_or_else(none)
+    }
+
+    pub(crate) fn observer(&self) -> Option<Arc<dyn Observer>> {
+        self.observer.as_ref()?.upgrade()
+    }
+
+    /// Whether the front end has ended, and may have left its drafts to a successor.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.observer.is_some() && self.observer().is_none()
+    }
+
+    pub(crate) async fn changed(&self, id: DraftId) {
+        if let Some(observer) = self.observer() {
+            observer.changed(id).await;
+        }
+    }
+
+    pub(crate) async fn before_replacing(&self, ino: Ino) {
+        if let Some(observer) = self.observer().filter(|_| ino != Ino(0)) {
+            observer.before_replacing(ino).await;
+        }
+    }
+
+    /// Fails while this node must not change the files of a directory, because it may have lost a lock there.
+    pub(crate) fn check_locks(&self, dir: Ino) -> Result<()> {
+        self.locks.as_ref().map_or(Ok(()), |locks| locks.check(dir))
+    }
+
+    /// Keeps other nodes from creating a name. `AlreadyExists`: one was faster. `None`: the cluster has no claims.
+    pub(crate) async fn claim(self: &Arc<Self>, place: &Place) -> Result<Option<Claim>> {
+        let Some(locks) = &self.locks else {
+            return Ok(None);
+        };
+        // First, because the masters may grant it although the caller gives up.
+        let claim = Claim(Some((self.clone(), place.clone())));
+        match locks.session.claim(place.0, &place.1).await {
+            Ok(()) => Ok(Some(claim)),
+            Err(error) if error.code == Code::Unsupported => {
+                claim.keep();
+                Ok(None)
+            }
+            Err(error) => {
+                if error.code == Code::AlreadyExists {
+                    claim.keep();
+                }
+                Err(error)
+            }
+        }
+    }
+
+    pub(crate) async fn unclaim(&self, (dir, name): &Place) {
+        if let Some(locks) = &self.locks
+            && let Err(error) = locks.session.unclaim(*dir, name).await
+        {
+            tracing::warn!(%error, %name, "other nodes cannot create this name exclusively while this node has other claims");
+        }
+    }
+}
+
+/// The claim of a name that no draft has yet; given up when dropped.
+pub(crate) struct Claim(Option<(Arc<Context>, Place)>);
+
+impl Claim {
+    /// Leaves the claim as it is.
+    pub(crate) fn keep(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        if let Some((context, place)) = self.0.take() {
+            let runtime = context.runtime.clone();
+            runtime.spawn(async move { context.unclaim(&place).await });
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Leaves a draft with the worker while the under store does not have it.
+
+use super::{
+    disk::{failed, now_ns},
+    file::{DirtyCopy, Draft},
+    progress::{Custody, Event, Stage},
+};
+use forebay_client::{Error, Keep, Result};
+use forebay_types::ContentId;
+use std::{fs::File, sync::Arc};
+
+/// What a saved draft has to survive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Durability {
+    /// The end of any process, as after `close`.
+    Crash,
+    /// Also a power cut, as after `fsync`.
+    PowerCut,
+}
+
+impl Draft {
+    /// Makes the changes dirty, if the mount has `write=back`. `false`: they have to be persisted now.
+    pub(crate) async fn save_dirty(&self, durability: Durability) -> Result<bool> {
+        // Even of a removed file, which is saved nowhere.
+        self.apply_queued().await?;
+        if self.is_changed() && self.report(durability).await {
+            return self.check().map(|()| true);
+        }
+        Ok(false)
+    }
+
+    /// Whether it is dirty, and no program is in the middle of changing it.
+    pub(super) fn is_at_rest(&self) -> bool {
+        let state = self.state.lock();
+        let is_whole = state.writers == 0 || state.progress.stage == Stage::Dirty;
+        is_whole && state.dirty.is_some()
+    }
+
+    /// Gives the worker the file as it is now. Returns `false` if the under store has to have it instead.
+    pub(super) async fn report(&self, durability: Durability) -> bool {
+        let _alone = self.reporting.lock().await;
+        let (file, record, revision, before) = {
+            let state = self.state.lock();
+            if !state.is_changed() {
+                return true;
+            }
+            if state.record.is_scratch() || state.progress.custody == Custody::Shared {
+                return false;
+            }
+            let (file, revision) = (state.content.file.clone(), state.progress.latest());
+            (file, state.record.clone(), revision, state.dirty.clone())
+        };
+        // What replaces a record that survives a power cut has to survive it, too.
+        let was_durable = before.as_ref().is_some_and(|before| before.is_durable);
+        let is_durable = was_durable || durability == Durability::PowerCut;
+        let unmodified = before
+            .as_ref()
+            .filter(|before| before.revision == revision && Arc::ptr_eq(&before.file, &file));
+        if unmodified.is_some_and(|before| before.record == record) && is_durable == was_durable {
+            return true;
+        }
+        let since_ns = before.as_ref().map_or_else(now_ns, |it| it.since_ns);
+        let keep = Keep {
+            since_ns,
+            record: record.clone(),
+            is_durable,
+            is_modified: unmodified.is_none(),
+        };
+        if self.apply_queued().await.is_err() {
+            return false;
+        }
+        let id = match self.send_to_worker(&file, keep).await {
+            Ok(Some(id)) => id,
+            Ok(None) => return false,
+            Err(error) => {
+                tracing::warn!(%error, "the worker cannot take a dirty file: the under store has to take it at once");
+                return false;
+            }
+        };
+        {
+            let mut state = self.state.lock();
+            // An upload may have ended meanwhile.
+            let now = state.dirty.as_ref();
+            let since_ns = now.map_or(since_ns, |now| now.since_ns.max(since_ns));
+            state.dirty = Some(DirtyCopy {
+                file: file.clone(),
+                id,
+                record,
+                revision,
+                is_durable,
+                since_ns,
+            });
+            state.apply(Event::Accepted(revision));
+        }
+        if let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.file, &file)) {
+            self.withdraw(before.file).await;
+        }
+        true
+    }
+
+    async fn send_to_worker(&self, file: &Arc<File>, keep: Keep) -> Result<Option<ContentId>> {
+        let id = ContentId::of(file).map_err(|error| failed("identify", &error))?;
+        let is_taken = self.context.worker()?.keep_draft(file.clone(), keep);
+        Ok(is_taken.await?.then_some(id))
+    }
+
+    /// Ends the dirty copy if it is published, or nobody wants it.
+    pub(super) async fn end_dirty(&self) {
+        let _alone = self.reporting.lock().await;
+        let done = {
+            let state = &mut *self.state.lock();
+            let (progress, is_removed) = (&state.progress, state.record.place.is_none());
+            let is_done = |it: &mut DirtyCopy| is_removed || progress.has_published(it.revision);
+            state.dirty.take_if(is_done)
+        };
+        if let Some(done) = done {
+            self.withdraw(done.file).await;
+        }
+    }
+
+    async fn withdraw(&self, file: Arc<File>) {
+        let withdrawn = async { self.context.worker()?.forget_draft(file).await };
+        if let Err(error) = withdrawn.await {
+            tracing::warn!(%error, "the worker still has a dirty file that is no longer needed, and will upload it again");
+        }
+    }
+
+    /// Leaves a closed file to the worker, which persists it once this process has dropped the content.
+    pub(crate) fn disown(&self) -> bool {
+        let mut state = self.state.lock();
+        let is_left = state.writers == 0 && state.is_safe();
+        if is_left {
+            (state.dirty, state.record.place) = (None, None);
+        }
+        is_left
+    }
+
+    /// Makes an unsent file of the content, because nobody will persist it. Logs where it is, and returns whether it is safe.
+    pub(crate) async fn set_aside(&self, failure: &Error) -> bool {
+        let (record, content) = (self.record(), self.content());
+        if record.place.is_none() {
+            return true;
+        }
+        // Without the writes that fail, it is still worth keeping.
+        let _ = self.apply_queued().await;
+        let file = record.key.escape_ascii();
+        let unsent = async {
+            let worker = self.context.worker()?;
+            let reason = failure.to_string();
+            worker.rescue(content, record.clone(), reason).await
+        };
+        match unsent.await {
+            Ok(kept) => {
+                let kept = kept.display();
+                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week, see 'forebay fs problems'");
+                true
+            }
+            Err(error) => {
+                tracing::error!(%failure, %file, %error, "what was written to a file is lost: it could neither be stored nor be kept on this node");
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,438 @@
+//! The data of a draft, and what can be told from it without waiting.
+
+use super::{
+    context::{Context, DraftId, Place},
+    disk::now_ns,
+    progress::{Custody, Event, Progress, Revision, Stage},
+    room::Room,
+    streaming::Streaming,
+    write_behind::queue::Queue,
+};
+use crate::vfs::OpenFile;
+use bytes::Bytes;
+use forebay_client::{DraftRecord, Error, Result};
+use forebay_types::{Attr, Code, ContentId, Ino, MountId, Name, Xattrs};
+use std::{fs::File, sync::Arc};
+use tokio::sync::{Mutex, OnceCell, OwnedRwLockWriteGuard, RwLock};
+
+pub(crate) struct Draft {
+    pub(crate) id: DraftId,
+    pub(super) context: Arc<Context>,
+    /// Held while it is persisted or copied, and while its name changes.
+    pub(super) turn: Mutex<()>,
+    /// Held while the worker learns of its dirty copy.
+    pub(super) reporting: Mutex<()>,
+    pub(super) state: parking_lot::Mutex<State>,
+    pub(super) queue: Queue,
+}
+
+pub(super) struct State {
+    pub(super) record: DraftRecord,
+    pub(super) progress: Progress,
+    pub(super) content: Content,
+    pub(super) dirty: Option<DirtyCopy>,
+    /// The content of an upload whose answer is not known.
+    pub(super) unanswered: Option<Arc<File>>,
+    pub(super) name: NameState,
+    /// How many have it open for writing.
+    pub(super) writers: u32,
+}
+
+/// What remains to be done about the name of a draft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NameState {
+    Settled,
+    /// The masters keep other nodes from taking it until it is published or given up.
+    Claimed,
+    /// The rename of a directory may have changed its key.
+    MayHaveMoved,
+}
+
+/// The local file of a draft, with everything that ends when another one takes its place.
+pub(super) struct Content {
+    pub(super) file: Arc<File>,
+    /// Shared by those who write to it, so that what is persisted existed at one moment.
+    pub(super) changing: Arc<RwLock<()>>,
+    /// What may be written without asking the worker. Locked after the state.
+    pub(super) room: Arc<parking_lot::Mutex<Room>>,
+    pub(super) streaming: Streaming,
+    /// The published version, while the draft is unfetched.
+    pub(super) original: Arc<OnceCell<OpenFile>>,
+}
+
+/// A content that the workers have until the under store has it.
+#[derive(Clone)]
+pub(super) struct DirtyCopy {
+    pub(super) file: Arc<File>,
+    pub(super) id: ContentId,
+    pub(super) record: DraftRecord,
+    pub(super) revision: Revision,
+    /// It survives a power cut.
+    pub(super) is_durable: bool,
+    /// When the under store started to lack something that was acknowledged.
+    pub(super) since_ns: i64,
+}
+
+/// What another process needs to continue with a draft.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    pub record: DraftRecord,
+    /// `None`: it equals the published version, and has no local file.
+    pub content: Option<Arc<File>>,
+    pub dirty: Option<DirtySnapshot>,
+    /// The under store may lack something of it.
+    pub is_changed: bool,
+    /// Its name is claimed at the masters.
+    pub is_claimed: bool,
+    /// The kernel writes to the content by itself.
+    pub is_shared: bool,
+}
+
+/// The dirty copy in a [`Snapshot`]: the present content, or an earlier one.
+#[derive(Clone, Debug)]
+pub struct DirtySnapshot {
+    pub content: Arc<File>,
+    /// It survives a power cut.
+    pub is_durable: bool,
+    /// Since when the under store has lacked it, nanoseconds since the Unix epoch.
+    pub since_ns: i64,
+}
+
+impl Snapshot {
+    pub(crate) fn unfetched(record: DraftRecord) -> Snapshot {
+        Snapshot {
+            record,
+            content: None,
+            dirty: None,
+            is_changed: false,
+            is_claimed: false,
+            is_shared: false,
+        }
+    }
+}
+
+impl Content {
+    pub(super) fn new(file: Arc<File>) -> Content {
+        Content {
+            room: Arc::new(parking_lot::Mutex::new(Room::of(&file))),
+            file,
+            changing: Arc::default(),
+            streaming: Streaming::NEW,
+            original: Arc::default(),
+        }
+    }
+}
+
+impl State {
+    pub(super) fn apply(&mut self, event: Event) {
+        self.progress = self.progress.clone().after(event);
+        self.record.adopted = self.progress.custody == Custody::Frozen;
+    }
+
+    /// Applies a change of the content that a program has made.
+    pub(super) fn change(&mut self, event: Event) {
+        self.apply(event);
+        let (attr, now) = (&mut self.record.attr, now_ns());
+        (attr.mtime_ns, attr.ctime_ns) = (now, now);
+    }
+
+    pub(super) fn replace_content(&mut self, file: Arc<File>) {
+        self.content = Content::new(file);
+        self.apply(Event::Replaced);
+    }
+
+    pub(super) fn has(&self, file: &Arc<File>) -> bool {
+        Arc::ptr_eq(&self.content.file, file)
+    }
+
+    /// Whether the under store lacks something that was written, and still wants it.
+    pub(super) fn is_changed(&self) -> bool {
+        self.record.place.is_some() && self.progress.is_changed()
+    }
+
+    /// Whether the worker has a link to the present content.
+    pub(super) fn is_safe(&self) -> bool {
+        self.dirty.as_ref().is_some_and(|it| self.has(&it.file))
+    }
+}
+
+impl Draft {
+    pub(super) fn new(
+        context: &Arc<Context>,
+        id: DraftId,
+        record: DraftRecord,
+        file: Arc<File>,
+        progress: Progress,
+    ) -> Draft {
+        Draft {
+            id,
+            context: context.clone(),
+            turn: Mutex::default(),
+            reporting: Mutex::default(),
+            queue: Queue::default(),
+            state: parking_lot::Mutex::new(State {
+                record,
+                progress,
+                content: Content::new(file),
+                dirty: None,
+                unanswered: None,
+                name: NameState::Settled,
+                writers: 0,
+            }),
+        }
+    }
+
+    /// Continues with the draft of an earlier process.
+    pub(crate) fn resume(
+        context: &Arc<Context>,
+        id: DraftId,
+        snapshot: Snapshot,
+    ) -> std::io::Result<Draft> {
+        let Snapshot { record, dirty, .. } = snapshot;
+        let custody = match (&snapshot.content, snapshot.is_shared, record.adopted) {
+            (None, ..) => Custody::Unfetched,
+            (_, true, _) => Custody::Shared,
+            (_, _, true) => Custody::Frozen,
+            _ => Custody::Own,
+        };
+        let progress = if snapshot.is_changed || dirty.is_some() {
+            Progress::resumed(custody)
+        } else {
+            Progress::unchanged(custody)
+        };
+        let file = match snapshot.content {
+            Some(file) => file,
+            None => Arc::new(File::open("/dev/null")?),
+        };
+        let mut draft = Draft::new(context, id, record.clone(), file, progress);
+        let state = draft.state.get_mut();
+        // What was announced may have changed.
+        state.content.streaming = Streaming::Off;
+        if snapshot.is_claimed {
+            state.name = NameState::Claimed;
+        }
+        if let Some(dirty) = dirty {
+            state.unanswered = record.maybe_stored.then(|| dirty.content.clone());
+            state.dirty = Some(DirtyCopy {
+                id: ContentId::of(&dirty.content)?,
+                file: dirty.content,
+                record,
+                revision: Progress::INHERITED,
+                is_durable: dirty.is_durable,
+                since_ns: dirty.since_ns,
+            });
+        }
+        Ok(draft)
+    }
+
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        let state = self.state.lock();
+        let custody = state.progress.custody;
+        Snapshot {
+            record: state.record.clone(),
+            content: (custody != Custody::Unfetched).then(|| state.content.file.clone()),
+            dirty: state.dirty.as_ref().map(|dirty| DirtySnapshot {
+                content: dirty.file.clone(),
+                is_durable: dirty.is_durable,
+                since_ns: dirty.since_ns,
+            }),
+            is_changed: state.progress.is_changed(),
+            is_claimed: state.name == NameState::Claimed,
+            is_shared: custody == Custody::Shared,
+        }
+    }
+
+    pub(crate) fn record(&self) -> DraftRecord {
+        self.state.lock().record.clone()
+    }
+
+    pub(super) fn content(&self) -> Arc<File> {
+        self.state.lock().content.file.clone()
+    }
+
+    /// The masters' number; 0 while they do not know the file.
+    pub(crate) fn ino(&self) -> Ino {
+        self.state.lock().record.attr.ino
+    }
+
+    /// The attributes, with the present size.
+    pub(crate) fn attr(&self) -> Attr {
+        let state = self.state.lock();
+        let mut attr = state.record.attr;
+        // The queue first, because writes move from there to the content.
+        let queued = self.queue.end();
+        if state.progress.custody != Custody::Unfetched
+            && let Ok(file) = state.content.file.metadata()
+        {
+            attr.size = file.len().max(queued);
+        }
+        if state.record.place.is_none() {
+            attr.links = 0;
+        }
+        attr
+    }
+
+    /// The permission bits, without a call to the disk.
+    pub(crate) fn mode(&self) -> u16 {
+        self.state.lock().record.attr.mode
+    }
+
+    pub(crate) fn xattrs(&self) -> Xattrs {
+        self.state.lock().record.xattrs.clone()
+    }
+
+    /// Whether its mount has no under store.
+    pub(crate) fn is_scratch(&self) -> bool {
+        self.state.lock().record.is_scratch()
+    }
+
+    /// Whether it is the scratch file with this serial number.
+    pub(crate) fn has_serial(&self, serial: Ino) -> bool {
+        let record = &self.state.lock().record;
+        // After a conflict, it is another file with the same number.
+        let is_same = record.attr.serial == serial && !record.conflict;
+        is_same && record.place.is_some() && record.is_scratch()
+    }
+
+    /// Its name, unless it has none.
+    pub(crate) fn place(&self) -> Option<Place> {
+        self.state.lock().record.place.clone()
+    }
+
+    pub(crate) fn is_at(&self, dir: Ino, name: &Name) -> bool {
+        let state = self.state.lock();
+        let place = state.record.place.as_ref();
+        place.is_some_and(|place| place.0 == dir && place.1 == *name)
+    }
+
+    /// Its mount and key, unless it has no name.
+    pub(crate) fn key(&self) -> Option<(MountId, Bytes)> {
+        let record = &self.state.lock().record;
+        let has_name = record.place.is_some();
+        has_name.then(|| (record.mount, record.key.clone()))
+    }
+
+    /// Bytes by which it is larger than the version in the under store; negative if it is smaller.
+    pub(crate) fn growth(&self) -> i64 {
+        let size = self.attr().size;
+        let stored = self.state.lock().record.stored.as_ref().map(|it| it.size);
+        size as i64 - stored.unwrap_or(0) as i64
+    }
+
+    /// Whether the under store lacks something that was written.
+    pub(crate) fn is_changed(&self) -> bool {
+        self.state.lock().is_changed()
+    }
+
+    /// Whether it was emptied since it was published.
+    pub(crate) fn is_emptied(&self) -> bool {
+        self.state.lock().progress.is_emptied()
+    }
+
+    /// Whether the under store has what was written, although the masters may not know that.
+    pub(crate) fn is_uploaded(&self) -> bool {
+        let stage = &self.state.lock().progress.stage;
+        matches!(stage, Stage::Uploaded | Stage::Published)
+    }
+
+    /// Whether the worker has a link to the present content.
+    pub(crate) fn is_safe(&self) -> bool {
+        self.state.lock().is_safe()
+    }
+
+    /// Whether the worker has the present content or an earlier one.
+    pub(crate) fn is_dirty(&self) -> bool {
+        self.state.lock().dirty.is_some()
+    }
+
+    /// What the worker knows the dirty copy as, and since when the under store has lacked it.
+    pub(crate) fn dirty_copy(&self) -> Option<(ContentId, i64)> {
+        let state = self.state.lock();
+        state.dirty.as_ref().map(|dirty| (dirty.id, dirty.since_ns))
+    }
+
+    pub(crate) fn writers(&self) -> u32 {
+        self.state.lock().writers
+    }
+
+    /// Counts a writer more or less; returns how many there are now.
+    pub(crate) fn count_writer(&self, change: i32) -> u32 {
+        let mut state = self.state.lock();
+        state.writers = state.writers.saturating_add_signed(change);
+        state.writers
+    }
+
+    /// Records that a program has learned why the file cannot be saved.
+    pub(crate) fn refuse(&self, reason: &str) {
+        self.state.lock().apply(Event::Refused(reason.into()));
+    }
+
+    /// That reason, unless the file has changed or was saved since.
+    pub(crate) fn refusal(&self) -> Option<Error> {
+        let state = self.state.lock();
+        match &state.progress.stage {
+            Stage::Refused(reason) if state.is_changed() && !state.is_safe() => {
+                Some(Error::new(Code::Internal, &**reason))
+            }
+            _ => None,
+        }
+    }
+
+    /// Counts what the kernel may have written by itself as a change.
+    pub(crate) fn expect_unseen_writes(&self) {
+        let mut state = self.state.lock();
+        if state.progress.custody == Custody::Shared {
+            state.change(Event::Wrote);
+        }
+    }
+
+    /// Waits until nobody writes, and keeps others from writing to the present content, which it returns.
+    /// A truncation does not wait, but continues in another file.
+    pub(super) async fn rest(&self) -> (OwnedRwLockWriteGuard<()>, Arc<File>) {
+        loop {
+            let changing = self.state.lock().content.changing.clone();
+            let rest = changing.clone().write_owned().await;
+            let content = &self.state.lock().content;
+            if Arc::ptr_eq(&changing, &content.changing) {
+                return (rest, content.file.clone());
+            }
+        }
+    }
+
+    /// Fails while this node may have lost a lock in its directory.
+    pub(crate) fn check_locks(&self) -> Result<()> {
+        let dir = self.state.lock().record.place.as_ref().map(|(dir, _)| *dir);
+        dir.map_or(Ok(()), |dir| self.context.check_locks(dir))
+    }
+
+    /// Fails if what was written is not under its name.
+    pub(super) fn check(&self) -> Result<()> {
+        let record = &self.state.lock().record;
+        if !record.conflict {
+            return Ok(());
+        }
+        let name = record.place.as_ref().map(|(_, name)| name.to_string());
+        let text = format!(
+            "another program has changed the file: what was written here is in '{}'",
+            name.unwrap_or_default()
+        );
+        Err(Error::new(Code::Stale, text))
+    }
+
+    /// Continues under the name of `beside`, because another program has changed the file. `record` follows.
+    pub(super) fn set_conflict(&self, record: &mut DraftRecord, beside: DraftRecord) {
+        let key = beside.key.escape_ascii();
+        let name = beside.place.as_ref().map(|(_, name)| name.to_string());
+        tracing::warn!(%key, name, "another program has changed a file while it was written here: both versions are kept");
+        let own = &mut self.state.lock().record;
+        (own.place, own.key, own.conflict) = (beside.place.clone(), beside.key.clone(), true);
+        *record = beside;
+    }
+
+    /// Reports the inode that the masters have for the draft.
+    pub(crate) fn announce(&self, ino: Ino) {
+        if let Some(observer) = self.context.observer() {
+            observer.published(self.id, ino);
+        }
+    }
+}

@@ -1,0 +1,376 @@
+//! Uploads drafts, publishes them, and passes their content to the cache.
+
+use super::{
+    attributes::changed_between,
+    dirty::Durability,
+    disk::{now_ns, stopping},
+    file::{Draft, NameState},
+    progress::{Custody, Event, Revision},
+    streaming::Streaming,
+};
+use bytes::Bytes;
+use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
+use forebay_types::{Access, Code, Fingerprint, Ino, Op, SetAttr};
+use std::{fs::File, sync::Arc};
+
+/// How often an upload reports attributes that a program has set meanwhile.
+const CATCH_UPS: usize = 8;
+
+/// The operation that gives the name in `record` an uploaded content.
+pub(crate) fn publication(
+    record: &DraftRecord,
+    content: Fingerprint,
+    replaces: Option<Fingerprint>,
+) -> Result<Op> {
+    let removed = || Error::new(Code::Internal, "a removed file cannot be published");
+    let ((parent, name), attr) = (record.place.clone().ok_or_else(removed)?, &record.attr);
+    Ok(Op::Publish {
+        parent,
+        name,
+        access: Access {
+            mode: attr.mode,
+            uid: attr.uid,
+            gid: attr.gid,
+        },
+        content,
+        mtime_ns: attr.mtime_ns,
+        details: record.details(),
+        replaces,
+        key: Some(record.key.clone()),
+    })
+}
+
+impl Draft {
+    /// Lets the worker upload what is written of a large file. To be called after writes.
+    pub(crate) async fn stream(&self) {
+        let (file, event) = {
+            let state = &mut *self.state.lock();
+            let (record, streaming) = (&state.record, &mut state.content.streaming);
+            let event = if *streaming == Streaming::Broken {
+                *streaming = Streaming::Off;
+                StreamEvent::Aborted
+            } else if record.place.is_some()
+                && !record.is_scratch()
+                && let Some(range) = streaming.announce()
+            {
+                let (mount, key) = (record.mount, record.key.clone());
+                StreamEvent::Written { mount, key, range }
+            } else {
+                return;
+            };
+            (state.content.file.clone(), event)
+        };
+        match async { self.context.worker()?.stream(file.clone(), event).await }.await {
+            Ok(true) => {}
+            Ok(false) => {
+                let mut state = self.state.lock();
+                if state.has(&file) {
+                    state.content.streaming.stop();
+                }
+            }
+            Err(error) => tracing::debug!(%error, "cannot upload a file while it is written"),
+        }
+    }
+
+    /// Uploads and publishes what was written. It continues when the caller gives up. `Stale`: another program has
+    /// put something else under the name. That stays, and what was written gets a name beside it.
+    pub(crate) async fn persist(self: &Arc<Draft>) -> Result<()> {
+        self.persist_unless(|_| false).await?;
+        if self.is_dirty() {
+            let _alone = self.turn.lock().await;
+            let _rest = self.rest().await;
+            self.end_dirty().await;
+        }
+        Ok(())
+    }
+
+    /// The same for a dirty file whose turn it is. While it is open, it is persisted as it was last saved, with the changes
+    /// in place since.
+    pub(crate) async fn persist_dirty(self: &Arc<Draft>) -> Result<()> {
+        let is_shared = self.state.lock().progress.custody == Custody::Shared;
+        if is_shared {
+            self.persist().await
+        } else if self.writers() == 0 {
+            self.persist_unless(|draft| draft.writers() > 0).await
+        } else {
+            self.persist_open().await
+        }
+    }
+
+    async fn persist_unless(self: &Arc<Draft>, is_left: fn(&Draft) -> bool) -> Result<()> {
+        if !self.is_changed() {
+            return self.check();
+        }
+        let draft = self.clone();
+        // Ends with the answers of the under store and the masters.
+        let persisted = tokio::spawn(async move {
+            let _alone = draft.turn.lock().await;
+            let _rest = draft.rest().await;
+            let (mut file, progress) = {
+                let state = draft.state.lock();
+                (state.content.file.clone(), state.progress.clone())
+            };
+            if is_left(&draft) {
+                return Ok(());
+            }
+            draft.apply_queued().await?;
+            if progress.custody == Custody::Shared && draft.is_changed() {
+                file = draft.copy_of(&file).await?;
+            }
+            draft.persist_now(file, progress.latest()).await
+        });
+        persisted.await.map_err(|_| stopping())?
+    }
+
+    /// Writers wait for a local copy, not for the under store.
+    async fn persist_open(&self) -> Result<()> {
+        let _alone = self.turn.lock().await;
+        let dirty = {
+            let (_rest, file) = self.rest().await;
+            let _reporting = self.reporting.lock().await;
+            if !self.state.lock().has(&file) {
+                // It was truncated meanwhile, and programs may be writing. The worker gives it another turn.
+                return Ok(());
+            }
+            if self.is_safe() {
+                self.continue_with(&file, self.copy_of(&file).await?);
+            }
+            let mut state = self.state.lock();
+            state.record.maybe_stored = true;
+            let dirty = state.dirty.clone();
+            dirty.filter(|dirty| !state.progress.has_published(dirty.revision))
+        };
+        // A successor must know of the copy before the original is uploaded.
+        self.context.changed(self.id).await;
+        if let Some(dirty) = dirty {
+            self.persist_now(dirty.file, dirty.revision).await?;
+        }
+        self.end_dirty().await;
+        Ok(())
+    }
+
+    /// To be called in the draft's turn, while nobody writes to that file.
+    async fn persist_now(&self, file: Arc<File>, revision: Revision) -> Result<()> {
+        self.follow_move().await?;
+        let (mut record, started_ns) = (self.record(), now_ns());
+        if !self.is_changed() {
+            return self.check();
+        }
+        self.context.before_replacing(record.attr.ino).await;
+        let place = record.place.clone();
+        let ino = if record.is_scratch() {
+            self.publish_scratch(&mut record, file, revision).await?
+        } else {
+            // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
+            // Other errors show when it is published.
+            if let Some((dir, _)) = &record.place
+                && record.stored.is_none()
+                && file.metadata().is_ok_and(|file| file.len() == 0)
+                && let Err(error) = self.context.vfs.namespace().await_renames(*dir).await
+                && error.code.is_transient()
+            {
+                return Err(error);
+            }
+            let content = self.upload(&mut record, file).await?;
+            {
+                let mut state = self.state.lock();
+                state.record.stored = Some(content.clone());
+                state.apply(Event::Uploaded(revision));
+            }
+            self.publish(&record, content, None).await?
+        };
+        self.announce(ino);
+        let was_claimed = self.end_claim();
+        // Publishing ends the claim of a name, unless the file got another one.
+        if let Some(place) = place.filter(|_| was_claimed && record.conflict) {
+            self.context.unclaim(&place).await;
+        }
+        self.publish_attributes((ino, record), revision, started_ns)
+            .await?;
+        self.check()
+    }
+
+    /// Returns whether the name was claimed.
+    pub(super) fn end_claim(&self) -> bool {
+        let name = &mut self.state.lock().name;
+        let was_claimed = *name == NameState::Claimed;
+        if was_claimed {
+            *name = NameState::Settled;
+        }
+        was_claimed
+    }
+
+    /// Attributes that were set during an upload follow before it counts as published, so that later ones cannot overtake them.
+    async fn publish_attributes(
+        &self,
+        (ino, mut record): (Ino, DraftRecord),
+        revision: Revision,
+        started_ns: i64,
+    ) -> Result<()> {
+        for rounds_left in (0..CATCH_UPS).rev() {
+            let (missed, is_done) = {
+                let mut state = self.state.lock();
+                state.record.attr.ino = ino;
+                let before = std::mem::replace(&mut record, state.record.clone());
+                // Otherwise they come with the next content.
+                let missed = if state.progress.latest() == revision && record.place.is_some() {
+                    changed_between(ino, &before, &record)
+                } else {
+                    Vec::new()
+                };
+                let is_done = missed.is_empty() || rounds_left == 0;
+                if is_done {
+                    state.apply(Event::Published(revision));
+                    if let Some(dirty) = &mut state.dirty {
+                        dirty.since_ns = started_ns;
+                    }
+                }
+                (missed, is_done)
+            };
+            for op in missed {
+                self.context.vfs.namespace().apply(op).await?;
+            }
+            if is_done {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Uploads content, and returns what the under store has then. After a conflict, `record` has another name.
+    async fn upload(&self, record: &mut DraftRecord, written: Arc<File>) -> Result<Fingerprint> {
+        let (mount, key, stored) = (record.mount, record.key.clone(), record.stored.clone());
+        let is_streamed = {
+            let mut state = self.state.lock();
+            state.has(&written) && state.content.streaming.finish()
+        };
+        let upload = async |content: &Arc<File>, key: &Bytes, replaces| {
+            let to = Upload {
+                mount,
+                key: key.clone(),
+                replaces,
+                is_streamed: is_streamed && Arc::ptr_eq(content, &written),
+            };
+            self.context.worker()?.upload(content.clone(), to).await
+        };
+        let unanswered = self.begin_upload(&written).await;
+        let mut first = upload(&written, &key, stored.clone()).await;
+        if let (Err(error), Some(earlier)) = (&first, unanswered)
+            && error.code == Code::Stale
+            && !Arc::ptr_eq(&earlier, &written)
+            // Succeeds if that is what the under store has.
+            && let Ok(ours) = upload(&earlier, &key, stored).await
+        {
+            first = upload(&written, &key, Some(ours)).await;
+        }
+        if !first.as_ref().is_err_and(|error| error.code.is_transient()) {
+            let mut state = self.state.lock();
+            (state.unanswered, state.record.maybe_stored) = (None, false);
+            // At once, because a record that the worker gets meanwhile must have either.
+            if let Ok(content) = &first {
+                state.record.stored = Some(content.clone());
+            }
+        }
+        match first {
+            Err(error) if error.code == Code::Stale && !record.conflict => {
+                let beside = record.beside().ok_or(error)?;
+                let content = upload(&written, &beside.key, None).await?;
+                self.set_conflict(record, beside);
+                Ok(content)
+            }
+            content => content,
+        }
+    }
+
+    /// Records that the under store may soon have `file`; returns the content of an earlier upload without an answer.
+    async fn begin_upload(&self, file: &Arc<File>) -> Option<Arc<File>> {
+        let (earlier, is_dirty) = {
+            let mut state = self.state.lock();
+            state.record.maybe_stored = true;
+            let earlier = state.unanswered.clone();
+            state.unanswered.get_or_insert_with(|| file.clone());
+            (earlier, state.dirty.is_some() && state.has(file))
+        };
+        if is_dirty {
+            // The next process has to know, too.
+            self.report(Durability::Crash).await;
+        }
+        earlier
+    }
+
+    /// Gives the name in `record` an uploaded content. Returns the new inode.
+    pub(super) async fn publish(
+        &self,
+        record: &DraftRecord,
+        content: Fingerprint,
+        replaces: Option<Fingerprint>,
+    ) -> Result<Ino> {
+        let (namespace, times) = (self.context.vfs.namespace(), &self.context.times);
+        let publish = publication(record, content, replaces)?;
+        let dir = record.place.as_ref().map_or(Ino::ROOT, |(dir, _)| *dir);
+        let before = namespace.attr(dir).await.ok();
+        if let Some(before) = &before {
+            times.publishing(&before.value);
+        }
+        let published = namespace.apply(publish).await;
+        if record.attr.links > 1 {
+            // Its other names lead to the new inode, too.
+            namespace.distrust(record.attr.ino);
+        }
+        if before.is_some() {
+            self.keep_directory_time(dir, published.is_ok()).await;
+        }
+        Ok(published?.map_or(Ino(0), |attr| attr.ino))
+    }
+
+    /// Failures are ignored: the directory then shows when it got the file.
+    async fn keep_directory_time(&self, dir: Ino, is_published: bool) {
+        let (namespace, times) = (self.context.vfs.namespace(), &self.context.times);
+        if !is_published {
+            return times.published(dir, None);
+        }
+        if let mtime_ns @ Some(_) = times.to_restore(dir) {
+            let set = SetAttr {
+                mtime_ns,
+                ..SetAttr::default()
+            };
+            let _ = namespace.apply(Op::SetAttr { ino: dir, set }).await;
+        }
+        let after = namespace.attr(dir).await.ok();
+        times.published(dir, after.map(|dir| dir.value.ctime_ns));
+    }
+
+    /// Gives a published content to the cache, so that readers find it there. Further changes go to a copy.
+    pub(crate) async fn hand_over(&self) {
+        let _alone = self.turn.lock().await;
+        let (_rest, file) = self.rest().await;
+        let is_wanted = {
+            let mut state = self.state.lock();
+            if state.is_changed() {
+                return;
+            }
+            let is_wanted = state.progress.custody == Custody::Own
+                && state.has(&file)
+                && state.record.place.is_some()
+                && !state.record.is_scratch()
+                && file.metadata().is_ok_and(|file| file.len() > 0);
+            if is_wanted {
+                state.apply(Event::Froze);
+            }
+            is_wanted
+        };
+        if is_wanted {
+            // First: a successor must not write into what the cache has.
+            self.context.changed(self.id).await;
+            let ino = self.ino();
+            let adopted = async {
+                let published = self.context.vfs.namespace().file_ref(ino, true).await?;
+                self.context.worker()?.adopt(file, &published).await
+            };
+            if let Err(error) = adopted.await {
+                tracing::debug!(%error, %ino, "the cache does not keep what was written");
+            }
+        }
+        self.end_dirty().await;
+    }
+}

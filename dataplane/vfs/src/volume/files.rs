@@ -1,0 +1,186 @@
+//! Opens files for writing.
+
+use super::{drafts::Role, remote::RemoteDraft, shared::Volume, writer::Writer};
+use crate::draft::{Draft, DraftId, Place, now_ns};
+use forebay_client::{DraftRecord, Error, Result};
+use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Special, Xattrs};
+use std::sync::{Arc, atomic::Ordering};
+
+/// A file to create.
+#[derive(Clone, Debug)]
+pub struct NewFile {
+    pub dir: Ino,
+    /// `None`: it is saved nowhere until [`Volume::link`] gives it a name.
+    pub name: Option<Name>,
+    pub access: Access,
+    pub special: Option<Special>,
+    /// No other node may create the name meanwhile, which costs a commit of the masters.
+    pub is_exclusive: bool,
+}
+
+/// What a writer starts with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    Empty,
+    /// The present content, which is fetched now …
+    Fetched,
+    /// … or by the first change. That fails with `Stale` if the content is neither in the cache nor in the store by then.
+    Unfetched,
+}
+
+impl Volume {
+    /// Creates a file as the draft `id`. The masters and the under store get it when it is committed.
+    pub async fn create(&self, id: DraftId, new: NewFile) -> Result<Writer> {
+        self.context.check_locks(new.dir)?;
+        let moves = self.moves.load(Ordering::Relaxed);
+        let place = new.name.map(|name| (new.dir, name));
+        let probe = || Name::new(Name::PROBE).expect("it is a valid name");
+        let name = place.as_ref().map_or_else(probe, |(_, name)| name.clone());
+        if self.shown_at(new.dir, &name).is_some() {
+            let text = format!("'{name}' already exists");
+            return Err(Error::new(Code::AlreadyExists, text));
+        }
+        let claim = async {
+            match place.as_ref().filter(|_| new.is_exclusive) {
+                Some(place) => self.context.claim(place).await,
+                None => Ok(None),
+            }
+        };
+        let (file, claim) = tokio::join!(self.namespace().new_file(new.dir, &name), claim);
+        let (file, claim, is_named) = (file?, claim?, place.is_some());
+        let kind = (new.access, new.special);
+        let draft = Draft::create(&self.context, id, (file, place), kind, claim).await?;
+        if is_named {
+            self.context.times.touch(new.dir, now_ns());
+        }
+        Ok(Writer::local(self, self.add(draft, moves)))
+    }
+
+    /// Adds a draft with its first writer. `moves`: the count before its key was asked for.
+    fn add(&self, draft: Draft, moves: u64) -> Arc<Draft> {
+        let draft = self.drafts.insert(draft, Some(Role::Writer));
+        if self.moves.load(Ordering::Relaxed) != moves {
+            draft.suspect_move();
+        }
+        draft
+    }
+
+    /// Opens the draft `id` for writing. If there is none, the published file that `find` returns becomes that draft; `None`
+    /// and `Stale` mean that it was replaced or removed. `is_meant` is asked whether the file has the name that the caller
+    /// has in mind.
+    pub async fn edit(
+        &self,
+        id: DraftId,
+        find: impl FnOnce() -> Option<Ino>,
+        start: Start,
+        is_meant: impl FnOnce(&DraftRecord) -> bool,
+    ) -> Result<Writer> {
+        let gone = || Error::new(Code::Stale, "the file was replaced, renamed or removed");
+        let alone = self.drafts.openings.take(id).await;
+        let moves = self.moves.load(Ordering::Relaxed);
+        let (draft, writer) = if let Some(draft) = self.drafts.join(id, Role::Writer) {
+            let writer = Writer::local(self, draft.clone());
+            let is_idle = draft.writers() == 1 && !draft.is_changed() && !draft.is_dirty();
+            if is_idle && draft.place().is_some() {
+                let record = self.locate(draft.ino()).await?;
+                if record.attr.ino != draft.ino() || !is_meant(&record) {
+                    self.namespace().distrust(draft.ino());
+                    return Err(gone());
+                }
+                draft.refresh(record, false).await;
+            }
+            (draft, writer)
+        } else {
+            // A draft that is abandoned keeps its id while it is read.
+            let ino = find().filter(|_| self.drafts.get(id).is_none());
+            let record = self.locate(ino.ok_or_else(gone)?).await?;
+            let (attr, place) = (record.attr, record.place.clone().ok_or_else(gone)?);
+            let ino = attr.ino;
+            if self.shown_at(place.0, &place.1).is_some() || !is_meant(&record) {
+                self.namespace().distrust(ino);
+                return Err(gone());
+            }
+            let draft = self.add(Draft::edit(&self.context, id, record).await?, moves);
+            let writer = Writer::local(self, draft.clone());
+            // A rename or removal in this volume may have missed the draft.
+            let found = self.vfs().lookup(place.0, &place.1).await?.value;
+            let is_another = |found: Attr| found.ino != ino && found.serial != attr.serial;
+            if draft.is_at(place.0, &place.1) && found.is_none_or(is_another) {
+                self.namespace().distrust(ino);
+                writer.abort().await;
+                return Err(gone());
+            }
+            draft.announce(ino);
+            (draft, writer)
+        };
+        drop(alone);
+        match start {
+            Start::Empty => {
+                draft.check_locks()?;
+                draft.resize(0).await?;
+            }
+            Start::Fetched => draft.fetch().await?,
+            Start::Unfetched => {}
+        }
+        Ok(writer)
+    }
+
+    /// The present state of a published file, or of the one that has replaced it. What was changed in the under store
+    /// before this moment is no conflict.
+    pub(super) async fn locate(&self, ino: Ino) -> Result<DraftRecord> {
+        /// For a file that others replace at the same time.
+        const ATTEMPTS: usize = 4;
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            match self.try_locate(ino).await {
+                Err(error) if error.code == Code::Stale && attempts < ATTEMPTS => {
+                    self.namespace().distrust(ino);
+                }
+                located => return located,
+            }
+        }
+    }
+
+    async fn try_locate(&self, ino: Ino) -> Result<DraftRecord> {
+        let (vfs, namespace) = (self.vfs(), self.namespace());
+        let ino = vfs.attr(ino).await?.value.ino;
+        let found = tokio::try_join!(namespace.file_to_write(ino), namespace.resolve_inode(ino));
+        let (file, found) = found.map_err(|error| vfs.vanished(ino, error))?;
+        if !namespace.is_current(&file).await? {
+            return Err(vfs.stale(&file));
+        }
+        let place = found.name.map(|name| (found.parent, name));
+        let xattrs = namespace.xattrs(&found.attr).await?;
+        Ok(DraftRecord::new(file, found.attr, xattrs, place))
+    }
+
+    /// Creates or replaces a file where this node has no worker. It has to be written from start to end, and only
+    /// [`Writer::commit`] saves it, whatever the mode of the mount.
+    pub async fn put(&self, (dir, name): Place, access: Access) -> Result<Writer> {
+        let namespace = self.namespace();
+        let file = match namespace.lookup(dir, &name).await?.value {
+            Some(found) => match self.locate(found.ino).await {
+                // It was deleted in the under store.
+                Err(error) if error.code == Code::Stale => namespace.new_file(dir, &name).await?,
+                located => namespace.file_to_write(located?.attr.ino).await?,
+            },
+            None => namespace.new_file(dir, &name).await?,
+        };
+        let attr = Attr {
+            mode: access.mode,
+            uid: access.uid,
+            gid: access.gid,
+            ..Attr::new(Ino(0), FileKind::File, now_ns())
+        };
+        let near = file.id;
+        let record = DraftRecord::new(file, attr, Xattrs::default(), Some((dir, name)));
+        let draft = RemoteDraft::start(self, record, near).await?;
+        Ok(Writer::remote(self, draft))
+    }
+
+    /// The draft to which a name leads.
+    pub(super) fn shown_at(&self, dir: Ino, name: &Name) -> Option<Arc<Draft>> {
+        self.drafts.find(false, |draft| draft.is_at(dir, name))
+    }
+}

@@ -1,0 +1,73 @@
+//! The write path. A [`Volume`] is the tree as one front end sees it: what the masters know, and the files that it is
+//! writing itself, its *drafts*. A draft is a file on a disk of this node, which [`Writer`]s change and [`Reader`]s read.
+//!
+//! # States
+//!
+//! ```text
+//!                  write               sync, with write=back
+//!    Published ───────────> Written ───────────────────────> Dirty
+//!        ^                   │   │ sync fails                  │ its turn in the worker's queue
+//!        │     sync, commit  │   └──> Refused ──> unsent       │
+//!        │                   v            at the last close    │
+//!        └────────────── Uploaded <────────────────────────────┘
+//!           the masters
+//! ```
+//!
+//! A write leads from any state back to `Written`. Apart from that, the local file has an owner: nobody while the draft is
+//! *unfetched*, the draft, or the cache once it is *frozen*. Only the draft's own file is changed; otherwise it is copied
+//! first. `draft/progress.rs` has both sets of transitions.
+//!
+//! A name leads to its draft while that has a writer or is dirty. The draft ends when it has neither, and no reader.
+//!
+//! # A commit
+//!
+//! 1. The worker uploads the file, on condition that the store still has the version from which the draft started.
+//!    Otherwise the file gets a name beside that.
+//! 2. The masters publish it as a new inode.
+//! 3. The cache adopts the local file, if the last writer has closed it.
+//! 4. The worker deletes the dirty copy and its replicas.
+//!
+//! The worker's queue decides when a dirty file is committed, retries it, and puts markers after their data. A volume only
+//! asks which of its files are due ([`Volume::run`]).
+//!
+//! # Locks
+//!
+//! In the order in which they are taken. The first four are held across waits.
+//!
+//! | lock | held while |
+//! |---|---|
+//! | the opening of an id | a published file becomes a draft |
+//! | `turn` of a draft; several by address | it is committed or copied, or its name changes |
+//! | `changing` of its content | shared by writes, exclusive while the content must stand still |
+//! | `reporting` | the worker learns of the dirty copy |
+//! | the table of drafts, then the state of one, then its room and queue | fields are read or set |
+//!
+//! # Crashes
+//!
+//! Each step of a commit can be repeated: an upload that finds its own bytes in the store succeeds. If this process
+//! ends, a successor continues from the [`Snapshot`](crate::Snapshot)s that the [`Observer`](crate::Observer) has written
+//! down. Without a successor, the worker commits the dirty files, and other drafts are lost; nobody was promised more.
+
+mod attributes;
+mod drafts;
+mod files;
+mod locks;
+mod names;
+mod queue;
+mod quota;
+mod reader;
+mod recovery;
+mod remote;
+mod rename;
+mod shared;
+mod turns;
+mod writer;
+
+pub use attributes::Target;
+pub use files::{NewFile, Start};
+pub use locks::{LockRequest, Locked};
+pub use names::Entry;
+pub use quota::Space;
+pub use reader::Reader;
+pub use shared::Volume;
+pub use writer::{Attempt, Writer};

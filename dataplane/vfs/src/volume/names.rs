@@ -1,0 +1,324 @@
+//! Looks up, lists, creates and removes names.
+
+use super::{attributes::Target, shared::Volume};
+use crate::{
+    draft::{Draft, DraftId, Durability, Place, now_ns, turns},
+    namespace::{Leased, Listing},
+};
+use forebay_client::{Error, Result};
+use forebay_types::{Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX};
+use std::{sync::Arc, time::Duration};
+
+/// What a name leads to.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry {
+    pub attr: Attr,
+    /// Set while the volume writes the file, or it is dirty.
+    pub draft: Option<DraftId>,
+}
+
+/// What has a name.
+pub(super) struct Named {
+    /// According to the masters.
+    pub(super) attr: Option<Attr>,
+    /// Its draft, which may have another name of the same file.
+    pub(super) draft: Option<Arc<Draft>>,
+}
+
+impl Named {
+    /// Whether it is a file with other names, which only scratch mounts have.
+    pub(super) fn is_linked(&self) -> bool {
+        let written = self.draft.as_ref().map(|draft| draft.attr());
+        self.attr.iter().chain(&written).any(is_linked)
+    }
+}
+
+fn is_linked(attr: &Attr) -> bool {
+    attr.kind == FileKind::File && attr.links > 1
+}
+
+impl Volume {
+    /// A name in a directory. Ready at the first poll when cached.
+    pub async fn lookup(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Entry>>> {
+        let written = |draft: Arc<Draft>| Leased {
+            value: Some(Entry {
+                attr: draft.attr(),
+                draft: Some(draft.id),
+            }),
+            valid: Duration::ZERO,
+        };
+        if let Some(draft) = self.shown_at(dir, name) {
+            return Ok(written(draft));
+        }
+        let found = self.vfs().lookup(dir, name).await?;
+        let linked = found.value.filter(is_linked);
+        let is_it = |draft: &Draft| {
+            draft.is_at(dir, name) || linked.is_some_and(|file| draft.has_serial(file.serial))
+        };
+        if let Some(draft) = self.drafts.find(false, is_it) {
+            return Ok(written(draft));
+        }
+        let value = found.value.map(|attr| Entry {
+            attr: self.context.times.show(attr),
+            draft: None,
+        });
+        let valid = found.valid;
+        Ok(Leased { value, valid })
+    }
+
+    /// A directory, with the files that the masters do not know yet. `number` gives those their inode numbers.
+    pub async fn read_dir(
+        &self,
+        dir: Ino,
+        number: impl Fn(DraftId) -> Ino,
+    ) -> Result<Arc<Listing>> {
+        // First, because a draft may be published and end while the masters answer.
+        let shown = self.drafts.shown_in(dir).into_iter();
+        let listing = self.vfs().read_dir(dir).await?.value;
+        let new =
+            shown.filter(|(name, draft)| listing.find(name).is_none() && draft.is_at(dir, name));
+        let new = new.map(|(name, draft)| {
+            let ino = number(draft.id);
+            (
+                name,
+                Attr {
+                    ino,
+                    ..draft.attr()
+                },
+            )
+        });
+        let mut entries: Vec<_> = new.collect();
+        if entries.is_empty() {
+            return Ok(listing);
+        }
+        entries.extend_from_slice(&listing.entries);
+        entries.sort_by(|a, b| a.0.cmp(&b.0));
+        Ok(Arc::new(Listing {
+            entries,
+            ..*listing
+        }))
+    }
+
+    /// The mount of a directory, and whether that has no under store.
+    pub async fn mount_of(&self, dir: Ino) -> Result<(MountId, bool)> {
+        let (mount, prefix) = self.vfs().keys_in(dir).await?;
+        Ok((mount, prefix == SCRATCH_PREFIX))
+    }
+
+    pub(super) async fn named(&self, dir: Ino, name: &Name) -> Result<Named> {
+        let attr = self.vfs().lookup(dir, name).await?.value;
+        // One that is only read may be of a version that another node has replaced.
+        let is_present = |draft: &Arc<Draft>| {
+            self.shown_at(dir, name).is_some() || attr.is_some_and(|attr| attr.ino == draft.ino())
+        };
+        let elsewhere = || self.of_serial(attr.filter(is_linked)?.serial);
+        let draft = self
+            .drafts
+            .at(dir, name)
+            .filter(is_present)
+            .or_else(elsewhere);
+        Ok(Named { attr, draft })
+    }
+
+    fn of_serial(&self, serial: Ino) -> Option<Arc<Draft>> {
+        self.drafts.find(true, |draft| draft.has_serial(serial))
+    }
+
+    /// Applies an operation that a program has asked for, which changes the times of `dirs`.
+    pub(super) async fn apply_in(&self, dirs: &[Ino], op: Op) -> Result<Option<Attr>> {
+        let started_ns = now_ns();
+        let applied = self.namespace().apply(op).await?;
+        for dir in dirs {
+            self.context.times.touch(*dir, started_ns);
+        }
+        Ok(applied)
+    }
+
+    pub async fn create_dir(&self, (parent, name): Place, access: Access) -> Result<Attr> {
+        let mkdir = Op::Mkdir {
+            parent,
+            name,
+            access,
+        };
+        let none = || Error::new(Code::Internal, "a new directory has no attributes");
+        self.apply_in(&[parent], mkdir).await?.ok_or_else(none)
+    }
+
+    /// Removes an empty directory.
+    pub async fn remove_dir(&self, (parent, name): Place) -> Result<()> {
+        self.check_unwritten(parent, &name).await?;
+        let remove = Op::RemoveDir { parent, name };
+        self.apply_in(&[parent], remove).await.map(drop)
+    }
+
+    /// Fails if a name leads to a directory with files that the masters may not know yet.
+    pub(super) async fn check_unwritten(&self, parent: Ino, name: &Name) -> Result<()> {
+        let found = self.vfs().lookup(parent, name).await?.value;
+        if found.is_some_and(|dir| !self.drafts.shown_in(dir.ino).is_empty()) {
+            let text = format!("a file is written in directory '{name}'");
+            return Err(Error::new(Code::NotEmpty, text));
+        }
+        Ok(())
+    }
+
+    /// Sees to it that those who have a file open keep its content when the under store loses it.
+    pub(super) async fn retain(&self, file: &Named) {
+        if let Some(attr) = file.attr {
+            self.context.before_replacing(attr.ino).await;
+        }
+        if let Some(draft) = &file.draft
+            && let Err(error) = draft.fetch().await
+        {
+            tracing::debug!(%error, "cannot keep the content of an open file");
+        }
+    }
+
+    /// Removes a file. Those who have it open keep it.
+    pub async fn remove(&self, (parent, name): Place) -> Result<()> {
+        self.context.check_locks(parent)?;
+        let file = self.named(parent, &name).await?;
+        let remove = Op::Remove {
+            parent,
+            name: name.clone(),
+        };
+        if file.is_linked() {
+            return self
+                .change_links(&[parent], || remove, &[], Some(&file))
+                .await;
+        }
+        self.retain(&file).await;
+        let alone = turns(&file.draft).await;
+        if let Some(draft) = file.draft.as_ref().filter(|draft| draft.is_dirty()) {
+            draft.retract().await?;
+        }
+        let record = file.draft.as_ref().map(|draft| draft.record());
+        let is_known = record.as_ref().is_none_or(|record| record.stored.is_some());
+        let mut removed = Ok(());
+        if is_known || record.is_some_and(|record| record.is_scratch() && record.maybe_stored) {
+            removed = match self.apply_in(&[parent], remove).await {
+                Err(error) if error.code == Code::NotFound && !is_known => Ok(()),
+                removed => removed.map(drop),
+            };
+        } else {
+            self.context.times.touch(parent, now_ns());
+        }
+        // `NotFound`: somebody else has removed it, or a predecessor of this process.
+        if removed
+            .as_ref()
+            .is_err_and(|error| error.code != Code::NotFound)
+        {
+            return removed;
+        }
+        if let Some(draft) = &file.draft {
+            self.drop_name(draft).await;
+        }
+        drop(alone);
+        if let Some(late) = self.opened_meanwhile(&file, (parent, &name)) {
+            let _alone = turns([&late]).await;
+            self.drop_name(&late).await;
+        }
+        removed
+    }
+
+    /// The draft that a file has got while an operation on its name was under way.
+    pub(super) fn opened_meanwhile(&self, file: &Named, at: (Ino, &Name)) -> Option<Arc<Draft>> {
+        let ino = file.attr.filter(|_| file.draft.is_none())?.ino;
+        let is_it = |draft: &Draft| draft.ino() == ino && draft.is_at(at.0, at.1);
+        self.drafts.find(true, is_it)
+    }
+
+    /// To be called in the draft's turn.
+    pub(super) async fn drop_name(&self, draft: &Draft) {
+        draft.set_removed().await;
+        self.settled(draft).await;
+    }
+
+    /// Ends a draft that nobody needs any more, and reports it.
+    pub(super) async fn settled(&self, draft: &Draft) {
+        self.drafts.end_if_unused(draft.id);
+        self.context.changed(draft.id).await;
+    }
+
+    /// Gives a file another name, which only scratch mounts allow; or a draft without a name its first one.
+    pub async fn link(&self, target: Target, (parent, name): Place) -> Result<()> {
+        let draft = match target {
+            Target::Draft(id) => Some(self.draft(id)?),
+            Target::Inode(ino) => self.of_serial(self.vfs().attr(ino).await?.value.serial),
+        };
+        if let Some(draft) = draft.as_ref().filter(|draft| draft.place().is_none()) {
+            return self.name_draft(draft, (parent, name)).await;
+        }
+        if !self.mount_of(parent).await?.1 {
+            let text = "only scratch mounts have hard links";
+            return Err(Error::new(Code::Unsupported, text));
+        }
+        let attr = self.attr(target).await?.value;
+        let file = [Named {
+            attr: Some(attr).filter(|attr| attr.ino != Ino(0)),
+            draft,
+        }];
+        let link = || Op::Link {
+            ino: file[0].draft.as_ref().map_or(attr.ino, |draft| draft.ino()),
+            parent,
+            name,
+        };
+        self.change_links(&[parent], link, &file, None).await
+    }
+
+    async fn name_draft(&self, draft: &Arc<Draft>, place: Place) -> Result<()> {
+        let (dir, size) = (place.0, draft.attr().size);
+        let (mount, prefix) = self.vfs().keys_in(dir).await?;
+        let key = [&prefix, place.1.as_bytes()].concat().into();
+        self.quotas.admit((mount, &key), size, size).await?;
+        {
+            let _alone = turns([draft]).await;
+            draft.set_name(place).await?;
+        }
+        let saved = self.save(draft, Durability::Crash).await;
+        if saved.is_err() && draft.is_changed() {
+            let _alone = turns([draft]).await;
+            self.drop_name(draft).await;
+        }
+        self.context.times.touch(dir, now_ns());
+        saved
+    }
+
+    /// Applies an operation in a scratch mount that adds or moves names of some files, and removes one of `victim`. The
+    /// masters keep the inodes, so drafts ask where theirs are afterwards. `op` is called when the inodes cannot change.
+    pub(super) async fn change_links(
+        &self,
+        dirs: &[Ino],
+        op: impl FnOnce() -> Op,
+        moved: &[Named],
+        victim: Option<&Named>,
+    ) -> Result<()> {
+        let drafts: Vec<_> = moved
+            .iter()
+            .filter_map(|file| file.draft.as_ref())
+            .collect();
+        for draft in &drafts {
+            if draft.ino() == Ino(0) {
+                draft.persist().await?;
+                self.context.changed(draft.id).await;
+            }
+        }
+        let victim_draft = victim.and_then(|file| file.draft.as_ref());
+        let _alone = turns(drafts.iter().copied().chain(victim_draft)).await;
+        let applied = self.apply_in(dirs, op()).await;
+        for attr in moved.iter().chain(victim).filter_map(|file| file.attr) {
+            self.namespace().distrust(attr.ino);
+        }
+        // Also after an error, because a predecessor of this process may have made the change.
+        for draft in drafts {
+            draft.find_name().await?;
+            self.context.changed(draft.id).await;
+        }
+        if let Some(victim) = victim_draft {
+            if !victim.find_name().await? && applied.is_ok() {
+                victim.set_removed().await;
+            }
+            self.settled(victim).await;
+        }
+        applied.map(drop)
+    }
+}

@@ -1,0 +1,198 @@
+//! Commits the dirty files of a volume when the worker's queue gives them their turn.
+
+use super::drafts::Drafts;
+use crate::draft::{Context, Draft, DraftId, now_ns};
+use forebay_client::{Due, OwnedFile, Result};
+use forebay_types::{Code, ContentId};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::Notify,
+    task::JoinSet,
+    time::{Instant, sleep_until},
+};
+
+/// Files that are committed at the same time.
+const PARALLEL: usize = 16;
+/// How often the worker is asked while nothing happens …
+const INTERVAL: Duration = Duration::from_millis(100);
+/// … and one of version 0.2, which has no queue and so no backoff.
+const OLD_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Queue {
+    context: Arc<Context>,
+    drafts: Arc<Drafts>,
+    /// A draft has become dirty.
+    pub(super) grown: Notify,
+    /// The worker is of version 0.2.
+    is_missing: AtomicBool,
+}
+
+/// A dirty draft, what the worker knows it as, and since when.
+type Waiting = (Arc<Draft>, ContentId, i64);
+
+impl Queue {
+    pub(super) fn new(context: Arc<Context>, drafts: Arc<Drafts>) -> Queue {
+        Queue {
+            context,
+            drafts,
+            grown: Notify::new(),
+            is_missing: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) async fn run(&self) {
+        loop {
+            self.commit_all(false).await;
+            self.grown.notified().await;
+        }
+    }
+
+    pub(super) async fn flush(&self) {
+        self.commit_all(true).await;
+    }
+
+    /// Oldest first.
+    fn waiting(&self) -> Vec<Waiting> {
+        let dirty = self.drafts.all().into_iter().filter_map(|draft| {
+            let (id, since_ns) = draft.dirty_copy()?;
+            Some((draft, id, since_ns))
+        });
+        let mut dirty: Vec<_> = dirty.collect();
+        dirty.sort_by_key(|(.., since_ns)| *since_ns);
+        dirty
+    }
+
+    /// Returns when no draft is dirty; with `is_last`, when each was tried once.
+    async fn commit_all(&self, is_last: bool) {
+        let (mut running, mut taken) = (JoinSet::new(), HashSet::new());
+        let mut failures = HashMap::new();
+        loop {
+            let waiting = self.waiting();
+            if waiting.is_empty() && running.is_empty() {
+                return;
+            }
+            let ask = Due {
+                files: Vec::new(),
+                most: PARALLEL - running.len(),
+                is_urgent: is_last,
+            };
+            let failed = std::mem::take(&mut failures);
+            for draft in self.due(waiting, &taken, failed, ask).await {
+                taken.insert(draft.id);
+                let (context, drafts) = (self.context.clone(), self.drafts.clone());
+                running.spawn(async move {
+                    let committed = commit(&context, &draft).await;
+                    drafts.end_if_unused(draft.id);
+                    context.changed(draft.id).await;
+                    (draft.id, committed)
+                });
+            }
+            if is_last && running.is_empty() {
+                return;
+            }
+            // Each question names all dirty files, so several commits end between two.
+            let is_old = self.is_missing.load(Ordering::Relaxed);
+            let ask_at = Instant::now() + if is_old { OLD_INTERVAL } else { INTERVAL };
+            let enough = running.len() / 2;
+            loop {
+                let (id, committed) = tokio::select! {
+                    Some(Ok(ended)) = running.join_next() => ended,
+                    () = sleep_until(ask_at) => break,
+                };
+                if !is_last {
+                    taken.remove(&id);
+                }
+                match committed {
+                    Err(error) => drop(failures.insert(id, error.message)),
+                    Ok(()) if running.len() <= enough && failures.is_empty() => break,
+                    Ok(()) => {}
+                }
+            }
+        }
+    }
+
+    /// Asks the worker which of the drafts are due that are not `taken`, and reports `failures`.
+    async fn due(
+        &self,
+        mut waiting: Vec<Waiting>,
+        taken: &HashSet<DraftId>,
+        mut failures: HashMap<DraftId, String>,
+        mut ask: Due,
+    ) -> Vec<Arc<Draft>> {
+        let oldest = waiting.first().map(|(draft, ..)| draft.id);
+        waiting.retain(|(draft, ..)| !taken.contains(&draft.id));
+        let files = waiting.iter().take(Due::MOST_FILES);
+        let files = files.map(|(draft, id, _)| OwnedFile {
+            id: *id,
+            is_open: draft.writers() > 0,
+            failure: failures.remove(&draft.id),
+        });
+        ask.files = files.collect();
+        let (most, is_urgent) = (ask.most, ask.is_urgent);
+        let due = async { self.context.worker()?.due(ask).await }.await;
+        let is_missing = matches!(&due, Err(error) if error.code == Code::Unsupported);
+        self.is_missing.store(is_missing, Ordering::Relaxed);
+        // Without a queue, only the oldest file can be a marker.
+        let rested_ns = now_ns() - OLD_INTERVAL.as_nanos() as i64;
+        let is_due = |(draft, id, since_ns): &Waiting| match &due {
+            Ok(due) => due.contains(id),
+            Err(_) if !is_missing || !(is_urgent || *since_ns <= rested_ns) => false,
+            Err(_) => draft.attr().size > 0 || Some(draft.id) == oldest,
+        };
+        let due = waiting.into_iter().filter(is_due).take(most);
+        due.map(|(draft, ..)| draft).collect()
+    }
+
+    /// Commits a draft ahead of the queue. If it is a marker, the worker first sees to its data; one of version 0.2 does not.
+    pub(super) async fn commit_now(&self, draft: &Arc<Draft>) -> Result<()> {
+        if self.is_missing.load(Ordering::Relaxed) && draft.is_changed() && draft.attr().size == 0 {
+            let mount = draft.record().mount;
+            for (other, ..) in self.waiting() {
+                if other.record().mount == mount && other.attr().size > 0 {
+                    other.persist_dirty().await?;
+                }
+            }
+        }
+        draft.persist().await
+    }
+}
+
+/// Commits a dirty draft whose turn it is.
+async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
+    if let Err(error) = draft.persist_dirty().await
+        // If another program has put something else under the name, both versions are published by now.
+        && draft.is_changed()
+    {
+        let is_hopeless = draft.is_uploaded() || error.code == Code::NotFound;
+        match refusal(context, draft, is_hopeless && draft.writers() == 0).await {
+            Some(Code::NotFound) if draft.set_aside(&error).await => draft.give_up().await,
+            // The ticket has ended with the last pod.
+            Some(Code::PermissionDenied) if draft.disown() => {}
+            _ => return Err(error),
+        }
+    }
+    if draft.writers() == 0 {
+        draft.hand_over().await;
+    }
+    Ok(())
+}
+
+/// Why the masters no longer accept files in the directory of a draft, if so.
+async fn refusal(context: &Context, draft: &Draft, is_likely: bool) -> Option<Code> {
+    let record = draft.record();
+    let (dir, name) = record.place.filter(|_| is_likely)?;
+    match context.vfs.keys_in(dir).await {
+        Ok((_, prefix)) => {
+            let has_moved = [&prefix, name.as_bytes()].concat() != record.key;
+            has_moved.then_some(Code::NotFound)
+        }
+        Err(error) => Some(error.code),
+    }
+}

@@ -1,0 +1,100 @@
+//! A file that is open for reading.
+
+use super::{drafts::Role, shared::Volume};
+use crate::{
+    data::Data,
+    draft::{Draft, DraftId, Durability},
+    vfs::OpenFile,
+};
+use forebay_client::Result;
+use forebay_types::Ino;
+use std::{ops::Range, sync::Arc};
+
+/// Reads one published version of a file, or a draft as it changes.
+pub struct Reader(Source);
+
+enum Source {
+    Published(OpenFile),
+    Draft(Volume, Arc<Draft>),
+}
+
+impl Volume {
+    /// Opens a published version. `Stale`: it was replaced, so look its name up again.
+    pub async fn open(&self, ino: Ino) -> Result<Reader> {
+        let file = self.vfs().open_file(ino, false).await?;
+        Ok(Reader(Source::Published(file)))
+    }
+
+    /// Opens a draft, which lasts at least as long as the result.
+    pub fn open_draft(&self, id: DraftId) -> Option<Reader> {
+        let draft = self.drafts.join(id, Role::Reader)?;
+        Some(Reader::of_draft(self, draft))
+    }
+
+    /// Makes a draft as safe as its mount promises: dirty with `write=back`, else published.
+    pub(super) async fn save(&self, draft: &Arc<Draft>, durability: Durability) -> Result<()> {
+        draft.expect_unseen_writes();
+        // A successor must know of every upload that the worker is about to learn of.
+        self.context.changed(draft.id).await;
+        let saved = async {
+            if draft.is_changed() {
+                draft.check_locks()?;
+            }
+            if draft.save_dirty(durability).await? {
+                return Ok(());
+            }
+            self.queue.commit_now(draft).await?;
+            if durability == Durability::PowerCut && draft.is_scratch() && draft.place().is_some() {
+                draft.sync_published().await?;
+            }
+            Ok(())
+        };
+        let saved: Result<()> = saved.await;
+        if let Err(error) = &saved {
+            draft.refuse(&error.message);
+        }
+        if draft.is_dirty() {
+            self.queue.grown.notify_one();
+        }
+        self.context.changed(draft.id).await;
+        saved
+    }
+}
+
+impl Reader {
+    /// For a draft that counts it already.
+    pub(super) fn of_draft(volume: &Volume, draft: Arc<Draft>) -> Reader {
+        Reader(Source::Draft(volume.clone(), draft))
+    }
+
+    pub fn size(&self) -> u64 {
+        match &self.0 {
+            Source::Published(file) => file.size(),
+            Source::Draft(_, draft) => draft.attr().size,
+        }
+    }
+
+    /// Reads; cut at the end of the file.
+    pub async fn read(&self, range: Range<u64>) -> Result<Data> {
+        match &self.0 {
+            Source::Published(file) => file.read(range).await,
+            Source::Draft(_, draft) => draft.read(range).await,
+        }
+    }
+
+    /// Saves what the writers of a draft have written, like [`Writer::sync`](super::Writer::sync).
+    pub async fn sync(&self, durability: Durability) -> Result<()> {
+        match &self.0 {
+            Source::Published(_) => Ok(()),
+            Source::Draft(volume, draft) => volume.save(draft, durability).await,
+        }
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        if let Source::Draft(volume, draft) = &self.0 {
+            volume.drafts.leave(draft.id, Role::Reader, true);
+        }
+    }
+}

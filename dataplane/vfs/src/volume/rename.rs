@@ -1,0 +1,234 @@
+//! Renames files and directories while drafts are open.
+
+use super::{names::Named, shared::Volume};
+use crate::draft::{Draft, DraftId, Place, now_ns, turns};
+use forebay_client::Result;
+use forebay_types::{Attr, FileKind, Ino, Level, Op};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::sync::{Arc, atomic::Ordering};
+
+/// Files that are committed at the same time before their directory is renamed.
+const UPLOADS: usize = 16;
+
+impl Volume {
+    /// The draft with a name, even if it is only read.
+    pub fn draft_at(&self, (dir, name): &Place) -> Option<DraftId> {
+        Some(self.drafts.at(*dir, name)?.id)
+    }
+
+    /// Renames a file or a directory. With `no_replace`, at most one of several nodes gets the new name.
+    pub async fn rename(&self, from: &Place, to: &Place, no_replace: bool) -> Result<()> {
+        self.context.check_locks(from.0)?;
+        self.context.check_locks(to.0)?;
+        let moved = self.named(from.0, &from.1).await?;
+        let replaced = self.named(to.0, &to.1).await?;
+        let rename = Op::Rename {
+            parent: from.0,
+            name: from.1.clone(),
+            new_parent: to.0,
+            new_name: to.1.clone(),
+            no_replace,
+        };
+        let dirs = [from.0, to.0];
+        if moved.is_linked() || replaced.is_linked() {
+            return self
+                .change_links(&dirs, || rename, &[moved], Some(&replaced))
+                .await;
+        }
+        if let Some(dir) = moved.attr.filter(|attr| attr.kind == FileKind::Directory) {
+            self.check_unwritten(to.0, &to.1).await?;
+            return self.rename_directory(&dirs, rename, dir.ino).await;
+        }
+        if self.namespace().level() < Level::V0_3 {
+            // The file gets another inode.
+            self.retain(&moved).await;
+        }
+        self.retain(&replaced).await;
+        if let Some(draft) = &moved.draft {
+            if self.rename_dirty(draft, to, no_replace, &replaced).await? {
+                for dir in dirs {
+                    self.context.times.touch(dir, now_ns());
+                }
+                return Ok(());
+            }
+            // The under store can rename only what it has.
+            self.queue.commit_now(draft).await?;
+        }
+        let alone = turns(moved.draft.iter().chain(&replaced.draft)).await;
+        let renamed = self.apply_in(&dirs, rename).await?;
+        if let Some(replaced) = &replaced.draft {
+            self.drop_name(replaced).await;
+        }
+        if let Some(draft) = &moved.draft {
+            self.arrive(draft, to, renamed).await?;
+        }
+        drop(alone);
+        if let Some(late) = self.opened_meanwhile(&replaced, (to.0, &to.1)) {
+            let _alone = turns([&late]).await;
+            self.drop_name(&late).await;
+        }
+        if let Some(late) = self.opened_meanwhile(&moved, (from.0, &from.1)) {
+            let _alone = turns([&late]).await;
+            self.arrive(&late, to, renamed).await?;
+        }
+        Ok(())
+    }
+
+    /// Renames a dirty file without the masters, if that is possible.
+    async fn rename_dirty(
+        &self,
+        draft: &Arc<Draft>,
+        to: &Place,
+        no_replace: bool,
+        replaced: &Named,
+    ) -> Result<bool> {
+        if !draft.is_dirty() {
+            return Ok(false);
+        }
+        let _alone = turns([draft].into_iter().chain(&replaced.draft)).await;
+        let replaced = replaced.draft.as_deref();
+        if !draft.rename_dirty(to, no_replace, replaced).await? {
+            return Ok(false);
+        }
+        for draft in replaced.into_iter().chain([&**draft]) {
+            self.settled(draft).await;
+        }
+        Ok(true)
+    }
+
+    /// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
+    async fn arrive(&self, draft: &Draft, to: &Place, renamed: Option<Attr>) -> Result<()> {
+        match renamed {
+            Some(attr) => draft.settle(to.clone(), attr.ino).await?,
+            None => draft.set_place(to.clone()),
+        }
+        self.settled(draft).await;
+        Ok(())
+    }
+
+    /// Drafts below the directory continue under their new keys.
+    async fn rename_directory(&self, dirs: &[Ino], rename: Op, dir: Ino) -> Result<()> {
+        self.moves.fetch_add(1, Ordering::Relaxed);
+        let (mount, prefix) = self.vfs().keys_in(dir).await?;
+        let all_below = || {
+            let mut below = self.drafts.all();
+            // The keys of scratch files do not depend on their directories.
+            below.retain(|draft| {
+                let key = draft.key().filter(|_| !draft.is_scratch());
+                key.is_some_and(|(of, key)| of == mount && key.starts_with(&prefix))
+            });
+            below
+        };
+        let below = all_below();
+        // The under store can rename only what it has.
+        let committed = stream::iter(below.clone())
+            .map(|draft| async move { self.queue.commit_now(&draft).await })
+            .buffer_unordered(UPLOADS);
+        committed.try_collect::<()>().await?;
+        let _alone = turns(&below).await;
+        let renamed = self.apply_in(dirs, rename).await;
+        self.moves.fetch_add(1, Ordering::Relaxed);
+        match renamed? {
+            Some(new) if new.ino != dir => {
+                for draft in &below {
+                    draft.follow_into(new.ino, prefix.len()).await?;
+                    self.settled(draft).await;
+                }
+            }
+            _ => {
+                // Also those that were opened meanwhile.
+                for draft in all_below() {
+                    draft.suspect_move();
+                }
+                self.follow_moves(&below).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives drafts the keys that they have when the under store has followed a rename. If that fails, their next uploads do.
+    async fn follow_moves(&self, drafts: &[Arc<Draft>]) {
+        for draft in drafts {
+            if let Err(error) = draft.follow_move().await {
+                return tracing::warn!(%error, "files of a renamed directory cannot be uploaded before the under store has followed");
+            }
+            self.settled(draft).await;
+        }
+    }
+
+    /// Completes a rename if a predecessor of this process has made it; returns whether it has. `moved`: the draft that
+    /// had the old name when that began.
+    pub async fn finish_rename(
+        &self,
+        from: &Place,
+        to: &Place,
+        moved: Option<DraftId>,
+    ) -> Result<bool> {
+        let mut replaced = self.drafts.all();
+        replaced.retain(|draft| draft.is_at(to.0, &to.1));
+        let arrived = replaced.extract_if(.., |draft| Some(draft.id) == moved);
+        if arrived.count() == 0 {
+            let source = self.drafts.at(from.0, &from.1);
+            // The masters may never have known the file, so it is committed and renamed again.
+            if source.as_ref().is_some_and(|draft| draft.ino() == Ino(0))
+                || self.vfs().lookup(from.0, &from.1).await?.value.is_some()
+            {
+                return Ok(false);
+            }
+            let Some(attr) = self.vfs().lookup(to.0, &to.1).await?.value else {
+                return Ok(false);
+            };
+            if attr.kind == FileKind::Directory {
+                let all = self.drafts.all();
+                let _alone = turns(&all).await;
+                for draft in &all {
+                    draft.suspect_move();
+                }
+                self.follow_moves(&all).await;
+            }
+            if let Some(draft) = &source {
+                let _alone = turns([draft]).await;
+                self.arrive(draft, to, Some(attr)).await?;
+            }
+        }
+        for draft in &replaced {
+            let _alone = turns([draft]).await;
+            // It may have another name.
+            if draft.attr().links < 2 || !draft.find_name().await? {
+                draft.set_removed().await;
+            }
+            self.settled(draft).await;
+        }
+        Ok(true)
+    }
+
+    /// Swaps two names of a scratch mount. `is_due` gets the serial number of what has the first name, and returns whether
+    /// the swap is still to be made; otherwise a predecessor of this process has made it.
+    pub async fn exchange(
+        &self,
+        one: Place,
+        other: Place,
+        is_due: impl FnOnce(Option<Ino>) -> bool,
+    ) -> Result<()> {
+        let both = [
+            self.named(one.0, &one.1).await?,
+            self.named(other.0, &other.1).await?,
+        ];
+        let written = both[0].draft.as_ref().map(|draft| draft.attr());
+        if !is_due(both[0].attr.or(written).map(|attr| attr.serial)) {
+            for draft in both.iter().filter_map(|file| file.draft.as_ref()) {
+                draft.find_name().await?;
+                self.settled(draft).await;
+            }
+            return Ok(());
+        }
+        let dirs = [one.0, other.0];
+        let swap = Op::Exchange {
+            parent: one.0,
+            name: one.1,
+            other_parent: other.0,
+            other_name: other.1,
+        };
+        self.change_links(&dirs, || swap, &both, None).await
+    }
+}

@@ -1,0 +1,77 @@
+//! What the parts of a volume share.
+
+use super::{drafts::Drafts, queue::Queue, quota::Quotas, turns::Turns};
+use crate::{
+    draft::{Context, DirectoryTimes, Held, Observer},
+    namespace::Namespace,
+    vfs::Vfs,
+};
+use forebay_client::LockSession;
+use forebay_types::MountId;
+use quick_cache::sync::Cache;
+use std::sync::{Arc, Weak, atomic::AtomicU64};
+use tokio::runtime::Handle;
+
+/// Mounts whose options are remembered.
+const MOUNTS: usize = 256;
+
+/// The tree as one front end sees and changes it; see the [module](super). Cheap to clone.
+#[derive(Clone)]
+pub struct Volume {
+    pub(super) context: Arc<Context>,
+    pub(super) drafts: Arc<Drafts>,
+    pub(super) quotas: Quotas,
+    pub(super) queue: Arc<Queue>,
+    /// Counts the starts and ends of renames of directories, which change keys.
+    pub(super) moves: Arc<AtomicU64>,
+    /// Held while a request of a lock owner is handled.
+    pub(super) owners: Arc<Turns<u64>>,
+    /// Whether a mount has `locks=cluster`.
+    pub(super) cluster_locks: Arc<Cache<MountId, bool>>,
+}
+
+impl Volume {
+    /// Without `locks`, a name is exclusive between nodes only once it is published. Must be called within a runtime.
+    pub fn new(
+        vfs: Arc<Vfs>,
+        locks: Option<LockSession>,
+        observer: Option<Weak<dyn Observer>>,
+    ) -> Volume {
+        let drafts = Arc::<Drafts>::default();
+        let quotas = Quotas::new(vfs.namespace().clone(), drafts.clone());
+        let context = Arc::new(Context {
+            vfs,
+            observer,
+            locks: locks.map(Held::new),
+            times: DirectoryTimes::default(),
+            runtime: Handle::current(),
+        });
+        Volume {
+            queue: Arc::new(Queue::new(context.clone(), drafts.clone())),
+            context,
+            drafts,
+            quotas,
+            moves: Arc::default(),
+            owners: Arc::default(),
+            cluster_locks: Arc::new(Cache::new(MOUNTS)),
+        }
+    }
+
+    pub(super) fn vfs(&self) -> &Arc<Vfs> {
+        &self.context.vfs
+    }
+
+    pub(super) fn namespace(&self) -> &Namespace {
+        self.vfs().namespace()
+    }
+
+    /// Commits dirty files whenever the worker says that it is their turn. Never ends.
+    pub async fn run(&self) {
+        self.queue.run().await;
+    }
+
+    /// Commits all dirty files, also open ones, and tries each once. [`Volume::run`] must have ended.
+    pub async fn flush(&self) {
+        self.queue.flush().await;
+    }
+}

@@ -1,0 +1,273 @@
+//! A file that is open for writing.
+
+use super::{
+    drafts::Role,
+    remote::{RemoteDraft, in_order},
+    shared::Volume,
+};
+use crate::draft::{Draft, Durability, WriteBehind, WriteBuffer};
+use forebay_client::{Error, Result};
+use forebay_types::Code;
+use rustix::fs::FallocateFlags;
+use std::{
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+use tokio::sync::Mutex;
+
+/// Changes a draft, which other writers may share. It ends with [`Writer::close`] or [`Writer::abort`]; to drop it aborts it.
+pub struct Writer {
+    volume: Volume,
+    sink: Sink,
+    has_ended: AtomicBool,
+}
+
+enum Sink {
+    Local(Arc<Draft>),
+    Remote(Box<Mutex<RemoteDraft>>),
+}
+
+/// What became of a write that was not allowed to wait.
+#[derive(Debug)]
+pub enum Attempt {
+    /// It is queued. [`Writer::finish_write`] has to precede the answer, and [`Writer::drain`] to follow it.
+    Queued,
+    /// It was applied, or has failed. [`Writer::finish_write`] has to precede the answer.
+    Done(Result<()>),
+    /// It needs [`Writer::write`].
+    MustWait,
+}
+
+impl Writer {
+    /// For a draft that counts it already.
+    pub(super) fn local(volume: &Volume, draft: Arc<Draft>) -> Writer {
+        Writer::new(volume, Sink::Local(draft))
+    }
+
+    pub(super) fn remote(volume: &Volume, draft: RemoteDraft) -> Writer {
+        Writer::new(volume, Sink::Remote(Box::new(Mutex::new(draft))))
+    }
+
+    fn new(volume: &Volume, sink: Sink) -> Writer {
+        Writer {
+            volume: volume.clone(),
+            sink,
+            has_ended: AtomicBool::new(false),
+        }
+    }
+
+    fn draft(&self) -> Result<&Arc<Draft>> {
+        match &self.sink {
+            Sink::Local(draft) => Ok(draft),
+            Sink::Remote(_) => Err(in_order()),
+        }
+    }
+
+    /// Writes at an offset. `QuotaExceeded`, `TooLarge`, `NoSpace`: the file cannot grow that far.
+    pub async fn write(&self, offset: u64, bytes: &[u8]) -> Result<()> {
+        let draft = match &self.sink {
+            Sink::Local(draft) => draft,
+            Sink::Remote(draft) => {
+                let mut draft = draft.lock().await;
+                return Box::pin(draft.write(&self.volume, offset, bytes)).await;
+            }
+        };
+        draft.check_locks()?;
+        let end = offset.saturating_add(bytes.len() as u64);
+        self.volume.quotas.charge(draft, end).await?;
+        draft.write(offset, bytes).await?;
+        self.finish_write().await;
+        Ok(())
+    }
+
+    /// Writes the first `length` bytes of `buffer`, or queues them in `behind`, if nothing has to be waited for.
+    pub fn try_write(
+        &self,
+        behind: &WriteBehind,
+        offset: u64,
+        (buffer, length): (&mut WriteBuffer, usize),
+    ) -> Attempt {
+        let end = offset.saturating_add(length as u64);
+        let fits = |draft: &&Arc<Draft>| {
+            draft.check_locks().is_ok() && self.volume.quotas.try_charge(draft, end)
+        };
+        let Some(draft) = self.draft().ok().filter(fits) else {
+            return Attempt::MustWait;
+        };
+        if behind.try_queue(draft, offset, buffer, length) {
+            return Attempt::Queued;
+        }
+        let written = draft.try_write(offset, &buffer[..length]);
+        written.map_or(Attempt::MustWait, Attempt::Done)
+    }
+
+    /// Reports a write to the observer and the worker, if they need to know of it.
+    pub async fn finish_write(&self) {
+        if let Ok(draft) = self.draft() {
+            self.volume.context.changed(draft.id).await;
+            draft.stream().await;
+        }
+    }
+
+    /// Applies queued writes on this thread, unless another one is doing that.
+    pub fn drain(&self) {
+        if let Ok(draft) = self.draft() {
+            draft.drain_queue();
+        }
+    }
+
+    /// Waits until queued writes are applied, and fails as they do.
+    pub async fn flush(&self) -> Result<()> {
+        self.draft()?.apply_queued().await
+    }
+
+    /// Cuts the file, or extends it with zeros.
+    pub async fn resize(&self, size: u64) -> Result<()> {
+        let draft = self.draft()?;
+        draft.check_locks()?;
+        self.volume.quotas.charge(draft, size).await?;
+        let resized = draft.resize(size).await;
+        self.finish_write().await;
+        resized
+    }
+
+    /// Allocates or zeroes a range, as `fallocate(2)` does.
+    pub async fn allocate(&self, mode: FallocateFlags, range: Range<u64>) -> Result<()> {
+        let draft = self.draft()?;
+        draft.check_locks()?;
+        if !mode.contains(FallocateFlags::KEEP_SIZE) {
+            self.volume.quotas.charge(draft, range.end).await?;
+        }
+        draft.allocate(mode, range).await?;
+        self.finish_write().await;
+        Ok(())
+    }
+
+    /// Whether the under store may lack something that was written.
+    pub fn is_changed(&self) -> bool {
+        self.draft().map_or(true, |draft| {
+            draft.expect_unseen_writes();
+            draft.is_changed()
+        })
+    }
+
+    /// Makes what was written as safe as the mount promises: dirty with `write=back`, else published. `Stale`: another
+    /// program has changed the file, and what was written here has a name beside it.
+    pub async fn sync(&self, durability: Durability) -> Result<()> {
+        match &self.sink {
+            Sink::Local(draft) => self.volume.save(draft, durability).await,
+            Sink::Remote(_) => self.commit().await,
+        }
+    }
+
+    /// Publishes what was written, whatever the mode of the mount: the under store has it, and other nodes see it.
+    pub async fn commit(&self) -> Result<()> {
+        let draft = match &self.sink {
+            Sink::Local(draft) => draft,
+            Sink::Remote(draft) => return draft.lock().await.commit(&self.volume).await,
+        };
+        draft.check_locks()?;
+        draft.expect_unseen_writes();
+        let committed = self.volume.queue.commit_now(draft).await;
+        self.volume.context.changed(draft.id).await;
+        committed
+    }
+
+    /// Ends the writer, and saves what was written unless that is left to other writers. What the last one cannot save
+    /// becomes an unsent file.
+    pub async fn close(&self) -> Result<()> {
+        if self.has_ended.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
+        let draft = match &self.sink {
+            Sink::Local(draft) => draft,
+            Sink::Remote(draft) if draft.lock().await.has_ended() => return Ok(()),
+            Sink::Remote(_) => return self.commit().await,
+        };
+        let (volume, draft) = (self.volume.clone(), draft.clone());
+        let others = draft.count_writer(-1);
+        // It continues when the caller gives up.
+        let closed = tokio::spawn(async move { volume.close(&draft, others).await }).await;
+        closed.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?
+    }
+
+    /// Ends the writer. If it is the last one, what was never saved is discarded.
+    pub async fn abort(&self) {
+        if self.has_ended.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        match &self.sink {
+            Sink::Local(draft) => self.volume.abort(draft).await,
+            Sink::Remote(draft) => draft.lock().await.abort(),
+        }
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if let Sink::Local(draft) = &self.sink
+            && !*self.has_ended.get_mut()
+            && !self.volume.context.is_detached()
+        {
+            let (volume, draft) = (self.volume.clone(), draft.clone());
+            let runtime = &self.volume.context.runtime;
+            runtime.spawn(async move { volume.abort(&draft).await });
+        }
+    }
+}
+
+impl Volume {
+    /// `others`: the writers that remain.
+    async fn close(&self, draft: &Arc<Draft>, others: u32) -> Result<()> {
+        // Half of what another program is writing must not replace a whole file.
+        let is_left = others > 0 && (draft.is_dirty() || draft.is_scratch() || draft.is_emptied());
+        let mut saved = Ok(());
+        if others == 0 {
+            draft.trim();
+        }
+        if !is_left {
+            saved = self.save_once(draft).await;
+            if draft.writers() == 0 && !draft.is_changed() {
+                draft.hand_over().await;
+            }
+        }
+        if !self.drafts.leave(draft.id, Role::Writer, false) {
+            // Other writers may have ended meanwhile, and left the file to this one.
+            saved = self.save_once(draft).await;
+            if let Err(failure) = &saved
+                && draft.is_changed()
+            {
+                let is_abandoned = self.drafts.abandon(draft.id);
+                if is_abandoned || draft.is_dirty() {
+                    draft.set_aside(failure).await;
+                }
+                if is_abandoned {
+                    draft.give_up().await;
+                }
+            }
+            self.drafts.leave(draft.id, Role::Writer, true);
+        }
+        self.context.changed(draft.id).await;
+        saved
+    }
+
+    /// A failure that was reported must not silently turn into a success.
+    async fn save_once(&self, draft: &Arc<Draft>) -> Result<()> {
+        match draft.refusal() {
+            Some(refusal) => Err(refusal),
+            None => self.save(draft, Durability::Crash).await,
+        }
+    }
+
+    async fn abort(&self, draft: &Arc<Draft>) {
+        draft.count_writer(-1);
+        if self.drafts.abandon(draft.id) {
+            draft.give_up().await;
+        }
+        self.drafts.leave(draft.id, Role::Writer, true);
+        self.context.changed(draft.id).await;
+    }
+}
