@@ -1,11 +1,13 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
+mod cluster_locks;
 mod crash_matrix;
 pub(crate) mod guard;
 pub(crate) mod in_place;
 mod long_outage;
 mod mixed_versions;
 mod mounter;
+mod one_winner;
 pub(crate) mod program;
 mod provisioned;
 mod replacement;
