@@ -15,6 +15,7 @@ mod fresh;
 mod intruders;
 mod limits;
 mod locality;
+mod locks;
 mod masters;
 mod namespace;
 mod no_master;
@@ -190,6 +191,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "no closed file is lost with a node, by a drain, or by deleting workers, Dataset and CacheCluster",
         shares: false,
         run: write_back::run,
+    },
+    Scenario {
+        name: "locks",
+        claim: "pods on two nodes count in one SQLite database while processes are killed: no increment is lost",
+        shares: false,
+        run: locks::run,
     },
     Scenario {
         name: "no-master",

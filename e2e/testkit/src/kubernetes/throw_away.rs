@@ -135,6 +135,22 @@ impl ThrowAway {
         count.trim().parse().context("pkill counts")
     }
 
+    /// Sends SIGKILL to the processes of one pod whose command line starts with `command`. Fails if there is none.
+    pub fn kill_in_pod(&self, namespace: &str, pod: &str, command: &str) -> anyhow::Result<()> {
+        let fields = "-o=jsonpath={.spec.nodeName} {.metadata.uid}";
+        let found = self
+            .kubectl()
+            .run(&["get", "pod", "-n", namespace, pod, fields])?;
+        let (node, uid) = found.split_once(' ').context("the pod has no node")?;
+        let line = format!(
+            r#"for p in $(pgrep -f "^{command}"); do
+            if grep -qs {uid} /proc/$p/cgroup; then kill -9 $p && echo $p; fi; done"#
+        );
+        let killed = self.on_node(node, &line)?;
+        ensure!(!killed.is_empty(), "pod {pod} does not run {command}");
+        Ok(())
+    }
+
     /// Takes the power from a node.
     pub fn power_off(&self, node: &str) -> anyhow::Result<()> {
         self.node_script("node-kill.sh", node)
@@ -170,6 +186,15 @@ impl ThrowAway {
         let image = tempfile::Builder::new().suffix(".tar").tempfile()?;
         let tar = image.path().display();
         let made = format!("./python-image.sh library/{name} {tar}");
+        run(&self.dir, self.nodes, &made)?;
+        self.import(image.path())
+    }
+
+    /// Makes an image that runs a program of this machine, on all nodes. The program is in `/bin`.
+    pub fn program(&self, name: &str, program: &Path) -> anyhow::Result<()> {
+        let image = tempfile::Builder::new().suffix(".tar").tempfile()?;
+        let (tar, program) = (image.path().display(), program.display());
+        let made = format!("./program-image.sh {name} {tar} {program}");
         run(&self.dir, self.nodes, &made)?;
         self.import(image.path())
     }

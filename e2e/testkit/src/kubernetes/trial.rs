@@ -132,21 +132,32 @@ spec:
 
     /// A Dataset with `write: {mode: through}` that is ready. Its cluster and bucket have the same name.
     pub fn writable_dataset(&self, name: &str) -> anyhow::Result<()> {
+        self.dataset_with_write(name, name, name, "{mode: through}")?;
+        self.ready("default", name)
+    }
+
+    /// A Dataset of a bucket, with `write` as the YAML of that field.
+    pub fn dataset_with_write(
+        &self,
+        name: &str,
+        cluster: &str,
+        bucket: &str,
+        write: &str,
+    ) -> anyhow::Result<()> {
         self.kubectl.apply(&format!(
             r#"
 apiVersion: forebay.io/v1alpha1
 kind: Dataset
 metadata: {{name: {name}, namespace: default}}
 spec:
-  clusterRef: {{name: {name}}}
-  write: {{mode: through}}
+  clusterRef: {{name: {cluster}}}
+  write: {write}
   mounts:
-  - uri: s3://{name}/set
+  - uri: s3://{bucket}/set
     options: {{endpoint: "http://minio.default:9000", pathStyle: true}}
     auth: {{secretRef: {{name: minio-credentials}}}}
 "#
-        ))?;
-        self.ready("default", name)
+        ))
     }
 
     /// The node that the bucket is on.
