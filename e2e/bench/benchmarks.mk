@@ -1,6 +1,6 @@
 # Measurements, always with the optimized programs (docs/benchmark.md). Part of the Makefile.
 
-.PHONY: bench-build bench bench-quick rclone policies compare-masters scale chaos fleet operator-scale
+.PHONY: bench-build bench bench-quick bench-pods rclone policies compare-masters scale chaos fleet operator-scale
 
 bench-build: deps
 	$(CARGO) build $(PROFILE) --workspace --bins
@@ -13,6 +13,13 @@ bench: bench-build rclone
 
 bench-quick: bench-build rclone
 	$(BIN)/forebay-bench $(RCLONE) --quick
+
+# In a pod of a throw-away cluster, against its emptyDir (e2e/bench/README.md). Needs root.
+# Arguments: make bench-pods BENCH="--only create,large".
+bench-pods: deps
+	scripts/install-kubernetes
+	$(CARGO) build $(PROFILE) --workspace $(TARGETS) --bin forebay-bench-pods
+	$(BIN)/forebay-bench-pods $(BENCH)
 
 rclone:
 	@if command -v micromamba >/dev/null; then scripts/install-tool rclone 1.73.3 $(TOOLS); \
