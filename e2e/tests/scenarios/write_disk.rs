@@ -3,13 +3,13 @@
 use crate::{
     editing::refusal,
     node::{
-        guard::{create, mapping},
-        in_place::{content, run_without},
+        in_place::content,
+        mappings::{mapping, with_file},
         write_behind,
     },
     store::Store,
     world::assert_same,
-    writing::{BACK, THROUGH, await_closed, noise},
+    writing::{BACK, THROUGH, noise},
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use rustix::{
@@ -197,49 +197,34 @@ fn what_was_synced_survives_a_power_cut() {
 }
 
 #[test]
-fn what_a_mapping_has_synced_survives_a_power_cut() {
-    let [store, _] = Store::both(BACK);
-    let (world, dir) = (&store.world, store.world.dir.path());
-    let [image, after] = ["image", "after"].map(|name| dir.join(name));
-    let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
-    store.put("file", &content(""));
-    let mut local = world.local("256MiB", &BACK);
-    let mut program = mapping(&world.mount_point());
-    // Only one page: the rest of the file must be on the disk already.
-    let sync = "m[:2] = b'ab'; m.flush(0, 4096)";
-    std::mem::forget(run_without(&local.process, &mut program, sync));
-    run(Command::new("cp").args([&image, &after]));
-    local.process.kill();
-    program.end();
-    drop((local, disk));
+fn what_msync_has_synced_survives_a_power_cut() {
+    let [[through, _], [back, _]] = [THROUGH, BACK].map(Store::both);
+    for store in [through, back, Store::scratch()] {
+        let (world, dir) = (&store.world, store.world.dir.path());
+        let [image, after] = ["image", "after"].map(|name| dir.join(name));
+        let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
+        let mount = || {
+            if store.is_scratch() {
+                return world.local_of_files("256MiB", &[], &["scratch:"]);
+            }
+            world.local("256MiB", &store.options)
+        };
+        let mut local = with_file(&store, mount);
+        let denied = Fault::new(Effect::AccessDenied).on(Op::Put);
+        let denied = (store.options == BACK).then(|| world.server.inject(denied));
+        let mut program = mapping(&world.mount_point());
+        // Only one page: the rest of the file must reach the disk, too.
+        program.run("m[:2] = b'ab'; m.flush(0, 4096)");
+        local.process.kill();
+        run(Command::new("cp").args([&image, &after]));
+        program.end();
+        drop((local, disk, denied));
 
-    let _disk = Disk::mount(&after, dir.join("cache"));
-    let _local = world.local("256MiB", &BACK);
-    store.assert_has("file", content("ab"));
-}
-
-#[test]
-fn what_a_mapping_has_synced_in_scratch_survives_a_power_cut() {
-    let store = Store::scratch();
-    let (world, dir) = (&store.world, store.world.dir.path());
-    let [image, after] = ["image", "after"].map(|name| dir.join(name));
-    let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
-    let mount = || world.local_of_files("256MiB", &[], &["scratch:"]);
-    let mut local = mount();
-    create(&world.at("file"));
-    let mut program = mapping(&world.mount_point());
-    let sync = "m[:2] = b'ab'; m.flush(0, 4096)";
-    std::mem::forget(run_without(&local.process, &mut program, sync));
-    run(Command::new("cp").args([&image, &after]));
-    local.process.kill();
-    program.end();
-    drop((local, disk));
-
-    let _disk = Disk::mount(&after, dir.join("cache"));
-    let _local = mount();
-    await_closed(&world.at("file"));
-    store.assert_has("file", content("ab"));
-    assert_eq!(fs::read_dir(world.mount_point()).unwrap().count(), 1);
+        let _disk = Disk::mount(&after, dir.join("cache"));
+        let _local = mount();
+        store.assert_has("file", content("ab"));
+        assert_eq!(fs::read_dir(world.mount_point()).unwrap().count(), 1);
+    }
 }
 
 #[test]

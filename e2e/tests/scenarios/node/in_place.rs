@@ -1,13 +1,16 @@
-//! The kernel writes large files by itself that programs change in place (decision 29).
+//! Programs change parts of large files.
 
-use super::{program::Program, scratch::volumes, write_back, writing::writable_volume, *};
-use crate::{
-    store::Store,
-    writing::{BACK, THROUGH, await_closed},
+use super::{
+    mappings::with_file, program::Program, scratch::volumes, write_back, writing::writable_volume,
+    *,
 };
+use crate::{store::Store, writing::BACK};
 use forebay_testkit::s3::{Effect, Fault, Op};
 
-pub(super) const SIZE: usize = 16 << 20;
+const SIZE: usize = 16 << 20;
+
+/// A line for a [`Program`] that writes `file` with the plain [`content`].
+pub(crate) const CREATE: &str = "write('file', b'.' * (16 << 20))";
 
 /// The file with `start` at its beginning.
 pub(crate) fn content(start: &str) -> Vec<u8> {
@@ -16,163 +19,61 @@ pub(crate) fn content(start: &str) -> Vec<u8> {
     bytes
 }
 
-/// A program that has written `file`, opened it again as `fd`, and written "ab" to its beginning: "b" while the `host` was stopped.
-fn editing(at: &Path, host: &Running) -> Program {
+/// A program that has written `file`, opened it again as `fd`, and written "ab" to its beginning.
+fn editing(at: &Path) -> Program {
     let mut program = Program::start(at);
-    program.run(&format!("write('file', b'.' * {SIZE})"));
-    await_closed(&at.join("file"));
-    program.run("old = open('file', 'rb', 0); before = os.stat('file').st_mtime_ns");
-    program.run("fd = os.open('file', os.O_WRONLY); os.write(fd, b'a')");
-    run_without(host, &mut program, "os.write(fd, b'b')");
+    program.run(CREATE);
+    program.run("fd = os.open('file', os.O_WRONLY); os.write(fd, b'ab')");
     program
 }
 
-/// Runs a line while the `host` is stopped. It stays so until the result is dropped.
-pub(crate) fn run_without<'a>(host: &'a Running, program: &mut Program, line: &str) -> Resume<'a> {
-    host.signal(Signal::STOP);
-    let resume = Resume(host);
-    program.send(line);
-    eventually(&format!("{line} needs no FUSE host"), PATIENCE, || {
-        program.try_answer().is_some_and(|answer| answer == "ok")
-    });
-    resume
-}
-
-/// Continues a stopped process, also after a failure.
-pub(crate) struct Resume<'a>(&'a Running);
-
-impl Drop for Resume<'_> {
-    fn drop(&mut self) {
-        self.0.signal(Signal::CONT);
-    }
-}
-
 #[test]
-fn changes_are_seen_and_stored_like_any_others() {
+fn changes_are_seen_by_all_readers_and_saved_by_close() {
     for store in Store::with_scratch() {
-        let local = store.mount();
-        let mut program = editing(&store.world.mount_point(), &local.process);
-        program.run("assert os.stat('file').st_mtime_ns > before and old.read(2) == b'..'");
+        let _local = with_file(&store, || store.mount());
+        let mut program = Program::start(&store.world.mount_point());
+        program.run("old = open('file', 'rb', 0); old.read(); before = os.stat('file')");
+        program.run("fd = os.open('file', os.O_WRONLY); os.write(fd, b'ab')");
+        program.run("assert os.stat('file').st_mtime_ns > before.st_mtime_ns");
+        program.run("assert os.pread(old.fileno(), 3, 0) == b'ab.'");
         program.run("new = open('file', 'rb', 0); assert new.read(2) == b'ab'");
         program.run("os.write(fd, b'c'); os.utime(fd, (7, 7)); os.close(fd)");
         store.assert_has("file", content("abc"));
-        program.run("assert new.read(1) == b'c' and os.stat('file').st_mtime == 7");
-        // The reader keeps it in passthrough.
-        program.run("fd = os.open('file', os.O_WRONLY); os.pwrite(fd, b'd', 3); os.utime(fd, (8, 8)); os.close(fd)");
-        store.assert_has("file", content("abcd"));
-        program.run("new.close()");
-        await_closed(&store.world.at("file"));
-        program.run("os.close(os.open('file', os.O_WRONLY)); assert os.stat('file').st_mtime == 8");
-        await_closed(&store.world.at("file"));
-        assert!(
-            fs::read(store.world.at("file")).unwrap() == content("abcd"),
-            "{store}"
-        );
+        program.run("assert new.read(1) == b'c'; old.close(); new.close()");
+        program.run("os.close(os.open('file', os.O_WRONLY)); after = os.stat('file')");
+        program.run("assert (after.st_mtime, after.st_ino) == (7, before.st_ino), after");
+        let shown = fs::read(store.world.at("file")).unwrap();
+        assert!(shown == content("abc"), "{store}");
         assert_eq!(names(&store.world.mount_point()), ["file"]);
     }
 }
 
 #[test]
-fn a_program_that_outlives_its_mount_does_not_change_what_was_synced() {
-    for store in Store::with_scratch() {
-        let mut local = store.mount();
-        let mut program = editing(&store.world.mount_point(), &local.process);
-        // The kernel has a question before the first write after `fsync`.
-        program.run("os.fsync(fd); os.pwrite(fd, b'a', 0)");
-        local.process.kill();
-        drop(local);
-        let _local = store.mount();
-        store.assert_has("file", content("ab"));
-        await_closed(&store.world.at("file"));
-        program.run("os.write(fd, b'c')");
-        assert!(
-            fs::read(store.world.at("file")).unwrap() == content("ab"),
-            "{store}"
-        );
-    }
-}
-
-#[test]
-fn a_mapping_writes_on_after_all_descriptors_are_closed() {
-    for store in Store::with_scratch() {
-        let local = store.mount();
-        let mut program = editing(&store.world.mount_point(), &local.process);
-        // Python's own mappings keep a descriptor.
-        program.run("from ctypes import *; c = CDLL(None); c.mmap.restype = c_void_p");
-        program.run("both = os.open('file', os.O_RDWR); at = c.mmap(None, c_size_t(9), 3, 1, both, c_long(0))");
-        program.run("memmove(at + 2, b'c', 1); os.close(fd); os.close(both)");
-        store.assert_has("file", content("abc"));
-        program.run("memmove(at + 3, b'd', 1); c.munmap(c_void_p(at), c_size_t(9))");
-        await_closed(&store.world.at("file"));
-        store.assert_has("file", content("abcd"));
-    }
-}
-
-#[test]
-fn opens_of_all_kinds_at_the_same_time_agree_on_the_mode() {
+fn concurrent_opens_of_all_kinds_lose_no_write() {
     let [store, _] = Store::both(BACK);
-    let local = store.mount();
-    let mut first = editing(&store.world.mount_point(), &local.process);
-    first.run("os.close(fd)");
+    let _local = with_file(&store, || store.mount());
     let flags = ["O_WRONLY", "O_WRONLY", "O_RDWR", "O_WRONLY | os.O_DSYNC"];
     let mut programs = flags.map(|_| Program::start(&store.world.mount_point()));
     for (n, (program, flags)) in programs.iter_mut().zip(flags).enumerate() {
         program.run("import random, time");
-        program.send(&format!("for i in range(100): fd = os.open('file', os.{flags}); os.pwrite(fd, b'x', {n} * 100 + i); os.close(fd); time.sleep(random.random() / 50)"));
+        // The pauses let the file be uploaded at times, and let it have no writer.
+        program.send(&format!("for i in range(50): fd = os.open('file', os.{flags}); os.pwrite(fd, b'x', {n} * 50 + i); os.close(fd); time.sleep(random.random() / 50)"));
     }
     for program in programs {
         assert_eq!(program.answer().as_deref(), Some("ok"));
     }
-    store.assert_has("file", content(&"x".repeat(400)));
-}
-
-#[test]
-fn no_part_is_uploaded_early_that_the_kernel_may_change() {
-    let [store, _] = Store::both(THROUGH);
-    let local = store.mount();
-    let mut program = editing(&store.world.mount_point(), &local.process);
-    program.run(&format!(
-        "import mmap; dots = mmap.mmap(-1, {SIZE}); dots.write(b'.' * {SIZE})"
-    ));
-    let uploads = store
-        .world
-        .server
-        .inject(Fault::new(Effect::Delay(Duration::ZERO)).on(Op::Put));
-    program.run("direct = os.open('file', os.O_RDWR | os.O_DIRECT); [os.write(direct, dots) for _ in 'abc']");
-    assert_eq!(uploads.hits(), 0);
-    program.run("os.pwrite(fd, b'new', 0); os.close(direct); os.close(fd)");
-    await_closed(&store.world.at("file"));
-    store.assert_has("file", [content("new"), content(""), content("")].concat());
-}
-
-#[test]
-fn a_mapped_file_that_the_store_refuses_is_set_aside() {
-    let [store, _] = Store::both(THROUGH);
-    let local = store.mount();
-    let mut program = editing(&store.world.mount_point(), &local.process);
-    let _denied = store
-        .world
-        .server
-        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
-    program.run("both = os.open('file', os.O_RDWR); os.close(fd)");
-    program.send("os.close(both)");
-    assert_ne!(program.answer().as_deref(), Some("ok"));
-    await_closed(&store.world.at("file"));
-    assert!(fs::read(store.world.at("file")).unwrap() == content(""));
-    let problems = store.world.fs_at_master(&["problems"]).run().unwrap();
-    assert!(String::from_utf8_lossy(&problems.stdout).contains("/file"));
+    store.assert_has("file", content(&"x".repeat(200)));
+    assert_eq!(store.keys(), ["file"]);
 }
 
 #[test]
 fn an_open_does_not_wait_for_an_upload() {
     let [store, _] = Store::both(BACK);
     let _local = store.mount();
-    let held = store
-        .world
-        .server
-        .inject(Fault::new(Effect::Hold).on(Op::Put));
+    let server = &store.world.server;
+    let held = server.inject(Fault::new(Effect::Hold).on(Op::Put));
     let mut program = Program::start(&store.world.mount_point());
-    program.run(&format!("write('file', b'.' * {SIZE})"));
+    program.run(CREATE);
     assert!(held.wait_for_hits(1, PATIENCE));
     program.send("os.close(os.open('file', os.O_WRONLY))");
     eventually("the file is opened", Duration::from_secs(5), || {
@@ -181,26 +82,26 @@ fn an_open_does_not_wait_for_an_upload() {
 }
 
 #[test]
-fn a_quota_still_holds() {
+fn a_file_that_fills_its_quota_can_change_but_not_grow() {
     let [store, _] = Store::both(BACK);
-    store.put("file", &content(""));
-    let _local = store.mount_with(&["--option", "quota=16MiB"]);
+    let _local = with_file(&store, || store.mount_with(&["--option", "quota=16MiB"]));
     let mut program = Program::start(&store.world.mount_point());
-    program.send(&format!(
-        "os.pwrite(os.open('file', os.O_WRONLY), b'x', {SIZE})"
-    ));
+    program.run("fd = os.open('file', os.O_WRONLY)");
+    program.send(&format!("os.pwrite(fd, b'x', {SIZE})"));
     assert_eq!(program.answer().as_deref(), Some("EDQUOT"));
+    program.run("os.write(fd, b'a'); os.close(fd)");
+    store.assert_has("file", content("a"));
 }
 
 #[test]
-fn the_next_fuse_host_continues_in_passthrough() {
+fn the_next_fuse_host_continues_with_the_changes() {
     for mode in ["through", "back", "scratch"] {
         let mut node = Node::start();
         let at = match mode {
             "scratch" => volumes::<1>(&node)[0].clone(),
             mode => writable_volume(&node, mode),
         };
-        let mut program = editing(&at, &node.process);
+        let mut program = editing(&at);
         for (kill, letter) in [(true, 'c'), (false, 'd')] {
             node.replace_host(kill);
             program.run(&format!("os.write(fd, b'{letter}'); os.fsync(fd)"));
@@ -211,25 +112,22 @@ fn the_next_fuse_host_continues_in_passthrough() {
         program.run("os.write(fd, b'e')");
         node.replace_host(true);
         program.run("os.close(fd)");
-        await_closed(&at.join("file"));
-        assert!(
-            fs::read(at.join("file")).unwrap() == content("abcde"),
-            "{mode}"
-        );
+        let shown = fs::read(at.join("file")).unwrap();
+        assert!(shown == content("abcde"), "{mode}");
         assert!(mode == "scratch" || node.object("file") == Some(content("abcde")));
         assert_eq!(names(&at), ["file"]);
     }
 }
 
 #[test]
-fn an_open_file_is_stored_and_then_synced_without_the_store() {
-    let (mut node, at) = write_back::start();
-    let mut program = editing(&at, &node.process);
+fn an_open_file_is_uploaded_and_then_synced_without_the_store() {
+    let mut node = Node::in_playground(1, 2, &["--takeover-seconds", "3"]);
+    let at = writable_volume(&node, "back");
+    node.await_workers();
+    let mut program = editing(&at);
     program.run("os.fsync(fd)");
     node.await_object("file", &content("ab"));
-    eventually("the holder has no replica", PATIENCE, || {
-        names(&node.cache(1, "pending")).is_empty()
-    });
+    node.await_clean();
     let refusal = node.refuse_uploads("");
     program.run("os.write(fd, b'c'); os.fsync(fd)");
     // What was acknowledged outlasts a truncation, too.
@@ -240,11 +138,12 @@ fn an_open_file_is_stored_and_then_synced_without_the_store() {
 }
 
 #[test]
-fn a_closed_file_leaves_nothing_behind_after_a_snapshot() {
+fn a_file_that_is_synced_and_renamed_leaves_nothing_behind() {
     let (node, at) = write_back::start();
-    let mut program = editing(&at, &node.process);
+    let mut program = editing(&at);
     program.run("os.fsync(fd); os.rename('file', 'renamed'); os.close(fd)");
     node.await_object("renamed", &content("ab"));
     node.await_clean();
     assert_eq!(names(&at), ["renamed"]);
+    assert_eq!(node.object("file"), None);
 }

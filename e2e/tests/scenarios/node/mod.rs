@@ -2,9 +2,9 @@
 
 mod cluster_locks;
 mod crash_matrix;
-pub(crate) mod guard;
 pub(crate) mod in_place;
 mod long_outage;
+pub(crate) mod mappings;
 mod mixed_versions;
 mod mounter;
 mod one_winner;

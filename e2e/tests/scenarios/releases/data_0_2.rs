@@ -3,13 +3,14 @@
 use super::{
     PATIENCE,
     archive::{pack, unpack},
-    command, crash, kill, local_master, masters, run, start_playground,
+    await_closed_by_0_2, command, crash, kill, local_master, masters, run, run_in_passthrough,
+    start_playground,
     tree::{self, SHOWN},
 };
 use crate::{
     node::{
-        guard::{create, mapping},
-        in_place::{content, run_without},
+        in_place::{CREATE, content},
+        mappings::mapping,
         program::Program,
     },
     renames::exchange,
@@ -96,14 +97,11 @@ fn record_local() {
         .inject(Fault::new(Effect::Hold).on(Op::Put).below("back/"));
     Program::start(&world.at("back"))
         .run("write('dirty', b'closed, and not uploaded'); os.fsync(os.open('dirty', 0))");
-    create(&world.at("scratch/file"));
+    Program::start(&world.at("scratch")).run(CREATE);
+    await_closed_by_0_2(&world.at("scratch/file"));
     let mut program = mapping(&world.at("scratch"));
     // The FUSE host never learns of this change, and only the guard leads to it.
-    std::mem::forget(run_without(
-        &local.process,
-        &mut program,
-        "m[:2] = b'ab'; m.flush()",
-    ));
+    run_in_passthrough(&local.process, &mut program, "m[:2] = b'ab'; m.flush()");
     local.process.kill();
     program.end();
     pack(&world, "local", &["state", "cache"]);

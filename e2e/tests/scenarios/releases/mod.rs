@@ -10,10 +10,20 @@ mod data_0_2;
 mod refused;
 mod tree;
 
-use crate::world::{BUCKET, World};
-use forebay_testkit::process::{Forebay, Playground, wait_for_end};
-use rustix::process::{Pid, Signal, kill_process};
-use std::{env, path::PathBuf, time::Duration};
+use crate::{
+    node::program::Program,
+    world::{BUCKET, World, eventually},
+};
+use forebay_testkit::process::{Forebay, Playground, Running, wait_for_end};
+use rustix::{
+    fs::{AtFlags, CWD, StatxFlags, statx},
+    process::{Pid, Signal, kill_process},
+};
+use std::{
+    env,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 const PATIENCE: Duration = Duration::from_secs(40);
 
@@ -24,6 +34,24 @@ const KEY: &str = "seal-key";
 pub(crate) fn program(release: &str) -> PathBuf {
     let releases = env::var_os("RELEASES").expect("run this test with: make upgrades");
     PathBuf::from(releases).join(release).join("bin/forebay")
+}
+
+/// Waits until a FUSE host of version 0.2 has finished with a file that was written.
+pub(crate) fn await_closed_by_0_2(path: &Path) {
+    eventually("the file is closed", PATIENCE, || {
+        // Without a request for the attributes, a draft shows its node id, which has the top bit set.
+        let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO);
+        found.unwrap().stx_ino < 1 << 63
+    });
+}
+
+/// Stops a FUSE host of version 0.2, and runs a line that the kernel has to serve by itself. The host stays stopped.
+pub(crate) fn run_in_passthrough(host: &Running, program: &mut Program, line: &str) {
+    host.signal(Signal::STOP);
+    program.send(line);
+    eventually(&format!("{line} needs no FUSE host"), PATIENCE, || {
+        program.try_answer().is_some_and(|answer| answer == "ok")
+    });
 }
 
 /// The addresses of all masters.
