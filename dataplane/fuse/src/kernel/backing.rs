@@ -85,3 +85,20 @@ pub(crate) fn close(session: &File, number: u32) -> io::Result<()> {
     let closed = unsafe { ioctl(session.as_fd(), Setter::<CLOSE, u32>::new(number)) };
     Ok(closed?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kernel::protocol::tests::header::Checks;
+    use zerocopy::IntoBytes as _;
+
+    #[test]
+    fn ioctls_have_the_numbers_of_the_kernel() {
+        let mut checks = Checks::default();
+        checks.constant("FUSE_DEV_IOC_BACKING_OPEN", OPEN.into());
+        checks.constant("FUSE_DEV_IOC_BACKING_CLOSE", CLOSE.into());
+        let map = "(struct fuse_backing_map){.fd = 5}";
+        checks.bytes(40, &[map], [5_i32, 0, 0, 0].as_bytes());
+        checks.run();
+    }
+}

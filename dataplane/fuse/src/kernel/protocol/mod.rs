@@ -7,3 +7,5 @@ pub(crate) mod init;
 pub(crate) mod notification;
 pub(crate) mod reply;
 pub(crate) mod request;
+#[cfg(test)]
+pub(crate) mod tests;
