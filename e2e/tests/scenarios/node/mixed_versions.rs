@@ -1,10 +1,14 @@
-//! A cluster of version 0.2 is upgraded process by process under load, rolled back, and upgraded for good.
+//! A cluster of version 0.2 is upgraded process by process under load, rolled back, and upgraded for good. The modules
+//! look at single steps of that.
+
+mod dirty_files;
+mod open_files;
 
 use super::{write_back::RECOVERY, *};
 use crate::releases::{command, program, run};
 use forebay_testkit::{
     process::{Member, wait_for_end},
-    s3::Backend as _,
+    s3::{Backend as _, Query},
 };
 use std::{
     collections::BTreeMap,
@@ -30,18 +34,57 @@ while not os.path.exists(stop):
         file.write('.')
 ";
 
-struct Rolling {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Version {
+    /// 0.2.
+    Old,
+    New,
+}
+
+impl Version {
+    fn program(self) -> PathBuf {
+        match self {
+            Version::Old => program("0.2"),
+            Version::New => forebay().unwrap(),
+        }
+    }
+}
+
+struct Cluster {
     node: Node,
     /// The successors of members of the playground, by their configurations.
     replaced: BTreeMap<PathBuf, Running>,
-    /// One writes through, and one back.
+    /// None, or one that writes through and one that writes back.
     loads: Vec<Child>,
 }
 
 const MODES: [&str; 2] = ["through", "back"];
 
-impl Rolling {
-    fn start() -> Rolling {
+impl Cluster {
+    /// A cluster that version 0.2 has created, with some of its parts upgraded. It has two workers and no volume.
+    fn upgraded(masters: Version, workers: Version, host: Version) -> Cluster {
+        let mut cluster = Cluster {
+            node: Node::of(&Version::Old.program(), 1, 2, &[]),
+            replaced: BTreeMap::new(),
+            loads: Vec::new(),
+        };
+        for (role, version) in [("master", masters), ("worker", workers)] {
+            if version == Version::New {
+                cluster.replace(role, version);
+            }
+        }
+        if host == Version::New {
+            let node = &mut cluster.node;
+            node.process.kill();
+            node.keeper.kill();
+            node.keeper = start_keeper(node.world.dir.path());
+            node.process = start_host(node.world.dir.path());
+        }
+        cluster.node.await_workers();
+        cluster
+    }
+
+    fn under_load() -> Cluster {
         let node = Node::of(&program("0.2"), 3, 2, &[]);
         let dir = node.world.dir.path();
         let loads = MODES.iter().map(|mode| {
@@ -62,7 +105,7 @@ impl Rolling {
                 .unwrap()
         });
         let (loads, replaced) = (loads.collect(), BTreeMap::new());
-        Rolling {
+        Cluster {
             node,
             replaced,
             loads,
@@ -115,8 +158,13 @@ impl Rolling {
     }
 
     fn stop(&self, member: &Member) {
+        self.signal(member, Signal::TERM);
+    }
+
+    /// Waits until the signal has ended it.
+    fn signal(&self, member: &Member, signal: Signal) {
         let pid = self.pid(member);
-        kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::TERM).unwrap();
+        kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
         wait_for_end(pid, 3 * RECOVERY).unwrap();
     }
 
@@ -131,6 +179,47 @@ impl Rolling {
         let mut process = self.daemon(member, program).spawn().unwrap();
         process.line(RECOVERY).unwrap();
         self.replaced.insert(member.config.clone(), process);
+    }
+
+    fn replace(&mut self, role: &str, version: Version) {
+        for member in self.members(role) {
+            self.stop(&member);
+            self.launch(&member, &version.program());
+        }
+    }
+
+    /// Kills the worker of the node, and starts a successor.
+    fn kill_own_worker(&mut self, successor: Version) {
+        let worker = self.members("worker").remove(0);
+        self.signal(&worker, Signal::KILL);
+        self.launch(&worker, &successor.program());
+        self.node.await_workers();
+    }
+
+    fn replace_host(&mut self, successor: Version, signal: Signal) {
+        self.node.process.signal(signal);
+        let status = self.node.process.wait(RECOVERY).unwrap();
+        assert!(status.success() || signal == Signal::KILL);
+        let config = self.node.world.dir.path().join("node.toml");
+        self.node.process = daemon_of(&successor.program(), "node", &config);
+    }
+
+    /// Waits until nothing is dirty. The under store must then have these files below `x/`, and no others.
+    #[track_caller]
+    fn assert_clean_with(&self, files: &[String]) {
+        self.node.await_clean();
+        let all = Query {
+            prefix: "x/".to_owned(),
+            delimiter: None,
+            after: None,
+            limit: 1000,
+        };
+        let objects = self.node.world.store.list(BUCKET, &all).unwrap().objects;
+        let keys = objects.iter().map(|(key, _)| &key[all.prefix.len()..]);
+        let stored: Vec<_> = keys.filter(|key| !key.ends_with('/')).collect();
+        let mut files = files.to_vec();
+        files.sort();
+        assert_eq!(stored, files);
     }
 
     /// Each new master leads for a while, so that the others apply its commands.
@@ -215,7 +304,7 @@ impl Rolling {
     }
 }
 
-impl Drop for Rolling {
+impl Drop for Cluster {
     fn drop(&mut self) {
         for load in &mut self.loads {
             let _ = load.kill();
@@ -227,7 +316,7 @@ impl Drop for Rolling {
 #[ignore = "needs the releases: make upgrades"]
 fn no_master_stops_and_a_rollback_works_until_a_new_feature_is_used() {
     let (old, new) = (program("0.2"), forebay().unwrap());
-    let mut cluster = Rolling::start();
+    let mut cluster = Cluster::under_load();
     let masters = cluster.members("master");
     cluster.assert_works();
 

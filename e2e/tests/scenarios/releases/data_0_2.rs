@@ -16,12 +16,13 @@ use crate::{
     renames::exchange,
     world::{BUCKET, World, eventually},
     write_faults::fail_to_write,
+    writing::BACK,
 };
 use forebay_client::{LockSession, Master};
 use forebay_rpc::Dialer;
 use forebay_testkit::{
     process::{Forebay, Local},
-    s3::{Effect, Fault, Op},
+    s3::{Backend as _, Effect, Fault, Op},
 };
 use forebay_types::{Addresses, Code, Ino, Name};
 use rustix::fs::{XattrFlags, getxattr, setxattr};
@@ -161,6 +162,45 @@ fn dirty_guarded_unsent_and_scratch_files_of_a_killed_mount_are_whole() {
     assert!(local.stop().unwrap().success());
     let identity = fs::read_to_string(world.dir.path().join("state/master/forebay.json")).unwrap();
     assert!(identity.contains(r#""format":1"#), "{identity}");
+}
+
+/// A mount with one copy of a bucket with two large files.
+fn local_with_large_files(world: &World) -> Local {
+    for name in ["changed/file", "unchanged/file"] {
+        let bytes = bytes::Bytes::from(content(""));
+        world.store.put(BUCKET, name, bytes.into()).unwrap();
+    }
+    world.local("256MiB", &BACK)
+}
+
+#[test]
+#[ignore = "writes an archive: make fixtures RELEASE=0.2"]
+fn record_guards() {
+    let world = World::new();
+    let mut local = local_with_large_files(&world);
+    let [mut changed, unchanged] = ["changed", "unchanged"].map(|dir| mapping(&world.at(dir)));
+    changed.run("os.fchmod(fd, 0o600)");
+    run_in_passthrough(&local.process, &mut changed, "m[:2] = b'ab'; m.flush()");
+    local.process.kill();
+    changed.end();
+    unchanged.end();
+    pack(&world, "guards", &["state", "cache"]);
+}
+
+#[test]
+fn what_a_mapping_has_synced_under_a_guard_is_uploaded() {
+    let world = unpack("0.2", "guards");
+    let local = local_with_large_files(&world);
+    let changed = world.at("changed/file");
+    assert!(fs::read(&changed).unwrap() == content("ab"));
+    assert_stored(&world, "changed/file", &content("ab"));
+    eventually("no guard is left", PATIENCE, || {
+        files_below(&world.dir.path().join("cache/pending")) == 0
+    });
+    assert_eq!(fs::metadata(changed).unwrap().mode() & 0o777, 0o600);
+    assert_eq!(files_below(&world.mount_point()), 2, "a conflict copy");
+    assert!(local.stop().unwrap().success());
+    assert!(world.stored("unchanged/file") == Some(content("")));
 }
 
 #[test]
