@@ -17,6 +17,8 @@ pub struct ReadHandle {
     source: Source,
     /// The under store was found to have another content.
     stale: AtomicBool,
+    /// The worker no longer answers for the cached file.
+    is_distrusted: AtomicBool,
 }
 
 /// Where the bytes of an open file come from.
@@ -45,6 +47,7 @@ impl ReadHandle {
             file,
             source,
             stale: AtomicBool::new(false),
+            is_distrusted: AtomicBool::new(false),
         }
     }
 
@@ -74,12 +77,16 @@ impl ReadHandle {
 
     /// The cached file if it is complete, so that it can be read without the worker.
     pub fn whole_file(&self) -> Option<(&File, LeaseId)> {
-        match &self.source {
-            Source::Cached { file, lease, whole } if whole.load(Ordering::Relaxed) => {
-                Some((&**file, *lease))
-            }
-            _ => None,
-        }
+        let Source::Cached { file, lease, whole } = &self.source else {
+            return None;
+        };
+        let is_whole = whole.load(Ordering::Relaxed) && !self.is_distrusted.load(Ordering::Relaxed);
+        is_whole.then_some((&**file, *lease))
+    }
+
+    /// Makes each further read ask the worker, which has lost or revoked the lease.
+    pub fn distrust(&self) {
+        self.is_distrusted.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn is_stale(&self) -> bool {

@@ -279,7 +279,11 @@ impl Vfs {
             return Ok(Data::Shared(Bytes::new()));
         }
         if let (Source::Cached { file, lease, .. }, Some(local)) = (handle.source(), &self.local) {
-            match local.ensure(*lease, range.clone()).await {
+            let ensured = match handle.whole_file() {
+                Some(_) => Ok(Ensured::Present),
+                None => local.ensure(*lease, range.clone()).await,
+            };
+            match ensured {
                 Ok(Ensured::Present) => {
                     let len = (range.end - range.start) as usize;
                     match Buffer::read(file, range.start, len) {

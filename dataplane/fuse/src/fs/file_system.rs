@@ -8,7 +8,7 @@ use super::{
     leased_names::LeasedNames,
     links,
     mount_root::MountRoot,
-    nodes::{Nodes, Settings, is_mutable},
+    nodes::{Nodes, Settings},
     open_drafts::{OpenDrafts, id},
     ownership::Ownership,
     reading::Reading,
@@ -16,7 +16,7 @@ use super::{
     usage::{self, LastUsage},
 };
 use crate::{
-    inodes::{Backing, Inodes, is_link, master_ino},
+    inodes::{Backing, Inodes, is_link, is_mutable, master_ino},
     metrics::Metrics,
 };
 use forebay_client::{LocalWorker, LockSession, has_cluster_locks};

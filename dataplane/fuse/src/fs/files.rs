@@ -3,11 +3,10 @@
 use super::{
     failure::{Failure, Result, stale},
     file_system::Fs,
-    nodes::is_mutable,
     open_drafts::id,
     request::RequestId,
 };
-use crate::inodes::{Backing, Inode, master_ino};
+use crate::inodes::{Backing, Inode, is_mutable, master_ino};
 use forebay_client::DraftRecord;
 use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
 use forebay_vfs::{Attempt, Data, Durability, NewFile, Start, WriteBuffer, Writer};

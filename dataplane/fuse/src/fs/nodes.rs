@@ -7,7 +7,10 @@
 //! Version 0.2 takes a node id from 2^63 on for a file that is open for writing, and any other for an inode. While such a
 //! FUSE host may take over the mount, a file shows its inode until a program [claims](Nodes::claim) it for writing.
 
-use crate::{inodes::master_ino, slot_file::SlotFile};
+use crate::{
+    inodes::{FIRST_MUTABLE, master_ino},
+    slot_file::SlotFile,
+};
 use forebay_types::Ino;
 use parking_lot::Mutex;
 use std::{
@@ -19,9 +22,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The first node id of a file that can be written. New files get random ones from here …
-const FIRST: u64 = 1 << 63;
-/// … and others their inode added to this.
+/// New files get random node ids from [`FIRST_MUTABLE`] on, and others their inode added to this.
 const DERIVED: u64 = 3 << 62;
 /// In place of an inode: the node leads nowhere any more.
 const RETIRED: Ino = Ino(0);
@@ -35,11 +36,6 @@ const UNCHECKED: usize = 16_384;
 
 /// Bytes of the [`Settings`], and of each row behind them: a node id and its inode.
 const ROW: usize = 16;
-
-/// Whether the kernel may write to a node.
-pub(crate) fn is_mutable(node: Ino) -> bool {
-    node.0 >= FIRST
-}
 
 /// What stays the same for the life of a mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,7 +105,7 @@ impl Default for Nodes {
             nodes: HashMap::new(),
             rows: None,
             // Other numbers than those of other mounts: a program may write to several.
-            next: FIRST + (RandomState::new().hash_one(0) >> 3),
+            next: FIRST_MUTABLE + (RandomState::new().hash_one(0) >> 3),
             sweep_at: UNCHECKED,
         }))
     }
@@ -187,7 +183,7 @@ impl Nodes {
         self.0.lock().allocate()
     }
 
-    /// The inode of a node that [`is_mutable`]; `None` if it has none yet, or none any more.
+    /// The inode of a node that can be written; `None` if it has none yet, or none any more.
     pub(super) fn ino(&self, node: Ino) -> Option<Ino> {
         self.0.lock().ino(node)
     }
@@ -260,6 +256,7 @@ impl Nodes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inodes::is_mutable;
 
     #[test]
     fn a_node_follows_what_its_mount_publishes_also_in_a_successor() {

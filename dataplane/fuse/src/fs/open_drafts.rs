@@ -309,10 +309,12 @@ impl<B: Backing> Observer for OpenDrafts<B> {
 
     fn published(&self, id: DraftId, ino: Ino) {
         self.nodes.set(Ino(id.0), ino);
+        self.reading.inodes.forget(Ino(id.0));
     }
 
     fn abandoned(&self, id: DraftId) {
         self.nodes.retire(Ino(id.0));
+        self.reading.inodes.forget(Ino(id.0));
     }
 
     async fn before_replacing(&self, ino: Ino) {

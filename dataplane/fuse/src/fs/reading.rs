@@ -1,11 +1,8 @@
 //! Published versions that programs have open for reading.
 
-use super::{
-    failure::{Failure, Result},
-    nodes::is_mutable,
-};
+use super::failure::{Failure, Result};
 use crate::{
-    inodes::{Backing, Inherited, Inode, Inodes},
+    inodes::{Backing, Inherited, Inode, Inodes, is_mutable},
     metrics::Metrics,
 };
 use forebay_client::LocalFile;
@@ -65,14 +62,16 @@ impl<B: Backing> Reading<B> {
             return Err(Failure::of(Code::Stale, text));
         }
         let decide = |inherited| async move {
-            match inherited {
-                Some(inherited) => self.inherit(inherited).await,
-                // The kernel could not leave passthrough when a program starts to write.
-                None => {
-                    self.decide(find()?, (!is_mutable(node)).then_some(register))
-                        .await
-                }
+            if let Some(inherited) = inherited {
+                return self.inherit(inherited).await;
             }
+            // The kernel could not leave passthrough when a program starts to write.
+            let (ino, register) = (find()?, (!is_mutable(node)).then_some(register));
+            let inode = self.decide(ino, register).await?;
+            if inode.file().id.ino != ino {
+                self.inodes.forget(node);
+            }
+            Ok(inode)
         };
         let confirm = |inode: Arc<Inode<B>>| async move {
             let confirmed = self.vfs.confirm(inode.handle()).await;

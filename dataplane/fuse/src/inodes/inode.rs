@@ -21,6 +21,8 @@ pub struct Inode<B> {
     handle: ReadHandle,
     /// Set in passthrough mode.
     passthrough: Option<Passthrough<B>>,
+    /// Nobody has opened it since its last release.
+    is_idle: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -29,8 +31,6 @@ struct Passthrough<B> {
     /// Keeps the file from eviction. None while it is lost with a worker or a predecessor of this process:
     /// the kernel keeps the bytes of what it reads.
     lease: Mutex<Option<LeaseId>>,
-    /// Nobody has opened it since its last release.
-    is_idle: AtomicBool,
 }
 
 impl<B> Inode<B> {
@@ -39,6 +39,7 @@ impl<B> Inode<B> {
         Inode {
             handle,
             passthrough: None,
+            is_idle: AtomicBool::new(false),
         }
     }
 
@@ -47,11 +48,8 @@ impl<B> Inode<B> {
         let lease = Mutex::new(lease);
         Inode {
             handle: ReadHandle::new(file, Source::Passthrough),
-            passthrough: Some(Passthrough {
-                backing,
-                lease,
-                is_idle: AtomicBool::new(false),
-            }),
+            passthrough: Some(Passthrough { backing, lease }),
+            is_idle: AtomicBool::new(false),
         }
     }
 
@@ -80,14 +78,12 @@ impl<B> Inode<B> {
     }
 
     pub(super) fn set_idle(&self) {
-        if let Some(passthrough) = &self.passthrough {
-            passthrough.is_idle.store(true, Relaxed);
-        }
+        self.is_idle.store(true, Relaxed);
     }
 
     /// Its lease, for the first open after it was idle. The worker does not see that open.
     pub(crate) fn end_idle(&self) -> Option<LeaseId> {
-        let was_idle = self.passthrough.as_ref()?.is_idle.swap(false, Relaxed);
+        let was_idle = self.is_idle.swap(false, Relaxed);
         self.lease().filter(|_| was_idle)
     }
 
@@ -112,6 +108,7 @@ impl<B> Inode<B> {
 
     /// The worker that gave the lease is gone.
     pub(super) fn lose_lease(&self) {
+        self.handle.distrust();
         if let Some(passthrough) = &self.passthrough {
             *passthrough.lease.lock() = None;
         }

@@ -5,7 +5,8 @@
 //! are conservative: a release reaches us after the kernel has counted it.
 //!
 //! An inode in passthrough mode keeps its backing id and its lease after the last release, in a bounded
-//! list: opening it again needs neither worker nor master.
+//! list: opening it again needs neither worker nor master. So does a node of a writable mount with its cached file, if that
+//! is whole.
 //!
 //! When the worker can no longer serve a file from where it lies, readers that have it open keep reading it. Later opens
 //! must not join them, and under the same number the kernel would let them do nothing else: they get the inode under
@@ -17,7 +18,7 @@ mod number;
 mod table;
 
 pub use inode::{Backing, Inherited, Inode};
-pub(crate) use number::{is_link, link_ino, master_ino};
+pub(crate) use number::{FIRST_MUTABLE, is_link, is_mutable, link_ino, master_ino};
 
 use forebay_client::LeaseId;
 use forebay_types::Ino;
@@ -25,6 +26,7 @@ use handover_table::{HandoverTable, Kind, Row};
 use number::kernel_inos;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
+use rustix::process::{Resource, getrlimit};
 use std::{
     future::Future,
     sync::{
@@ -43,6 +45,8 @@ pub struct Inodes<B> {
     /// Slots that are revoked: nearly always none.
     revoked: AtomicUsize,
     most_idle: usize,
+    /// An idle inode without a backing costs a descriptor, so it is kept only while the process has fewer idle ones.
+    most_descriptors: i64,
     on_remove: OnRemove<B>,
 }
 
@@ -53,6 +57,7 @@ impl<B: Backing> Inodes<B> {
             table: Mutex::new(Table::new(idle)),
             revoked: AtomicUsize::new(0),
             most_idle,
+            most_descriptors: (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 4) as i64,
             on_remove,
         }
     }
@@ -194,6 +199,7 @@ impl<B: Backing> Inodes<B> {
     pub fn release(&self, ino: Ino) {
         let removed = {
             let mut table = self.table.lock();
+            let has_descriptors = table.idle_in_process() < self.most_descriptors;
             let Some(slot) = table.slots.get_mut(&ino) else {
                 return;
             };
@@ -204,7 +210,10 @@ impl<B: Backing> Inodes<B> {
             }
             // Without a lease the worker could not ask for the file back; and changes of another inode's content are not
             // reported under this number.
-            let keeps_backing = slot.cell.get().is_some_and(|inode| {
+            let is_kept = slot.cell.get().is_some_and(|inode| {
+                if is_mutable(ino) {
+                    return has_descriptors && inode.handle().whole_file().is_some();
+                }
                 inode.backing().is_some()
                     && inode.lease().is_some()
                     && inode.file().id.ino == master_ino(ino)
@@ -212,7 +221,7 @@ impl<B: Backing> Inodes<B> {
             if std::mem::take(&mut slot.revoked) {
                 self.revoked.fetch_sub(1, Ordering::Relaxed);
                 table.remove(ino)
-            } else if keeps_backing && !slot.recalled {
+            } else if is_kept && !slot.ends {
                 slot.cell.get().inspect(|inode| inode.set_idle());
                 table.make_idle(ino, self.most_idle)
             } else {
@@ -226,12 +235,13 @@ impl<B: Backing> Inodes<B> {
 
     /// The worker wants a lease back: at once if the inode is not open, else at its last release.
     pub fn recall(&self, lease: LeaseId) {
-        self.end_lease(lease, |slot| slot.recalled = true);
+        self.end_lease(lease, |slot| slot.ends = true);
     }
 
     /// The worker cannot serve the file of a lease from where it lies: new opens are refused.
     pub fn revoke(&self, lease: LeaseId) {
         self.end_lease(lease, |slot| {
+            slot.cell.get().inspect(|inode| inode.handle().distrust());
             if !std::mem::replace(&mut slot.revoked, true) {
                 self.revoked.fetch_add(1, Ordering::Relaxed);
             }
@@ -297,12 +307,15 @@ impl<B: Backing> Inodes<B> {
         shown.is_some_and(|shown| shown != file)
     }
 
-    /// Removes an inode unless it is open.
+    /// Removes an inode: at once if it is not open, else at its last release.
     pub fn forget(&self, ino: Ino) {
         let removed = {
             let mut table = self.table.lock();
-            let idle = table.slots.get(&ino).is_some_and(|slot| slot.opens == 0);
-            if idle { table.remove(ino) } else { None }
+            let Some(slot) = table.slots.get_mut(&ino) else {
+                return;
+            };
+            slot.ends = true;
+            (slot.opens == 0).then(|| table.remove(ino)).flatten()
         };
         if let Some(inode) = removed {
             (self.on_remove)(inode);
@@ -410,6 +423,36 @@ mod tests {
         inodes.release(Ino(1));
         assert_eq!(*removed.lock(), [1]);
         assert!(open(&inodes, 1, true).backing().is_some());
+    }
+
+    #[test]
+    fn a_whole_file_of_a_writable_mount_is_kept_until_its_node_moves_on() {
+        let (inodes, removed) = inodes(8);
+        let node = FIRST_MUTABLE + 1;
+        let open_whole = || {
+            if let Source::Cached { whole, .. } = open(&inodes, node, false).handle().source() {
+                whole.store(true, Ordering::Relaxed);
+            }
+        };
+        open(&inodes, node, false);
+        inodes.release(Ino(node));
+        assert_eq!(removed.lock().len(), 1, "a part is not kept");
+        open_whole();
+        inodes.release(Ino(node));
+        assert!(never(&inodes, node).end_idle().is_some());
+        inodes.forget(Ino(node));
+        inodes.release(Ino(node));
+        assert_eq!(removed.lock().len(), 2);
+        open_whole();
+        inodes.lose(LeaseId(node));
+        assert!(
+            inodes
+                .get(Ino(node))
+                .unwrap()
+                .handle()
+                .whole_file()
+                .is_none()
+        );
     }
 
     #[test]

@@ -3,6 +3,14 @@
 
 use forebay_types::Ino;
 
+/// The first node id of a file that can be written.
+pub(crate) const FIRST_MUTABLE: u64 = 1 << 63;
+
+/// Whether the kernel may write to a node.
+pub(crate) fn is_mutable(node: Ino) -> bool {
+    node.0 >= FIRST_MUTABLE
+}
+
 /// Distance of the numbers of one inode. The masters' numbers are smaller.
 const STEP: u64 = 1 << 56;
 /// How many there are.

@@ -3,6 +3,7 @@
 use super::{
     handover_table::{HandoverTable, Kind, Row},
     inode::{Backing, Inherited, Inode},
+    number::is_mutable,
 };
 use forebay_client::LeaseId;
 use forebay_types::Ino;
@@ -30,8 +31,8 @@ pub(super) struct Slot<B> {
     row: Option<u64>,
     /// Place in the list of the idle; only while `opens` is 0.
     idle: u64,
-    /// The worker wants the lease back: the inode is removed at the last release.
-    pub(super) recalled: bool,
+    /// It is removed at the last release: the worker wants the lease back, or the file has changed.
+    pub(super) ends: bool,
     /// The worker cannot serve the file from there: new opens are refused.
     pub(super) revoked: bool,
 }
@@ -80,7 +81,7 @@ impl<B: Backing> Slot<B> {
             inherited: None,
             row: None,
             idle: 0,
-            recalled: false,
+            ends: false,
             revoked: false,
         }
     }
@@ -93,6 +94,8 @@ impl<B: Backing> Slot<B> {
             inherited: Some(Inherited { file, backing }),
             row: Some(at),
             revoked: row.revoked,
+            // Its node may have moved on.
+            ends: is_mutable(row.ino),
             ..Slot::new()
         }
     }
@@ -153,6 +156,11 @@ impl<B: Backing> Table<B> {
     /// Idle inodes.
     pub(super) fn idle(&self) -> usize {
         self.idle.order.len()
+    }
+
+    /// The same with those of other mounts.
+    pub(super) fn idle_in_process(&self) -> i64 {
+        self.idle.count.get()
     }
 
     /// Writes down what a successor must know of an inode.

@@ -178,9 +178,12 @@ impl Invalidator {
                     parents.insert(parent);
                 }
                 Invalidation::Inode(ino) => {
-                    fs.inodes().forget(ino);
+                    let node = fs.mutable_node(ino);
+                    for number in node.into_iter().chain([ino]) {
+                        fs.inodes().forget(number);
+                    }
                     inodes.insert(fs.root().kernel_ino(ino));
-                    files.extend(fs.mutable_node(ino));
+                    files.extend(node);
                 }
                 Invalidation::All => self.all(),
             }

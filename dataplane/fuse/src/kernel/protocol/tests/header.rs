@@ -28,8 +28,10 @@ struct Check {
     /// For the preprocessor: whether the header has the names.
     condition: String,
     objects: Vec<String>,
-    verify: Box<dyn FnOnce(&[u8]) -> Result<(), String>>,
+    verify: Verify,
 }
+
+type Verify = Box<dyn FnOnce(&[u8]) -> Result<(), String>>;
 
 impl Checks {
     /// Has `verify` look at the concatenated bytes of C `objects`. `since`: the minor version that has their names.
