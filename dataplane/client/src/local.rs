@@ -65,6 +65,8 @@ pub struct Keep {
     pub is_durable: bool,
     /// The content has changed since it was last kept, not only the record.
     pub is_modified: bool,
+    /// The under store has everything that is known of it, but a mapping may write to it unseen. It does not count as dirty.
+    pub is_clean: bool,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
     pub since_ns: i64,
 }

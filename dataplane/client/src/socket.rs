@@ -466,6 +466,7 @@ impl LocalWorker for SocketWorker {
             file: Some(keep.record.into()),
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
+            is_clean: keep.is_clean,
             since_ns: keep.since_ns,
             ..LocalKeep::default()
         });

@@ -65,6 +65,7 @@ impl Draft {
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
+            is_clean: false,
         };
         if self.apply_queued().await.is_err() {
             return false;
@@ -107,6 +108,9 @@ impl Draft {
     /// Ends the dirty copy if it is published, or nobody wants it.
     pub(super) async fn end_dirty(&self) {
         let _alone = self.reporting.lock().await;
+        if self.renew_shared().await {
+            return;
+        }
         let done = {
             let state = &mut *self.state.lock();
             let (progress, is_removed) = (&state.progress, state.record.place.is_none());
@@ -116,6 +120,32 @@ impl Draft {
         if let Some(done) = done {
             self.withdraw(done.file).await;
         }
+    }
+
+    /// The worker keeps its link to a content that the kernel writes until that is closed, because `msync` reaches only the
+    /// disk. Tells it what the under store has now; `false` for all other drafts.
+    async fn renew_shared(&self) -> bool {
+        let (file, keep) = {
+            let state = &mut *self.state.lock();
+            let is_open = state.writers > 0 && state.record.place.is_some() && state.is_safe();
+            let is_shared = is_open && state.progress.custody == Custody::Shared;
+            let Some(dirty) = state.dirty.as_mut().filter(|_| is_shared) else {
+                return false;
+            };
+            dirty.since_ns = now_ns();
+            let keep = Keep {
+                record: state.record.clone(),
+                is_durable: dirty.is_durable,
+                is_modified: true,
+                is_clean: !state.progress.is_changed(),
+                since_ns: dirty.since_ns,
+            };
+            (dirty.file.clone(), keep)
+        };
+        if let Err(error) = self.send_to_worker(&file, keep).await {
+            tracing::warn!(%error, "the worker has an old record of a mapped file: after a crash it becomes a conflict copy");
+        }
+        true
     }
 
     async fn withdraw(&self, file: Arc<File>) {

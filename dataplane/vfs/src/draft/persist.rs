@@ -89,6 +89,7 @@ impl Draft {
     pub(crate) async fn persist_dirty(self: &Arc<Draft>) -> Result<()> {
         let is_shared = self.state.lock().progress.custody == Custody::Shared;
         if is_shared {
+            self.expect_unseen_writes();
             self.persist().await
         } else if self.writers() == 0 {
             self.persist_unless(|draft| draft.writers() > 0).await
@@ -342,8 +343,8 @@ impl Draft {
 
     /// Gives a published content to the cache, so that readers find it there. Further changes go to a copy.
     pub(crate) async fn hand_over(&self) {
-        let _alone = self.turn.lock().await;
-        let (_rest, file) = self.rest().await;
+        let alone = self.turn.lock().await;
+        let (rest, file) = self.rest().await;
         let is_wanted = {
             let mut state = self.state.lock();
             if state.is_changed() {
@@ -359,10 +360,12 @@ impl Draft {
             }
             is_wanted
         };
+        let ino = self.ino();
+        // Nobody changes a frozen file, so nobody has to wait for the worker.
+        drop((rest, alone));
         if is_wanted {
             // First: a successor must not write into what the cache has.
             self.context.changed(self.id).await;
-            let ino = self.ino();
             let adopted = async {
                 let published = self.context.vfs.namespace().file_ref(ino, true).await?;
                 self.context.worker()?.adopt(file, &published).await

@@ -24,6 +24,8 @@ const PARALLEL: usize = 16;
 const INTERVAL: Duration = Duration::from_millis(100);
 /// … and one of version 0.2, which has no queue and so no backoff.
 const OLD_INTERVAL: Duration = Duration::from_secs(1);
+/// How long an open file waits with such a worker.
+const OLD_OPEN_REST: Duration = Duration::from_secs(15);
 
 pub(super) struct Queue {
     context: Arc<Context>,
@@ -140,10 +142,17 @@ impl Queue {
         let is_missing = matches!(&due, Err(error) if error.code == Code::Unsupported);
         self.is_missing.store(is_missing, Ordering::Relaxed);
         // Without a queue, only the oldest file can be a marker.
-        let rested_ns = now_ns() - OLD_INTERVAL.as_nanos() as i64;
+        let has_rested = |draft: &Draft, since_ns: i64| {
+            let rest = if draft.writers() > 0 {
+                OLD_OPEN_REST
+            } else {
+                OLD_INTERVAL
+            };
+            is_urgent || !(0..rest.as_nanos() as i64).contains(&(now_ns() - since_ns))
+        };
         let is_due = |(draft, id, since_ns): &Waiting| match &due {
             Ok(due) => due.contains(id),
-            Err(_) if !is_missing || !(is_urgent || *since_ns <= rested_ns) => false,
+            Err(_) if !is_missing || !has_rested(draft, *since_ns) => false,
             Err(_) => draft.attr().size > 0 || Some(draft.id) == oldest,
         };
         let due = waiting.into_iter().filter(is_due).take(most);

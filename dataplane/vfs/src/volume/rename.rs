@@ -45,14 +45,20 @@ impl Volume {
         }
         self.retain(&replaced).await;
         if let Some(draft) = &moved.draft {
-            if self.rename_dirty(draft, to, no_replace, &replaced).await? {
+            let is_local = async || self.rename_dirty(draft, to, no_replace, &replaced).await;
+            // The under store can rename only what it has. Its refusal settles an upload that had no answer.
+            let is_local = is_local().await?
+                || match self.queue.commit_now(draft).await {
+                    Ok(()) => false,
+                    Err(_) if is_local().await? => true,
+                    Err(error) => return Err(error),
+                };
+            if is_local {
                 for dir in dirs {
                     self.context.times.touch(dir, now_ns());
                 }
                 return Ok(());
             }
-            // The under store can rename only what it has.
-            self.queue.commit_now(draft).await?;
         }
         let alone = turns(moved.draft.iter().chain(&replaced.draft)).await;
         let renamed = self.apply_in(&dirs, rename).await?;

@@ -251,6 +251,7 @@ impl Connection {
             record: record.ok_or_else(|| invalid("the record of a file is invalid"))?,
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
+            is_clean: keep.is_clean,
             since_ns: keep.since_ns,
         };
         let response = LocalResponse {

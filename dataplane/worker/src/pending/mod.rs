@@ -6,7 +6,7 @@
 //! commits it ([`recovery`]). Uploads are conditional, so two may try at once.
 //!
 //! Version 0.2 also left records of files that programs had mapped, even of unchanged and of scratch files. They are
-//! recovered like others, but no new ones are accepted.
+//! recovered like others, and stay while the files are open.
 
 pub(crate) mod digest;
 pub(crate) mod holder;
@@ -111,7 +111,7 @@ impl Engine {
             return Ok(false);
         };
         [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
-        (row.since_ns, row.is_clean) = (keep.since_ns, false);
+        (row.since_ns, row.is_clean) = (keep.since_ns, keep.is_clean);
         row.mount_path.clone_from(&spec.path);
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
