@@ -24,6 +24,7 @@ mod node;
 mod odd_keys;
 mod old_kernel;
 mod one_cache;
+mod one_file;
 mod outage;
 mod overwritten;
 mod passthrough;

@@ -192,13 +192,12 @@ fn a_new_version_has_another_number_while_the_old_one_is_read() {
     let _local = store.mount();
     let path = store.world.at("log");
     let number = ino(&path);
-    for _ in 0..2 {
+    for content in ["12", "123"] {
         // This is how `tail -F` notices that it must open the file again.
         let reader = File::open(&path).unwrap();
         assert_eq!(reader.metadata().unwrap().ino(), number);
-        append(&path, "2");
-        await_closed(&path);
-        assert_ne!(ino(&path), number);
+        store.put("log", content.as_bytes());
+        eventually("the new version shows", PATIENCE, || ino(&path) != number);
         assert_eq!(reader.metadata().unwrap().ino(), number);
         drop(reader);
         eventually("the number is back", PATIENCE, || ino(&path) == number);
@@ -230,7 +229,8 @@ fn a_new_file_needs_no_request_for_its_attributes_and_shows_each_change() {
     for n in 0..100 {
         fs::write(at(n), "new").unwrap();
     }
-    assert!(getattr_requests(&address) < before + 50.0);
+    // After each change of the directory, the kernel asks for the attributes of that.
+    assert!(getattr_requests(&address) < before + 150.0);
     for n in 100..120 {
         let mut file = File::create(at(n)).unwrap();
         let number = file.metadata().unwrap().ino();

@@ -82,7 +82,10 @@ mod tests {
         let page = std::fs::read_to_string("../docs/troubleshooting.md").unwrap();
         let entry = |line: &str| {
             let name = line.strip_prefix("| `")?.split('`').next()?;
-            Some(name.to_owned())
+            // Other tables start with errors and commands.
+            let is_reason =
+                name.starts_with(char::is_uppercase) && name.contains(char::is_lowercase);
+            is_reason.then(|| name.to_owned())
         };
         let explained: BTreeSet<String> = page.lines().filter_map(entry).collect();
         let ours: BTreeSet<String> = Reason::ALL.iter().map(Reason::to_string).collect();

@@ -1,1 +1,120 @@
-//! Locks across nodes.
+//! Locks across nodes, with `locks=cluster`.
+
+use super::{
+    one_winner::two_programs, program::Program, write_back::RECOVERY, writing::volume_at, *,
+};
+
+const CLUSTER: [(&str, &str); 1] = [("locks", "cluster")];
+const OPEN: &str = "from fcntl import *; fd = os.open('file', os.O_RDWR | os.O_CREAT)";
+
+fn answer(program: &mut Program, line: &str) -> String {
+    program.send(line);
+    program.answer().unwrap()
+}
+
+#[test]
+fn a_lock_excludes_other_nodes_and_shows_their_writes() {
+    for mode in ["through", "back"] {
+        let node = Node::in_cluster(1, 2);
+        let [mut one, mut other] = two_programs(&node, mode, &CLUSTER);
+        one.run(OPEN);
+        other.run(OPEN);
+        for (lock, first, second) in [("flock", "a", "bb"), ("lockf", "ccc", "dddd")] {
+            one.run(&format!(
+                "{lock}(fd, LOCK_EX); os.pwrite(fd, b'{first}', 0)"
+            ));
+            let refused = answer(&mut other, &format!("{lock}(fd, LOCK_SH | LOCK_NB)"));
+            assert_eq!(refused, "EAGAIN", "{mode} {lock}");
+            other.send(&format!("{lock}(fd, LOCK_EX)"));
+            one.run(&format!("{lock}(fd, LOCK_UN)"));
+            assert_eq!(node.object("file").unwrap(), first.as_bytes());
+            assert_eq!(other.answer().unwrap(), "ok");
+            other.run(&format!("assert os.pread(fd, 9, 0) == b'{first}'"));
+            // Closing the file gives the lock up.
+            other.run(&format!("os.pwrite(fd, b'{second}', 0); os.close(fd)"));
+            one.run(&format!(
+                "{lock}(fd, LOCK_SH); assert os.pread(fd, 9, 0) == b'{second}'"
+            ));
+            one.run(&format!("{lock}(fd, LOCK_UN)"));
+            other.run(OPEN);
+        }
+        // A descriptor for reading moves on, too, and ranges are independent.
+        other.run("os.close(fd); fd = os.open('file', os.O_RDONLY); os.read(fd, 9)");
+        one.run("lockf(fd, LOCK_EX, 1, 9); lockf(fd, LOCK_EX, 5); os.pwrite(fd, b'later', 0); lockf(fd, LOCK_UN, 5)");
+        other.run("lockf(fd, LOCK_SH, 5); assert os.pread(fd, 9, 0) == b'later'");
+        assert_eq!(answer(&mut other, "lockf(fd, LOCK_SH | LOCK_NB)"), "EAGAIN");
+        one.end();
+        other.run("lockf(fd, LOCK_SH); assert os.listdir() == ['file']");
+        other.end();
+    }
+}
+
+#[test]
+fn the_next_fuse_host_keeps_the_locks() {
+    let mut node = Node::in_cluster(1, 2);
+    let [mut one, mut other] = two_programs(&node, "back", &CLUSTER);
+    one.run(&format!("{OPEN}; lockf(fd, LOCK_EX); os.write(fd, b'a')"));
+    other.run(OPEN);
+    node.replace_host(true);
+    assert_eq!(answer(&mut other, "lockf(fd, LOCK_SH | LOCK_NB)"), "EAGAIN");
+    one.run("os.write(fd, b'b'); lockf(fd, LOCK_UN)");
+    other.run("lockf(fd, LOCK_SH); assert os.read(fd, 9) == b'ab'");
+    one.end();
+    other.end();
+}
+
+#[test]
+fn a_silent_node_loses_its_locks_and_cannot_write() {
+    let node = Node::in_cluster(1, 2);
+    let secret = &node.world.credentials.secret_key;
+    node.mount_with("/ns/x", "x", secret, "back", &CLUSTER)
+        .unwrap();
+    node.await_workers();
+    let mut silent = Program::start(&node.attach(&volume_at(&node, 0)).unwrap());
+    // The other node has a FUSE host of its own.
+    let dir = node.world.dir.path().join("other");
+    fs::create_dir(&dir).unwrap();
+    let _daemons = (start_keeper(&dir), start_host(&dir));
+    let volume = volume_at(&node, 1);
+    let mut other = Program::start(&node.runtime.block_on(async {
+        let socket = Address::Unix(node::configure(&dir).unwrap().socket);
+        let (at, volume) = (PathBuf::from(&volume.mount_point), Some(volume));
+        let mut host = FuseHostClient::new(Dialer::new().channel(&socket));
+        host.attach(AttachRequest { volume }).await.unwrap();
+        at
+    }));
+
+    silent.run(&format!(
+        "{OPEN}; lockf(fd, LOCK_EX); os.write(fd, b'synced'); os.fsync(fd)"
+    ));
+    other.run(OPEN);
+    // Stops the FUSE host once the file is uploaded, since it would stay its owner.
+    node.await_object("file", b"synced");
+    node.await_clean();
+    silent.run("os.pwrite(fd, b'unsaved', 0)");
+    node.process.signal(Signal::STOP);
+    let stopped = Instant::now();
+    let locked = answer(&mut other, "lockf(fd, LOCK_EX)");
+    let waited = stopped.elapsed();
+    node.process.signal(Signal::CONT);
+    assert_eq!(locked, "ok");
+    assert!(
+        (Duration::from_secs(20)..RECOVERY).contains(&waited),
+        "{waited:?}"
+    );
+    for line in [
+        "os.write(fd, b'late')",
+        "os.fsync(fd)",
+        "write('file-journal', b'late')",
+    ] {
+        assert_eq!(answer(&mut silent, line), "EIO", "{line}");
+    }
+    other.run("assert os.read(fd, 9) == b'synced'; os.write(fd, b'!'); lockf(fd, LOCK_UN)");
+    eventually("the lost lock is given up", PATIENCE, || {
+        answer(&mut silent, "lockf(fd, LOCK_UN)") == "ok"
+    });
+    silent.run("lockf(fd, LOCK_EX); assert os.pread(fd, 9, 0) == b'synced!'");
+    silent.run("assert os.listdir() == ['file']");
+    silent.end();
+    other.end();
+}

@@ -124,9 +124,15 @@ fn a_mapping_that_outlives_its_descriptor_is_saved() {
         program.run("fd = os.open('file', os.O_RDWR); size = c_size_t(9)");
         program.run("at = c.mmap(None, size, 3, 1, fd, c_long(0))");
         program.run("memmove(at, b'a', 1); os.close(fd)");
-        store.assert_has("file", content("a"));
+        // A dirty file rests for 15 s while a mapping keeps it open.
+        let is_uploaded_soon = store.options != crate::writing::BACK;
+        if is_uploaded_soon {
+            store.assert_has("file", content("a"));
+        }
         program.run("memmove(at + 1, b'b', 1); assert c.msync(c_void_p(at), size, 4) == 0");
-        store.assert_has("file", content("ab"));
+        if is_uploaded_soon {
+            store.assert_has("file", content("ab"));
+        }
         program.run("memmove(at + 2, b'c', 1); c.munmap(c_void_p(at), size)");
         eventually("the last change is saved", PATIENCE, || {
             let published = store.world.fs_at_master(&["cat", "/file"]).output();

@@ -85,7 +85,7 @@ fn files_of_a_lost_tier_keep_their_names_and_fail_until_they_are_overwritten() {
 }
 
 #[test]
-fn an_exclusive_create_excludes_other_nodes_once_the_file_is_closed() {
+fn an_exclusive_create_excludes_other_nodes() {
     let node = Node::in_cluster(1, 2);
     let [here, there] = volumes(&node);
     node.await_workers();
@@ -96,10 +96,9 @@ fn an_exclusive_create_excludes_other_nodes_once_the_file_is_closed() {
     assert_eq!(second.answer().as_deref(), Some("EEXIST"));
 
     first.run("file = open('open', 'xb', 0)");
-    second.run("file = open('open', 'xb', 0)");
+    second.send("file = open('open', 'xb', 0)");
+    assert_eq!(second.answer().as_deref(), Some("EEXIST"));
     first.run("file.close()");
-    second.send("file.close()");
-    assert_eq!(second.answer().as_deref(), Some("ESTALE"));
 }
 
 #[test]
