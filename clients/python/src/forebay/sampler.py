@@ -1,0 +1,79 @@
+"""A sampler that has the files of its next indices loaded."""
+
+import os
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
+from typing import Any, Generic, TypeVar, cast
+
+from .claims import StrPath
+from .sender import MAX_AHEAD, Sender
+
+T = TypeVar("T")
+
+
+class PrefetchSampler(Generic[T]):
+    """Yields what `sampler` yields, and has the files loaded `ahead` files before their turn.
+
+    `paths[index]` is the file of an index, as a local path or a `forebay://` URL. A sampler that
+    yields lists is a batch sampler. `storage_options` are those of `forebay.ahead`.
+    """
+
+    def __init__(
+        self,
+        sampler: Iterable[T],
+        paths: Sequence[StrPath] | Mapping[Any, StrPath],
+        ahead: int = 256,
+        *,
+        storage_options: Mapping[str, Any] | None = None,
+    ) -> None:
+        if not 1 <= ahead <= MAX_AHEAD:
+            raise ValueError(f"ahead is {ahead}: use 1 to {MAX_AHEAD} files")
+        if isinstance(paths, str):
+            raise TypeError("paths must have one path for each index, not be one path")
+        self.sampler = sampler
+        self.paths = paths
+        self.ahead = ahead
+        self._storage_options = storage_options
+
+    def __len__(self) -> int:
+        return len(cast(Sized, self.sampler))
+
+    def set_epoch(self, epoch: int) -> None:
+        """Passes the epoch to the sampler, or to the one inside a batch sampler, if it takes it."""
+        sampler: Any = self.sampler
+        while sampler is not None and not hasattr(sampler, "set_epoch"):
+            sampler = getattr(sampler, "sampler", None)
+        if sampler is not None:
+            sampler.set_epoch(epoch)
+
+    def __iter__(self) -> Iterator[T]:
+        sender = Sender(self._storage_options)
+        # Drawn from the sampler and not yielded yet, each with its number of files.
+        window: deque[tuple[T, int]] = deque()
+        files = 0
+        unsent: list[str] = []
+        try:
+            for item in self.sampler:
+                paths = self._paths_of(item)
+                window.append((item, len(paths)))
+                files += len(paths)
+                unsent += paths
+                # A request for each file would cost more than the reader gains.
+                if 4 * len(unsent) >= self.ahead:
+                    sender.send(unsent)
+                    unsent.clear()
+                while window and files - window[0][1] >= self.ahead:
+                    due, count = window.popleft()
+                    files -= count
+                    yield due
+            sender.send(unsent)
+            for due, _ in window:
+                yield due
+        except BaseException:
+            # After a regular end the hints stay: a DataLoader draws indices before it reads them.
+            sender.cancel()
+            raise
+
+    def _paths_of(self, item: Any) -> list[str]:
+        indices = item if isinstance(item, list) else [item]
+        return [os.fspath(self.paths[index]) for index in indices]
