@@ -350,7 +350,7 @@ impl WriteThrough {
                 return Ok(None);
             };
             let store = self.mounts.store(file.mount)?;
-            self.keep_directory(parent).await?;
+            self.keep_directory((parent, name)).await?;
             let deleted = writer(&*store)?.delete(&file.key, &file.fingerprint).await;
             match deleted {
                 Err(error) if error.code == Code::Stale => {
@@ -378,7 +378,7 @@ impl WriteThrough {
         if !self.meta.is_shorter(dir.ino, 0)? {
             return Ok(None);
         }
-        self.keep_directory(parent).await?;
+        self.keep_directory((parent, name)).await?;
         let store = self.store(&state)?;
         writer(&*store)?.remove_directory(&state.prefix).await?;
         Ok(Some(Change::Made))
@@ -417,7 +417,7 @@ impl WriteThrough {
                 None => Precondition::Absent,
             };
             if from.0 != to.0 {
-                self.keep_directory(from.0).await?;
+                self.keep_directory(from).await?;
             }
             let (writer, content) = (writer(&*store)?, &file.fingerprint);
             let renaming = self.sync.begin_rename(&above, from.1);
@@ -457,7 +457,7 @@ impl WriteThrough {
             return Ok(Some(Change::Postponed));
         }
         let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
-        self.keep_directory(from.0).await?;
+        self.keep_directory(from).await?;
         let renaming = self.sync.begin_rename(&self.directory(from.0)?, from.1);
         let renamed = rename_directory(&*store, &state.prefix, &prefix_in(&target, to.1)).await;
         let Some(copies) = renamed.map_err(cannot_rename)? else {
@@ -524,9 +524,9 @@ impl WriteThrough {
 
     /// To be called before a name leaves a directory: in object stores, a directory without a marker ends with its last
     /// object.
-    async fn keep_directory(&self, dir: Ino) -> Result<()> {
+    async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
         let state = self.directory(dir)?;
-        if state.prefix.is_empty() || !self.meta.is_shorter(dir, 1)? {
+        if state.prefix.is_empty() || !self.meta.is_only_name(dir, name)? {
             return Ok(());
         }
         let store = self.store(&state)?;

@@ -243,8 +243,18 @@ impl Meta {
 
     /// Whether a directory has at most `names` names.
     pub fn is_shorter(&self, dir: Ino, names: usize) -> Result<bool> {
+        self.has_at_most(dir, None, names)
+    }
+
+    /// Whether a directory has no other name than this one, which it has.
+    pub fn is_only_name(&self, dir: Ino, name: &Name) -> Result<bool> {
+        // Later names first: a program that empties a directory leaves deleted keys before its position.
+        Ok(self.has_at_most(dir, Some(name), 0)? && self.is_shorter(dir, 1)?)
+    }
+
+    fn has_at_most(&self, dir: Ino, after: Option<&Name>, names: usize) -> Result<bool> {
         let mut count = 0;
-        let range = schema::edges(self.inner(dir), None);
+        let range = schema::edges(self.inner(dir), after);
         let visitor = &mut |_: &[u8], _: &[u8]| {
             count += 1;
             if count > names {

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use forebay_cache::Pending;
 use forebay_client::{DraftRecord, Error, Keep, KeptDraft, Result};
 use forebay_proto::v1::PendingFile;
-use forebay_types::{ContentId, Fingerprint, MountId, MountSpec, error::chain};
+use forebay_types::{ContentId, Fingerprint, MountId, MountSpec, PAGE_SIZE, error::chain};
 use jiff::Timestamp;
 use prost::Message as _;
 use std::{collections::BTreeMap, fs::File, sync::Arc};
@@ -50,6 +50,16 @@ fn path_of(mount_path: &str, key: &[u8]) -> Bytes {
 
 fn from_cache(error: &forebay_cache::Error) -> Error {
     Error::new(error.code(), chain(error))
+}
+
+/// What holders have to know of a record. They recognize an upload of its content by the digest.
+fn for_holders(row: &PendingFile) -> PendingFile {
+    let mut row = row.clone();
+    row.number = 0;
+    if let Some(file) = &mut row.file {
+        file.maybe_stored = false;
+    }
+    row
 }
 
 impl Engine {
@@ -125,12 +135,20 @@ impl Engine {
         if is_modified && !row.holders.is_empty() {
             digest::remember(&mut row.earlier, row.digest.take());
         }
+        let mut own = row.clone();
+        // To read a small file twice is cheaper than to write its record twice.
+        if own.digest.is_none() && !own.holders.is_empty() && size(&content)? <= PAGE_SIZE {
+            own.digest = Some(self.digest(&content).await?);
+        }
         // First here, because holders drop what their origin does not know.
-        if !self.put_pending(&content, &row, is_modified).await? {
+        if !self.put_pending(&content, &own, is_modified).await? {
             return Ok(false);
         }
+        if !is_modified && (before.as_ref()).is_some_and(|it| for_holders(it) == for_holders(&row)) {
+            return Ok(true);
+        }
         match self.replicate(&content, &row).await {
-            Ok(digest) if digest == row.digest => Ok(true),
+            Ok(digest) if digest == own.digest => Ok(true),
             Ok(digest) => {
                 self.put_pending(&content, &PendingFile { digest, ..row }, false)
                     .await
