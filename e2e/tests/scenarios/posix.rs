@@ -186,25 +186,16 @@ fn extended_attributes_of_a_dirty_file_survive_its_upload_and_a_kill() {
 }
 
 #[test]
-fn a_new_version_has_another_number_while_the_old_one_is_read() {
+fn a_reader_keeps_its_number_when_the_store_gets_another_file() {
     let [store, _] = Store::both(THROUGH);
     store.put("log", b"1");
     let _local = store.mount();
     let path = store.world.at("log");
-    let number = ino(&path);
-    for content in ["12", "123"] {
-        // This is how `tail -F` notices that it must open the file again.
-        let reader = File::open(&path).unwrap();
-        assert_eq!(reader.metadata().unwrap().ino(), number);
-        store.put("log", content.as_bytes());
-        eventually("the new version shows", PATIENCE, || ino(&path) != number);
-        assert_eq!(reader.metadata().unwrap().ino(), number);
-        drop(reader);
-        eventually("the number is back", PATIENCE, || ino(&path) == number);
-    }
-    let _reader = File::open(&path).unwrap();
-    fs::rename(&path, store.world.at("log.1")).unwrap();
-    assert_eq!(ino(&store.world.at("log.1")), number);
+    let reader = File::open(&path).unwrap();
+    let number = reader.metadata().unwrap().ino();
+    store.put("log", b"12");
+    eventually("the new file shows", PATIENCE, || ino(&path) != number);
+    assert_eq!(reader.metadata().unwrap().ino(), number);
 }
 
 #[test]

@@ -399,7 +399,8 @@ impl<B: Backing> Fs<B> {
             && writing.serials.has_passed_on(attr.value.serial, node)
         {
             // The file was replaced, and the number belongs to its successor.
-            shown.value.serial = node;
+            let is_first = known.value == attr.value.serial;
+            shown.value.serial = if is_first { node } else { known.value };
         }
         if self.inodes().shows_another(node, attr.value.ino) {
             // One of the two is older. If the inode is not open, the next open shows the present content.

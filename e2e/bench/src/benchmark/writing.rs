@@ -108,7 +108,6 @@ fn on_disk(
             let file = side.join("large");
             // As Forebay writes its own. On ext4, larger pieces make each later write slower.
             op::write_in_pieces(&file, scale.large, 256 << 10)?;
-            // First, because it could join the passthrough of the other if the kernel reported that close late.
             figures[1] = op::random_writes(&file, true, scale.random)?;
             figures[0] = op::random_writes(&file, false, scale.random)?;
             fs::remove_file(&file)?;

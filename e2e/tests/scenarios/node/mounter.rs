@@ -1,6 +1,7 @@
 //! A FUSE host whose mounter is a process of its own, as on Kubernetes.
 
 use super::{program::Program, *};
+use forebay_testkit::proc::thread_states;
 
 #[test]
 fn a_hanging_mounter_delays_only_the_programs_that_close_what_they_wrote() {
@@ -43,6 +44,9 @@ fn a_hanging_mounter_delays_only_the_programs_that_close_what_they_wrote() {
     }
 
     mounter.signal(Signal::STOP);
+    eventually("no thread of the mounter runs", PATIENCE, || {
+        thread_states(mounter.pid()).iter().all(|state| *state == 'T')
+    });
     for writer in &mut writers {
         writer.send("file.close()");
         let waits_in = format!("/proc/{}/wchan", writer.pid());

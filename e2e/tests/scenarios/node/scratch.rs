@@ -5,6 +5,7 @@ use super::{
     writing::{volume_at, write_while_replaced},
     *,
 };
+use std::os::unix::fs::MetadataExt as _;
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
 pub(super) fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
@@ -82,6 +83,26 @@ fn files_of_a_lost_tier_keep_their_names_and_fail_until_they_are_overwritten() {
     let answer = program.answer().unwrap();
     assert!(["ESTALE", "EAGAIN"].contains(&&answer[..]), "{answer}");
     program.run("write('file', b'new'); assert open('file').read() == 'new'");
+}
+
+#[test]
+fn a_new_version_has_another_number_while_the_old_one_is_read() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node).map(|volume| volume.join("log"));
+    node.await_workers();
+    let ino = || fs::metadata(&here).map(|file| file.ino()).ok();
+    fs::write(&there, "1").unwrap();
+    eventually("the file shows", PATIENCE, || ino().is_some());
+    let number = ino();
+    for content in ["12", "123"] {
+        // This is how `tail -F` notices that it must open the file again.
+        let reader = fs::File::open(&here).unwrap();
+        fs::write(&there, content).unwrap();
+        eventually("the new version shows", PATIENCE, || ino() != number);
+        assert_eq!(Some(reader.metadata().unwrap().ino()), number);
+        drop(reader);
+        eventually("the number is back", PATIENCE, || ino() == number);
+    }
 }
 
 #[test]
