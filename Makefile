@@ -115,6 +115,7 @@ manifests: deps test-tools
 	$(NEXTEST) --workspace --test it --run-ignored only manifests::
 
 include e2e/suites.mk e2e/bench/benchmarks.mk
+include clients/hadoop/hadoop.mk
 include clients/python/python.mk
 
 ## Checks
