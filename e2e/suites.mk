@@ -23,7 +23,7 @@ test-all: GROUP_3 := 'fsx OPS=1000000'
 test-all: GROUP_8 := outages
 test-all:
 	@MAKE="$(MAKE)" scripts/steps $(TEST_STEPS) manifests story $(foreach n,$(GROUPS),$(GROUP_$(n))) scenarios upgrades \
-		ipv6 old-kernel test-cargo-install
+		ipv6 old-kernel test-cargo-install test-python-training
 
 # What CI adds to `make test story`: a group and a part of the scenarios, chosen by the commit, or by SAMPLE=1 to 9.
 SAMPLE ?= $(shell echo $$(( 0x$$(git rev-parse --short=7 HEAD) % $(words $(GROUPS)) + 1 )))

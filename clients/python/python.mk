@@ -1,10 +1,11 @@
 # The Python package (docs/python.md). Part of the Makefile.
 
-.PHONY: python-env test-python
+.PHONY: python-env test-python test-python-training bench-python
 
 TEST_STEPS += test-python
 
 PYTHON_ENV := $(TOOLS)/python-client
+TRAINING_ENV := $(TOOLS)/python-training
 PIP := -m pip --quiet --disable-pip-version-check
 # Tests use the installed package, because fsspec finds it by its entry point.
 INSTALL_PACKAGE := $(PIP) install --no-index --no-deps --no-build-isolation --force-reinstall ./clients/python
@@ -23,3 +24,18 @@ python-env:
 test-python: lint-scripts test-build python-env
 	FOREBAY_BIN=$(TEST_BIN)/forebay FOREBAY_WHEELS=$(PYTHON_ENV)/wheels \
 	$(PYTHON_ENV)/bin/python $(PYTEST) clients/python/tests --ignore clients/python/tests/training
+
+# PyTorch and TensorFlow on real mounts. Needs micromamba, because the PyTorch of PyPI brings gigabytes of CUDA.
+# Each runs in a process of its own: the threads of TensorFlow do not survive the fork of a DataLoader.
+test-python-training: test-build
+	@[ -x $(TRAINING_ENV)/bin/pip ] || micromamba create --quiet --yes --prefix $(TRAINING_ENV) --channel conda-forge \
+		python=3.13 pip pytorch-cpu=2.14.1
+	@$(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c clients/python/requirements.txt \
+		flit_core fsspec numpy pytest pytest-timeout tensorflow-cpu==2.22.1
+	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore
+	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_pytorch.py
+	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_tensorflow.py
+
+# The sampler against no hints, and fsspec against `open`. About 90 s.
+bench-python: build python-env
+	FOREBAY_BIN=$(BIN)/forebay $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
