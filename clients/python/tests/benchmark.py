@@ -7,8 +7,9 @@ import time
 from pathlib import Path
 
 import fsspec
-from forebay import PrefetchSampler
 from servers import mount, serve_bucket
+
+from forebay import PrefetchSampler
 
 FILES, SIZE, DIRECTORIES = 1000, 100_000, 10
 STORE_DELAY_MS = 20

@@ -2,6 +2,7 @@
 
 import fsspec
 import pytest
+
 from forebay import NotMountedError
 
 

@@ -1,7 +1,8 @@
 """`forebay.ahead` on real mounts."""
 
-import forebay
 import pytest
+
+import forebay
 
 
 def test_hinted_files_are_fetched_once_and_no_others(cold_claim, store):

@@ -9,6 +9,7 @@ import threading
 from types import SimpleNamespace
 
 import pytest
+
 from forebay import PrefetchSampler, hints
 
 PATHS = [f"/files/{index}" for index in range(5000)]

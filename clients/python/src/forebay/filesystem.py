@@ -8,7 +8,7 @@ import shutil
 import stat
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime, timezone
 from typing import Any, TypeVar
 
 # fsspec has no type information.
@@ -153,7 +153,7 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         yield from super().walk(path, maxdepth, topdown, on_error, **options)
 
     def modified(self, path: StrPath) -> datetime:
-        return datetime.fromtimestamp(self._existing(path, os.stat).st_mtime, UTC)
+        return datetime.fromtimestamp(self._existing(path, os.stat).st_mtime, timezone.utc)
 
     # Content
 

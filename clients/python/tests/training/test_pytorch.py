@@ -6,8 +6,9 @@ import random
 import fsspec
 import pytest
 import torch
-from forebay import PrefetchSampler
 from torch.utils.data import BatchSampler, DataLoader, Dataset, DistributedSampler, RandomSampler
+
+from forebay import PrefetchSampler
 
 FILES = {f"{n % 10}/{n:03}": random.Random(n).randbytes(20_000) for n in range(400)}
 URLS = [f"forebay://data/{name}" for name in FILES]

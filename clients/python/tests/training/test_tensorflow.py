@@ -3,6 +3,7 @@
 import random
 
 import tensorflow as tf
+
 from forebay import PrefetchSampler
 
 CONTENTS = [random.Random(n).randbytes(20_000) for n in range(200)]
