@@ -14,7 +14,7 @@ from testbed import testbed
 def main(jar: str, hadoop: str, *arguments: str) -> None:
     with testbed() as bed:
         bed.local("bucket", "s3://b", f"endpoint={bed.memory_s3()}", "write=through")
-        bed.two_nodes("s3://b", f"endpoint={bed.memory_s3()}", "write=through")
+        metrics = bed.two_nodes("s3://b", f"endpoint={bed.memory_s3()}", "write=through")
         (bed.work / "directory").mkdir()
         bed.local("directory", bed.work / "directory", "write=through")
         (bed.work / "read-only").mkdir()
@@ -23,7 +23,7 @@ def main(jar: str, hadoop: str, *arguments: str) -> None:
 
         maven = ["mvn", "--batch-mode", "--no-transfer-progress", "test", *arguments]
         maven += [f"-Dhadoop.version={hadoop}", f"-Dforebay.work={bed.work}"]
-        maven += [f"-Dforebay.jar={Path(jar).resolve()}"]
+        maven += [f"-Dforebay.jar={Path(jar).resolve()}", f"-Dforebay.metrics={metrics}"]
         # Hadoop's tests of permissions expect this umask.
         subprocess.run(
             maven,

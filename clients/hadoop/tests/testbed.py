@@ -60,8 +60,8 @@ class Testbed:
         command += [f"--data-dir={state}", f"--tier=SSD={state}/cache:1GiB"]
         self._start(command + [f"--option={option}" for option in options], r"\bready\b")
 
-    def two_nodes(self, store: str, *options: str) -> None:
-        """Mounts a store as the writable claims node-0 and node-1 of one cluster."""
+    def two_nodes(self, store: str, *options: str) -> str:
+        """Mounts a store as node-0 and node-1 of one cluster. Returns the master's metrics URL."""
         command = [self._forebay, "playground", self.work / "cluster", store]
         command += ["--workers=2", "--mounts=0", "--tier-size=1GiB"]
         command += [f"--option={option}" for option in options]
@@ -77,6 +77,7 @@ class Testbed:
             config = self.work / f"node-{n}.toml"
             config.write_text("".join(f"{k} = {json.dumps(v)}\n" for k, v in settings.items()))
             self._start([self._forebay, "fuse", "--config", config], r"\bready\b")
+        return f"http://{members[0]['http']}/metrics"
 
     def _mount_point(self, claim: str) -> Path:
         (self.claims / claim).mkdir(parents=True)

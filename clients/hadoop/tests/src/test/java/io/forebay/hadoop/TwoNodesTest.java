@@ -5,7 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 
 import java.io.IOException;
+import java.io.InputStream;
 import java.io.OutputStream;
+import java.net.URI;
 import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CyclicBarrier;
@@ -88,6 +90,30 @@ class TwoNodesTest {
       } else {
         assertEquals(round + 1, reader.listStatus(directory).length);
       }
+    }
+  }
+
+  /** On one machine, changes arrive so soon that the test above would pass without waiting. */
+  @Test
+  void listingsAndMissesWaitForTheMasterButHitsDoNot() throws IOException {
+    FileSystem node = nodes.get(0);
+    long before = catchUps();
+    node.getFileStatus(directory);
+    assertEquals(before, catchUps());
+    node.listStatus(directory);
+    assertEquals(before + 1, catchUps());
+    assertFalse(node.exists(new Path(directory, "missing")));
+    assertEquals(before + 2, catchUps());
+  }
+
+  private static long catchUps() throws IOException {
+    URI metrics = URI.create(System.getProperty("forebay.metrics"));
+    try (InputStream in = metrics.toURL().openStream()) {
+      return new String(in.readAllBytes())
+          .lines()
+          .filter(line -> line.matches("(?i)forebay_master_calls_total.*catch_?up.*"))
+          .mapToLong(line -> Long.parseLong(line.substring(line.lastIndexOf(' ') + 1)))
+          .sum();
     }
   }
 
