@@ -1,6 +1,7 @@
 """pandas, pyarrow and DuckDB, unmodified, on `forebay://`."""
 
 import io
+import os
 
 import duckdb
 import fsspec
@@ -21,14 +22,24 @@ EVENTS = pd.DataFrame(
 )
 
 
+OFFLINE = {"autoinstall_known_extensions": False}
+
+
 def duckdb_on(fs):
-    connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+    # Threads of DuckDB 2.0 seek and read in one file object of any fsspec file system at once.
+    connection = duckdb.connect(config={**OFFLINE, "threads": 1, "async_threads": 0})
     connection.register_filesystem(fs)
     return connection
 
 
 def query(source):
     with duckdb_on(fsspec.filesystem("forebay")) as connection:
+        return connection.sql(f"SELECT * FROM '{source}' ORDER BY id").df()
+
+
+def query_the_mount():
+    source = f"{os.environ['FSSPEC_FOREBAY_ROOT']}/data/events/*.parquet"
+    with duckdb.connect(config=OFFLINE) as connection:
         return connection.sql(f"SELECT * FROM '{source}' ORDER BY id").df()
 
 
@@ -42,6 +53,7 @@ READERS = {
     "pandas-csv": lambda: pd.read_csv("forebay://data/events.csv"),
     "pyarrow-dataset": scan,
     "duckdb-parquet": lambda: query("forebay://data/events/*.parquet"),
+    "duckdb-mount": query_the_mount,
     "duckdb-csv": lambda: query("forebay://data/events.csv"),
 }
 
