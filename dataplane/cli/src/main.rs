@@ -95,7 +95,6 @@ fn run(cli: Cli) -> Result<(), Failure> {
         .install_default()
         .ok();
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .on_thread_start(forebay_service::scheduling::keep_preempting)
         .enable_all()
         .build()
         .map_err(|error| Failure::run(format!("cannot start threads: {error}")))?;

@@ -19,7 +19,7 @@ use forebay_client::{LeaseEvent, LocalWorker, Master, ReadAhead, RemoteReader, S
 use forebay_config::FuseConfig;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
-use forebay_vfs::{Namespace, Vfs, WriteBuffer};
+use forebay_vfs::{Namespace, Vfs};
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus_client::registry::Registry;
 use std::{
@@ -73,7 +73,7 @@ impl FuseHost {
             let device = Device::default();
             if config.writable {
                 let with = Writable {
-                    queue: memory_file(None, "queue", "").await?,
+                    queue: None,
                     nodes: memory_file(None, "nodes", "").await?,
                     log: None,
                     is_inherited: false,
@@ -329,7 +329,7 @@ impl Link {
         match self {
             Link::Own(device) | Link::Fresh(device) => {
                 let offer = Offer::read(&device)?;
-                offer.accept(&device, wanted, WriteBuffer::SIZE)?;
+                offer.accept(&device, wanted, session::LARGEST_WRITE)?;
                 Ok((device, offer.capabilities))
             }
             Link::Inherited(device, capabilities) => Ok((device, capabilities)),

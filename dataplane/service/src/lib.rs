@@ -9,7 +9,6 @@ pub mod limits;
 pub mod listen;
 pub mod mount_table;
 pub mod panic;
-pub mod scheduling;
 pub mod shutdown;
 pub mod telemetry;
 

@@ -24,12 +24,10 @@ mod vfs;
 pub mod volume;
 
 pub use data::Data;
-pub use draft::{
-    DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, WriteBehind, WriteBuffer, now_ns,
-};
+pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
 pub use handle::{ReadHandle, Source};
 pub use namespace::{Invalidation, Leased, Listing, Namespace, Resolved, Usage};
 pub use vfs::{Located, Vfs};
 pub use volume::{
-    Attempt, Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,
+    Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,
 };

@@ -5,7 +5,6 @@ use crate::{
     node::{
         in_place::content,
         mappings::{mapping, with_file},
-        write_behind,
     },
     store::Store,
     world::assert_same,
@@ -100,24 +99,6 @@ fn cached_files_give_way_before_a_writer_gets_enospc() {
         store.assert_has("large", &bytes.repeat(2)[..size]);
         fill_cache();
     }
-}
-
-#[test]
-fn cached_files_give_way_to_a_write_that_was_queued_before_the_disk_filled() {
-    let [store, _] = Store::both(THROUGH);
-    let (world, dir) = (&store.world, store.world.dir.path());
-    let disk = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache"));
-    let cached = world.put("cached", 1, 16 * MIB);
-    let local = world.local("90MiB", &store.options);
-    assert_same(&world.at("cached"), &cached);
-    let mut program = write_behind::writing(&world.mount_point());
-    let immutable = write_behind::Immutable::set(&local.process);
-    write_behind::queue(&local.process, &mut program);
-    let filled = fs::write(disk.0.join("filler"), vec![1; 128 << 20]);
-    assert_eq!(filled.unwrap_err().kind(), ErrorKind::StorageFull);
-    drop(immutable);
-    program.run("os.close(fd)");
-    store.assert_has("file", write_behind::content("a"));
 }
 
 /// The worst case: records reach the disk before their contents.

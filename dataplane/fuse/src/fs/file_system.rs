@@ -21,9 +21,7 @@ use crate::{
 };
 use forebay_client::{LocalWorker, LockSession, has_cluster_locks};
 use forebay_types::{Attr, Code, FileKind, Ino, Level, Name, Special};
-use forebay_vfs::{
-    Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume, WriteBehind,
-};
+use forebay_vfs::{Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume};
 use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use quick_cache::sync::Cache;
@@ -42,8 +40,7 @@ pub struct Fs<B> {
     pub(super) vfs: Arc<Vfs>,
     pub(super) root: MountRoot,
     pub(super) reading: Arc<Reading<B>>,
-    /// `None` in a read-only mount. Declared before the drafts, so that it is dropped first and their queued writes are
-    /// left to a successor.
+    /// `None` in a read-only mount.
     pub(super) writing: Option<Writing>,
     pub(super) drafts: Arc<OpenDrafts<B>>,
     directories: Directories,
@@ -55,7 +52,6 @@ pub struct Fs<B> {
 
 /// What only a writable mount has.
 pub(super) struct Writing {
-    pub(super) behind: WriteBehind,
     pub(super) session: LockSession,
     pub(super) has_cluster_locks: bool,
     pub(super) flocks: Flocks,
@@ -69,8 +65,9 @@ pub(super) struct Writing {
 
 /// What a writable mount starts with.
 pub(crate) struct Writable {
-    /// Memory files, with what a predecessor has left there: large writes that wait, and the [`Nodes`].
-    pub(crate) queue: File,
+    /// The queue of large writes that a predecessor of version 0.2 has left.
+    pub(crate) queue: Option<File>,
+    /// A memory file, with the [`Nodes`] of a predecessor.
     pub(crate) nodes: File,
     /// `None`: there will be no successor.
     pub(crate) log: Option<(DraftLog, Vec<Left>)>,
@@ -143,11 +140,13 @@ impl<B: Backing> Fs<B> {
         for left in left {
             drafts.resume(left, &adopt)?;
         }
+        if let Some(queue) = &with.queue {
+            drafts.volume.resume_writes(queue).await?;
+        }
         if left_settings.is_some() && self.namespace().level() >= Level::V0_3 {
             drafts.volume.resume_locks(&locked).await?;
         }
         let writing = Writing {
-            behind: drafts.volume.write_behind(with.queue)?,
             session,
             has_cluster_locks: settings.has_cluster_locks,
             flocks,

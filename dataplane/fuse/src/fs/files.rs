@@ -9,7 +9,7 @@ use super::{
 use crate::inodes::{Backing, Inode, is_mutable, master_ino};
 use forebay_client::DraftRecord;
 use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
-use forebay_vfs::{Attempt, Data, Durability, NewFile, Start, WriteBuffer, Writer};
+use forebay_vfs::{Data, Durability, NewFile, Start, Writer};
 use rustix::fs::{FallocateFlags, OFlags};
 use std::{
     fs::File,
@@ -241,20 +241,8 @@ impl<B: Backing> Fs<B> {
         Ok(read.await?)
     }
 
-    fn writer(&self, node: Ino) -> Result<Arc<Writer>> {
+    pub(crate) fn writer(&self, node: Ino) -> Result<Arc<Writer>> {
         self.drafts.writer(node).ok_or_else(|| lost(node))
-    }
-
-    /// Writes the first `length` bytes of `buffer` to an open file if nothing has to be waited for.
-    pub(crate) fn try_write(
-        &self,
-        node: Ino,
-        offset: u64,
-        data: (&mut WriteBuffer, usize),
-    ) -> Result<(Arc<Writer>, Attempt)> {
-        let (writer, writing) = (self.writer(node)?, self.writing.as_ref());
-        let attempt = writer.try_write(&writing.ok_or_else(|| lost(node))?.behind, offset, data);
-        Ok((writer, attempt))
     }
 
     /// Allocates or zeroes a range of an open file.
@@ -294,12 +282,6 @@ impl<B: Backing> Fs<B> {
         let is_changed = self.drafts.writer(node)?.is_changed();
         let attr = self.volume().draft_attr(id(node)).filter(|_| is_changed)?;
         Some(attr.serial)
-    }
-
-    /// Applies the writes to a file that were answered early, for a `close` that does not save it.
-    pub(crate) async fn apply_queued(&self, node: Ino) -> Result<()> {
-        let applied = self.writer(node)?.flush().await;
-        applied.map_err(|error| Failure::from(error).of_saving())
     }
 
     /// Saves a write with `O_SYNC`, `O_DSYNC` or their flags of `pwritev2`. The kernel syncs only what it has written
@@ -378,9 +360,9 @@ impl<B: Backing> Fs<B> {
         self: &Arc<Self>,
         is_known: Arc<dyn Fn(Ino) -> bool + Send + Sync>,
     ) {
-        let Some(writing) = &self.writing else {
+        if !self.is_writable() {
             return;
-        };
+        }
         let sweep = async {
             loop {
                 sleep(SWEEP).await;
@@ -393,11 +375,7 @@ impl<B: Backing> Fs<B> {
                 .await;
             }
         };
-        tokio::join!(
-            self.volume().run(),
-            writing.behind.shrink_when_idle(),
-            sweep
-        );
+        tokio::join!(self.volume().run(), sweep);
     }
 
     /// Saves what is open and gives up all locks, before the mount ends.

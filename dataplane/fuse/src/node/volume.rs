@@ -202,8 +202,13 @@ async fn prepare(
             .keeper
             .as_ref()
             .map(|keeper| DraftLog::open(keeper, &volume.id));
+        let queue = node
+            .keeper
+            .as_ref()
+            .map(|keeper| keeper.get(&format!("queue/{}", volume.id)));
+        let queue = queue.transpose();
         let with = Writable {
-            queue: file("queue").await.map_err(internal)?,
+            queue: queue.map_err(internal)?.flatten().map(File::from),
             nodes: file("nodes").await.map_err(internal)?,
             log: OptionFuture::from(log)
                 .await

@@ -33,9 +33,9 @@ const PIECE: u64 = 1 << 20;
 const PIECES: usize = 8;
 
 /// A change of content under way.
-pub(super) struct Change {
+struct Change {
     _others: OwnedRwLockReadGuard<()>,
-    pub(super) file: Arc<File>,
+    file: Arc<File>,
     room: Arc<parking_lot::Mutex<Room>>,
 }
 
@@ -99,8 +99,6 @@ impl Draft {
     pub(crate) async fn refresh(&self, record: DraftRecord, discard: bool) -> bool {
         let _alone = self.turn.lock().await;
         let _rest = self.rest().await;
-        // So that none is applied later.
-        let _ = self.try_apply_queued();
         let mut state = self.state.lock();
         let (is_changed, is_shared) = (
             state.progress.is_changed(),
@@ -133,9 +131,6 @@ impl Draft {
             return self.open_original(ino, &original).await?.read(range).await;
         }
         let range = range.start..range.end.min(self.attr().size);
-        // Programs do not expect `ENOSPC` from a read.
-        let applied = self.apply_queued().await;
-        applied.map_err(|error| Error::new(Code::Internal, error.message))?;
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
@@ -170,18 +165,16 @@ impl Draft {
     /// Writes at an offset if nothing has to be waited for.
     pub(crate) fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
         let range = offset..offset.saturating_add(bytes.len() as u64);
-        match self.write_now(&self.try_begin_write(&range)?, offset, bytes) {
+        let change = {
+            let state = self.state.lock();
+            let others = state.content.changing.clone().try_read_owned().ok()?;
+            let may_write = state.progress.is_writable() && state.content.room.lock().take(&range);
+            may_write.then(|| Change::of(&state, others))?
+        };
+        match self.write_now(&change, offset, bytes) {
             Err(error) if error.code == Code::NoSpace => None,
             written => Some(written),
         }
-    }
-
-    /// `None`: the content may not change now, or the worker has to be asked for space.
-    pub(super) fn try_begin_write(&self, range: &Range<u64>) -> Option<Change> {
-        let state = self.state.lock();
-        let others = state.content.changing.clone().try_read_owned().ok()?;
-        let may_write = state.progress.is_writable() && state.content.room.lock().take(range);
-        may_write.then(|| Change::of(&state, others))
     }
 
     pub(crate) async fn write(&self, offset: u64, bytes: &[u8]) -> Result<()> {
@@ -196,7 +189,6 @@ impl Draft {
     }
 
     fn write_now(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
-        self.try_apply_queued()?;
         let written = write_at(&change.file, offset, bytes, FOLIO);
         let end = offset.saturating_add(bytes.len() as u64);
         let mut state = self.state.lock();
@@ -216,33 +208,27 @@ impl Draft {
             return self.empty().await;
         }
         let change = self.begin_change().await?;
-        let resize = || {
-            let resized = change.file.set_len(size);
-            resized.map_err(|error| failed("resize", &error))
-        };
-        let (resized, event) = if size == 0 {
-            (self.empty_with(resize), Event::Emptied)
+        let resized = change.file.set_len(size);
+        let event = if size == 0 {
+            Event::Emptied
         } else {
-            self.apply_queued().await?;
-            (resize(), Event::Wrote)
+            Event::Wrote
         };
         let mut state = self.state.lock();
         state.content.streaming.discarded(size);
         change.room.lock().discarded(size);
         state.change(event);
-        resized
+        resized.map_err(|error| failed("resize", &error))
     }
 
     /// Starts again in another file. What the cache has, and the under store may be getting, stays as it is.
     async fn empty(&self) -> Result<()> {
         let file = self.new_content().await?;
         // The content may have been copied for an upload meanwhile. The copy is replaced, too.
-        self.empty_with(|| {
-            let mut state = self.state.lock();
-            state.replace_content(file);
-            state.change(Event::Emptied);
-            Ok(())
-        })
+        let mut state = self.state.lock();
+        state.replace_content(file);
+        state.change(Event::Emptied);
+        Ok(())
     }
 
     /// Allocates or zeroes a range, as `fallocate(2)` does. With `KEEP_SIZE`, space beyond the end of the file is checked for
@@ -258,7 +244,6 @@ impl Draft {
             return Err(Error::new(Code::Unsupported, text));
         }
         let change = self.begin_change().await?;
-        self.apply_queued().await?;
         let (context, size) = (&self.context, self.attr().size);
         if punches {
             change.room.lock().discarded(range.start);
@@ -302,7 +287,6 @@ impl Draft {
         if matches!(*content.room.lock(), Room::Memory(_))
             && state.progress.custody == Custody::Own
             && let Ok(_rest) = content.changing.try_write()
-            && self.queue.is_empty()
             && let Ok(size) = content.file.metadata().map(|file| file.len())
             && content.room.lock().discarded(size)
         {
@@ -386,7 +370,6 @@ impl Draft {
 
     /// Copies a content of the draft to a new file. To be called while nobody writes to it.
     pub(super) async fn copy_of(&self, from: &Arc<File>) -> Result<Arc<File>> {
-        self.apply_queued().await?;
         let (to, size) = (self.new_content().await?, self.attr().size);
         self.context.reserve_copy(&to, size).await?;
         let copy = || disk::copy(from.clone(), to.clone());

@@ -21,8 +21,6 @@ pub enum Durability {
 impl Draft {
     /// Makes the changes dirty, if the mount has `write=back`. `false`: they have to be persisted now.
     pub(crate) async fn save_dirty(&self, durability: Durability) -> Result<bool> {
-        // Even of a removed file, which is saved nowhere.
-        self.apply_queued().await?;
         if self.is_changed() && self.report(durability).await {
             return self.check().map(|()| true);
         }
@@ -67,9 +65,6 @@ impl Draft {
             is_modified: unmodified.is_none(),
             is_clean: false,
         };
-        if self.apply_queued().await.is_err() {
-            return false;
-        }
         let id = match self.send_to_worker(&file, keep).await {
             Ok(Some(id)) => id,
             Ok(None) => return false,
@@ -171,8 +166,6 @@ impl Draft {
         if record.place.is_none() {
             return true;
         }
-        // Without the writes that fail, it is still worth keeping.
-        let _ = self.apply_queued().await;
         let file = record.key.escape_ascii();
         let unsent = async {
             let worker = self.context.worker()?;

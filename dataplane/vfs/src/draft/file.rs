@@ -6,7 +6,6 @@ use super::{
     progress::{Custody, Event, Progress, Revision, Stage},
     room::Room,
     streaming::Streaming,
-    write_behind::queue::Queue,
 };
 use crate::vfs::OpenFile;
 use bytes::Bytes;
@@ -23,7 +22,6 @@ pub(crate) struct Draft {
     /// Held while the worker learns of its dirty copy.
     pub(super) reporting: Mutex<()>,
     pub(super) state: parking_lot::Mutex<State>,
-    pub(super) queue: Queue,
 }
 
 pub(super) struct State {
@@ -169,7 +167,6 @@ impl Draft {
             context: context.clone(),
             turn: Mutex::default(),
             reporting: Mutex::default(),
-            queue: Queue::default(),
             state: parking_lot::Mutex::new(State {
                 record,
                 progress,
@@ -259,12 +256,10 @@ impl Draft {
     pub(crate) fn attr(&self) -> Attr {
         let state = self.state.lock();
         let mut attr = state.record.attr;
-        // The queue first, because writes move from there to the content.
-        let queued = self.queue.end();
         if state.progress.custody != Custody::Unfetched
             && let Ok(file) = state.content.file.metadata()
         {
-            attr.size = file.len().max(queued);
+            attr.size = file.len();
         }
         if state.record.place.is_none() {
             attr.links = 0;

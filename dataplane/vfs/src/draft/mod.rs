@@ -12,11 +12,11 @@ mod held;
 mod names;
 mod persist;
 mod progress;
+mod queued;
 mod room;
 mod scratch;
 mod space;
 mod streaming;
-mod write_behind;
 
 pub(crate) use context::Context;
 pub use context::{DraftId, Observer, Place};
@@ -28,4 +28,4 @@ pub use file::{DirtySnapshot, Snapshot};
 pub(crate) use held::{ANYBODY, Held, LOCAL, lost_lock};
 pub(crate) use names::turns;
 pub(crate) use persist::publication;
-pub use write_behind::{WriteBehind, WriteBuffer};
+pub(crate) use queued::apply_queued;

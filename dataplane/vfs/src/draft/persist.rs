@@ -114,7 +114,6 @@ impl Draft {
             if is_left(&draft) {
                 return Ok(());
             }
-            draft.apply_queued().await?;
             if progress.custody == Custody::Shared && draft.is_changed() {
                 file = draft.copy_of(&file).await?;
             }

@@ -56,11 +56,6 @@ impl Streaming {
         };
     }
 
-    /// Whether a write to `range` may leave a step behind, because it has the first byte of the next one.
-    pub(super) fn may_complete_step(self, range: Range<u64>) -> bool {
-        matches!(self, Streaming::On { .. }) && range.start.next_multiple_of(STEP) < range.end
-    }
-
     /// The next bytes to announce: whole steps that the writer has left behind.
     pub(super) fn announce(&mut self) -> Option<Range<u64>> {
         let Streaming::On { written, announced } = self else {

@@ -40,7 +40,7 @@
 //! | `turn` of a draft; several by address | it is committed or copied, or its name changes |
 //! | `changing` of its content | shared by writes, exclusive while the content must stand still |
 //! | `reporting` | the worker learns of the dirty copy |
-//! | the table of drafts, then the state of one, then its room and queue | fields are read or set |
+//! | the table of drafts, then the state of one, then its room | fields are read or set |
 //!
 //! # Crashes
 //!
@@ -70,4 +70,4 @@ pub use names::Entry;
 pub use quota::Space;
 pub use reader::Reader;
 pub use shared::Volume;
-pub use writer::{Attempt, Writer};
+pub use writer::Writer;

@@ -2,7 +2,7 @@
 
 use super::{drafts::Role, shared::Volume, writer::Writer};
 use crate::draft::{
-    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot, WriteBehind, turns,
+    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot, apply_queued, turns,
 };
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
@@ -24,10 +24,9 @@ impl Volume {
         Ok(joined.map(|draft| Writer::local(self, draft)).collect())
     }
 
-    /// A queue for large writes in `memory`, a memory file. Those that a predecessor left there are applied to the drafts
-    /// that were resumed. If it is dropped before the volume, failed writes stay in `memory` for a successor.
-    pub fn write_behind(&self, memory: File) -> io::Result<WriteBehind> {
-        WriteBehind::start(memory, &self.drafts.all())
+    /// Applies the writes that a FUSE host of version 0.2 has left in `queue` to the drafts that were resumed.
+    pub async fn resume_writes(&self, queue: &File) -> Result<()> {
+        apply_queued(queue, &self.drafts.all()).await
     }
 
     /// Continues with the dirty files that a worker in this process has had since its last start; `next_id` names them.

@@ -5,7 +5,7 @@ use super::{
     remote::{RemoteDraft, in_order},
     shared::Volume,
 };
-use crate::draft::{Draft, Durability, WriteBehind, WriteBuffer};
+use crate::draft::{Draft, Durability};
 use forebay_client::{Error, Result};
 use forebay_types::Code;
 use rustix::fs::FallocateFlags;
@@ -28,17 +28,6 @@ pub struct Writer {
 enum Sink {
     Local(Arc<Draft>),
     Remote(Box<Mutex<RemoteDraft>>),
-}
-
-/// What became of a write that was not allowed to wait.
-#[derive(Debug)]
-pub enum Attempt {
-    /// It is queued. [`Writer::finish_write`] has to precede the answer, and [`Writer::drain`] to follow it.
-    Queued,
-    /// It was applied, or has failed. [`Writer::finish_write`] has to precede the answer.
-    Done(Result<()>),
-    /// It needs [`Writer::write`].
-    MustWait,
 }
 
 impl Writer {
@@ -83,25 +72,14 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the first `length` bytes of `buffer`, or queues them in `behind`, if nothing has to be waited for.
-    pub fn try_write(
-        &self,
-        behind: &WriteBehind,
-        offset: u64,
-        (buffer, length): (&mut WriteBuffer, usize),
-    ) -> Attempt {
-        let end = offset.saturating_add(length as u64);
-        let fits = |draft: &&Arc<Draft>| {
-            draft.check_locks().is_ok() && self.volume.quotas.try_charge(draft, end)
-        };
-        let Some(draft) = self.draft().ok().filter(fits) else {
-            return Attempt::MustWait;
-        };
-        if behind.try_queue(draft, offset, buffer, length) {
-            return Attempt::Queued;
-        }
-        let written = draft.try_write(offset, &buffer[..length]);
-        written.map_or(Attempt::MustWait, Attempt::Done)
+    /// The same if nothing has to be waited for, else `None`. [`Writer::finish_write`] has to follow.
+    pub fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
+        let (draft, end) = (
+            self.draft().ok()?,
+            offset.saturating_add(bytes.len() as u64),
+        );
+        let fits = draft.check_locks().is_ok() && self.volume.quotas.try_charge(draft, end);
+        fits.then(|| draft.try_write(offset, bytes))?
     }
 
     /// Reports a write to the observer and the worker, if they need to know of it.
@@ -110,18 +88,6 @@ impl Writer {
             self.volume.context.changed(draft.id).await;
             draft.stream().await;
         }
-    }
-
-    /// Applies queued writes on this thread, unless another one is doing that.
-    pub fn drain(&self) {
-        if let Ok(draft) = self.draft() {
-            draft.drain_queue();
-        }
-    }
-
-    /// Waits until queued writes are applied, and fails as they do.
-    pub async fn flush(&self) -> Result<()> {
-        self.draft()?.apply_queued().await
     }
 
     /// Cuts the file, or extends it with zeros.

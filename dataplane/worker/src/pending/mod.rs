@@ -144,7 +144,8 @@ impl Engine {
         if !self.put_pending(&content, &own, is_modified).await? {
             return Ok(false);
         }
-        if !is_modified && (before.as_ref()).is_some_and(|it| for_holders(it) == for_holders(&row)) {
+        if !is_modified && (before.as_ref()).is_some_and(|it| for_holders(it) == for_holders(&row))
+        {
             return Ok(true);
         }
         match self.replicate(&content, &row).await {

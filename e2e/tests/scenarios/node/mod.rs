@@ -3,6 +3,7 @@
 mod cluster_locks;
 mod crash_matrix;
 pub(crate) mod in_place;
+mod large_writes;
 mod long_outage;
 pub(crate) mod mappings;
 mod mixed_versions;
@@ -13,7 +14,6 @@ mod provisioned;
 mod replacement;
 mod scratch;
 mod write_back;
-pub(crate) mod write_behind;
 mod writing;
 
 use crate::world::{BUCKET, World, assert_same, eventually};

@@ -45,7 +45,9 @@ fn a_hanging_mounter_delays_only_the_programs_that_close_what_they_wrote() {
 
     mounter.signal(Signal::STOP);
     eventually("no thread of the mounter runs", PATIENCE, || {
-        thread_states(mounter.pid()).iter().all(|state| *state == 'T')
+        thread_states(mounter.pid())
+            .iter()
+            .all(|state| *state == 'T')
     });
     for writer in &mut writers {
         writer.send("file.close()");

@@ -26,7 +26,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{Code, FileKind, Ino};
-use forebay_vfs::{Attempt, Durability, WriteBuffer};
+use forebay_vfs::Durability;
 use rustix::fs::{FallocateFlags, OFlags};
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
@@ -204,38 +204,28 @@ impl Adapter {
         });
     }
 
-    /// `buffer` starts with the bytes. If they are queued, it is exchanged, and this thread applies them after the reply.
-    pub(super) fn write(
-        &self,
-        request: Request,
-        write: IoIn,
-        buffer: &mut WriteBuffer,
-        reply: Reply,
-    ) {
+    /// `buffer` starts with the bytes.
+    pub(super) fn write(&self, request: Request, write: IoIn, buffer: &[u8], reply: Reply) {
         let (started, fs, ino) = (Instant::now(), self.fs.clone(), request.ino);
-        let (offset, length) = (write.offset, write.size as usize);
-        if length > buffer.len() {
+        let Some(bytes) = buffer.get(..write.size as usize) else {
             return reply.error(libc::EINVAL);
-        }
-        let (writer, attempt) = match fs.try_write(ino, offset, (buffer, length)) {
-            Ok(tried) => tried,
+        };
+        let writer = match fs.writer(ino) {
+            Ok(writer) => writer,
             Err(failure) => return fail(&fs, Op::Write, &failure, reply),
         };
-        let (data, queued) = match attempt {
-            // To copy the data takes longer than to write it.
-            Attempt::MustWait => (buffer[..length].to_vec(), None),
-            Attempt::Queued => (Vec::new(), Some(writer.clone())),
-            Attempt::Done(_) => (Vec::new(), None),
-        };
+        // To copy the data takes longer than to write it.
+        let attempt = writer
+            .try_write(write.offset, bytes)
+            .ok_or_else(|| bytes.to_vec());
         self.serve_since(started, Op::Write, request, async move {
             let written = async {
                 match attempt {
-                    Attempt::Queued => writer.finish_write().await,
-                    Attempt::Done(written) => {
+                    Ok(written) => {
                         writer.finish_write().await;
                         written?;
                     }
-                    Attempt::MustWait => writer.write(offset, &data).await?,
+                    Err(bytes) => writer.write(write.offset, &bytes).await?,
                 }
                 if write.io_flags & WRITE_KILL_SUIDGID != 0 {
                     fs.clear_set_ids(ino).await?;
@@ -248,9 +238,6 @@ impl Adapter {
                 Err(failure) => fail(&fs, Op::Write, &failure, reply),
             }
         });
-        if let Some(writer) = queued {
-            writer.drain();
-        }
     }
 
     pub(super) fn fallocate(&self, request: Request, allocate: FallocateIn, reply: Reply) {
@@ -282,7 +269,7 @@ impl Adapter {
                 (Some(opener), Some(serial))
                     if mounter.stays_open(opener, thread, node, serial).await =>
                 {
-                    fs.apply_queued(node).await
+                    Ok(())
                 }
                 (Some(_), _) => fs.save(node, Durability::Crash).await,
             };

@@ -24,7 +24,6 @@ use super::{
     },
 };
 use crate::{fs::Fs, metrics::Op, mounter::Mounter};
-use forebay_vfs::WriteBuffer;
 use killed::killed;
 use std::{
     future::Future,
@@ -86,7 +85,7 @@ impl Adapter {
         &self,
         request: Request,
         operation: Operation,
-        data: &mut WriteBuffer,
+        data: &[u8],
         reply: Reply,
     ) {
         match operation {

@@ -33,14 +33,6 @@ struct Args {
     /// Rounds of each row [default: 3, or 1 with --quick]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: Option<u8>,
-    /// Names under which the row large writes its file, in turns
-    #[arg(
-        long,
-        value_name = "NAME",
-        value_delimiter = ',',
-        default_value = "large"
-    )]
-    large_names: Vec<String>,
     /// Directory of the cluster [default: ~/.cache/forebay/cluster]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -70,7 +62,7 @@ fn run(args: Args) -> anyhow::Result<()> {
         return workload.run();
     }
     clean_up_on_signals()?;
-    let mut plan = Plan::new(args.quick, args.large_names);
+    let mut plan = Plan::new(args.quick);
     if let Some(rounds) = args.rounds {
         plan.rounds = rounds.into();
     }

@@ -19,8 +19,6 @@ pub(crate) enum Row {
     Small,
     /// Create, write and close files of 4 KiB
     Create,
-    /// The rows small and create with the FUSE threads in SCHED_BATCH and in SCHED_OTHER
-    Scheduling,
     /// Write a file of 512 MiB
     Large,
     /// Change a cached file of 256 MiB in place
@@ -38,14 +36,13 @@ pub(crate) struct Plan {
     small: Input,
     many: Input,
     created_files: u64,
-    large_names: Vec<String>,
     large_mebibytes: u64,
     edited_mebibytes: u64,
     edits: [u64; 2],
 }
 
 impl Plan {
-    pub(crate) fn new(quick: bool, large_names: Vec<String>) -> Plan {
+    pub(crate) fn new(quick: bool) -> Plan {
         let size = |full, reduced| if quick { reduced } else { full };
         Plan {
             rows: Row::value_variants().to_vec(),
@@ -61,7 +58,6 @@ impl Plan {
                 size: 4096,
             },
             created_files: size(3000, 150),
-            large_names,
             large_mebibytes: size(512, 32),
             edited_mebibytes: size(256, 16),
             edits: [100, size(20_000, 1000)],
@@ -74,7 +70,7 @@ impl Plan {
 
     /// The trees that the rows read.
     pub(crate) fn inputs(&self) -> Vec<Input> {
-        let small = self.has_any(&[Row::Stat, Row::Small, Row::Scheduling]);
+        let small = self.has_any(&[Row::Stat, Row::Small]);
         let many = self.has_any(&[Row::Many]);
         let inputs = [small.then_some(self.small), many.then_some(self.many)];
         inputs.into_iter().flatten().collect()
@@ -103,7 +99,6 @@ impl Plan {
                     Row::Stat => round.stat(),
                     Row::Small => round.small(),
                     Row::Create => round.create(),
-                    Row::Scheduling => round.scheduling(),
                     Row::Large => round.large(),
                     Row::Edit => round.edit(),
                     Row::Many => round.many(),
@@ -202,55 +197,17 @@ impl Round<'_> {
         Ok(())
     }
 
-    fn scheduling(&mut self) -> anyhow::Result<()> {
-        let default = self.stage.set_policy("batch")?;
-        let input = self.plan.small;
-        for (mount, root) in MOUNTS {
-            let name = format!("warm 110 KB, {mount}");
-            self.compare_policies(&name, input.files, |round, _| {
-                Ok((round.read(root, input)?, round.read(NATIVE, input)?))
-            })?;
-        }
-        let files = self.plan.created_files / 3;
-        self.compare_policies(&format!("create {files} files"), files, |round, policy| {
-            round.create_files(&format!("{policy}-{}", round.number), files)
-        })?;
-        self.stage.set_policy(default).map(drop)
-    }
-
-    fn compare_policies(
-        &mut self,
-        row: &str,
-        files: u64,
-        measure: impl Fn(&Self, &str) -> anyhow::Result<(f64, f64)>,
-    ) -> anyhow::Result<()> {
-        let (unit, mut seconds) = (Unit::Files(files), [0.0; 2]);
-        for (index, policy) in self.in_turns(&[(0, "batch"), (1, "other")]) {
-            self.stage.set_policy(policy)?;
-            let (mount, native) = measure(self, policy)?;
-            let name = format!("{row}, SCHED_{}", policy.to_uppercase());
-            self.table.add(&name, unit, mount, native);
-            seconds[index] = mount;
-        }
-        let name = format!("  {row}: BATCH against OTHER");
-        self.table.add(&name, unit, seconds[0], seconds[1]);
-        Ok(())
-    }
-
     fn large(&mut self) -> anyhow::Result<()> {
         let (stage, size) = (self.stage, self.plan.large_mebibytes);
-        for name in self.in_turns(&self.plan.large_names) {
-            let dir = format!("written-{}-{name}", self.number);
-            let write = |root| stage.phases(&format!("write {root}/{dir}/{name} {size}"));
-            let (native, mount) = (write(NATIVE)?, write(WRITABLE)?);
-            stage.persisted(&format!("{dir}/{name}"))?;
-            self.remove_files(&dir)?;
-            let row = format!("write {size} MiB as {name}");
-            let unit = Unit::Mebibytes(size);
-            self.table
-                .add(&row, unit, mount.iter().sum(), native.iter().sum());
-            self.add_phases(&name, &["open", "writes", "close"], &mount, &native);
-        }
+        let dir = format!("written-{}", self.number);
+        let write = |root| stage.phases(&format!("write {root}/{dir}/large {size}"));
+        let (native, mount) = (write(NATIVE)?, write(WRITABLE)?);
+        stage.persisted(&format!("{dir}/large"))?;
+        self.remove_files(&dir)?;
+        let (row, unit) = (format!("write {size} MiB"), Unit::Mebibytes(size));
+        self.table
+            .add(&row, unit, mount.iter().sum(), native.iter().sum());
+        self.add_phases("large", &["open", "writes", "close"], &mount, &native);
         Ok(())
     }
 

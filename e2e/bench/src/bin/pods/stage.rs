@@ -171,22 +171,4 @@ spec:
         });
         settled.map(drop)
     }
-
-    /// Sets the scheduling policy, `batch` or `other`, of the threads that read FUSE requests on
-    /// the pod's node. Returns the policy that they had.
-    pub(crate) fn set_policy(&self, policy: &str) -> anyhow::Result<&'static str> {
-        let cluster = self.trial.throw_away.as_ref().context("no test cluster")?;
-        let line = format!(
-            r#"set -e; host=$(pgrep -f "^/usr/bin/forebay node")
-            for t in $(grep -lx "fuse-[0-9]*" /proc/$host/task/*/comm | cut -d/ -f5); do
-            chrt -p $t; chrt --{policy} -p 0 $t; done"#
-        );
-        let before = cluster.on_node(&self.trial.nodes[0], &line)?;
-        ensure!(!before.is_empty(), "the FUSE host has no thread fuse-0");
-        Ok(if before.contains("SCHED_BATCH") {
-            "batch"
-        } else {
-            "other"
-        })
-    }
 }

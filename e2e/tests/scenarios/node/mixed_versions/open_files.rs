@@ -281,3 +281,25 @@ fn an_old_host_saves_the_open_files_of_a_new_one_with_two_copies() {
 fn an_old_host_saves_the_open_files_of_a_killed_new_one_with_one_copy() {
     roll_back(New, Signal::KILL, ONE_COPY);
 }
+
+#[test]
+fn a_new_host_applies_the_writes_that_an_old_one_has_queued() {
+    let mut cluster = Cluster::upgraded(New, New, Old);
+    let node = &cluster.node;
+    let user = User::start(node, THROUGH, &[]);
+    let mut program = large_writes::writing(&user.at);
+    let immutable = large_writes::Immutable::set(&node.process);
+    program.run("put(b'a')");
+    eventually("the write stays in the queue", PATIENCE, || {
+        node.process.stderr().contains("a queued write failed")
+    });
+    drop(immutable);
+    cluster.replace_host(New, Signal::KILL);
+    program.run("os.pwrite(fd, b'b', START)");
+    // The next host does not repeat the write over that.
+    cluster.replace_host(New, Signal::KILL);
+    program.run("os.close(fd)");
+    let mut expected = large_writes::content("a");
+    expected[large_writes::content("").len()] = b'b';
+    assert!(cluster.node.object("through/file") == Some(expected));
+}
