@@ -49,8 +49,12 @@ Rows = list[list[object]]
 class Engines(unittest.TestCase):
     """Jobs see one of the mounts as forebay://lake."""
 
+    def run(self, result: unittest.TestResult | None = None) -> unittest.TestResult | None:
+        # After Ctrl-C, unittest would skip its own cleanups.
+        with testbed() as self.bed:
+            return super().run(result)
+
     def setUp(self) -> None:
-        self.bed = self.enterContext(testbed())
         self.endpoint = f"endpoint={self.bed.minio()}"
         self.bed.two_nodes("s3://lake", self.endpoint, "write=through")
 
@@ -81,7 +85,7 @@ class Engines(unittest.TestCase):
                 stderr=log,
                 process_group=0,
             )
-        self.addCleanup(kill_group, process)
+        self.bed.cleanup.callback(kill_group, process)
         return process, directory / "log"
 
     def finish(self, *jobs: tuple[subprocess.Popen[bytes], Path]) -> None:

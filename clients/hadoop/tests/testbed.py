@@ -34,7 +34,7 @@ class Testbed:
             "AWS_EC2_METADATA_DISABLED": "true",
         }
         self._forebay = os.environ["FOREBAY_BIN"]
-        self._cleanup = cleanup
+        self.cleanup = cleanup
 
     def memory_s3(self) -> str:
         """Starts the S3 server of the field trials, with the bucket `b`. Returns its endpoint."""
@@ -92,8 +92,10 @@ class Testbed:
             stderr=subprocess.STDOUT,
             text=True,
             errors="replace",
+            # Ctrl-C must not stop the store before the mounts that still write to it.
+            process_group=0,
         )
-        self._cleanup.callback(stop, process)
+        self.cleanup.callback(stop, process)
         watchdog = threading.Timer(TIMEOUT_SECONDS, process.terminate)
         watchdog.start()
         output = []
@@ -103,7 +105,7 @@ class Testbed:
                 if found := re.search(ready, line):
                     # A full pipe would block the server.
                     threading.Thread(target=drain, args=[process, output]).start()
-                    self._cleanup.push(lambda failure, *_: failure and show(command, output))
+                    self.cleanup.push(lambda failure, *_: failure and show(command, output))
                     return found[0]
         finally:
             watchdog.cancel()
@@ -132,6 +134,7 @@ def stop(process: subprocess.Popen[str]) -> None:
 
 @contextmanager
 def testbed() -> Iterator[Testbed]:
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="hadoop.") as work, ExitStack() as cleanup:
         yield Testbed(Path(work), cleanup)
