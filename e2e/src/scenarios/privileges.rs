@@ -67,7 +67,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
 }
 
 /// The path of the API server that has the metrics of a node's FUSE host.
-pub(super) fn host_metrics(trial: &Trial, node: &str) -> anyhow::Result<String> {
+fn host_metrics(trial: &Trial, node: &str) -> anyhow::Result<String> {
     let selector = format!("--field-selector=spec.nodeName={node}");
     let host = trial.kubectl.run(&[
         "get",
@@ -86,7 +86,7 @@ pub(super) fn host_metrics(trial: &Trial, node: &str) -> anyhow::Result<String> 
 }
 
 /// `None`: the kernel has no passthrough.
-pub(super) fn passthrough_opens(metrics: &str) -> Option<f64> {
+fn passthrough_opens(metrics: &str) -> Option<f64> {
     let opens = metric(metrics, "forebay_fuse_opens_total{mode=\"passthrough\"}");
     (!metrics.contains("feature=\"passthrough\"} 0")).then_some(opens)
 }

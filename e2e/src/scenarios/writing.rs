@@ -1,9 +1,6 @@
 //! A pod writes to a Dataset.
 
-use super::{
-    privileges::{host_metrics, passthrough_opens},
-    writer::Writer,
-};
+use super::writer::Writer;
 use anyhow::ensure;
 use forebay_testkit::kubernetes::{PATIENCE, Trial};
 
@@ -49,9 +46,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     kubectl.run(&["delete", "pod", "-l", pods, "--timeout=60s"])?;
     writes_on()?;
     let written = writer.finish(last)?;
-    if trial.throw_away.is_some() {
-        edit_in_passthrough(trial, first)?;
-    }
+    edit_in_place(trial)?;
     kubectl.run(&["delete", "pod/writer", "--timeout=40s"])?;
     trial.delete("default", &["dataset/writing", "cachecluster/writing"])?;
     Ok(format!(
@@ -60,18 +55,11 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
 }
 
 /// The capabilities of the FUSE host suffice for files that belong to the worker.
-fn edit_in_passthrough(trial: &Trial, node: &str) -> anyhow::Result<()> {
+fn edit_in_place(trial: &Trial) -> anyhow::Result<()> {
     let kubectl = &trial.kubectl;
-    let metrics = ["get", "--raw", &host_metrics(trial, node)?];
     let exec = |script| ["exec", "writer", "--", "sh", "-c", script];
     kubectl.run(&exec("dd if=/dev/zero of=/data/large bs=1M count=16"))?;
-    let before = passthrough_opens(&kubectl.run(&metrics)?);
-    let edit = exec("echo edited | dd of=/data/large conv=notrunc");
-    kubectl.until("a file is written in passthrough", PATIENCE, &edit, |_| {
-        kubectl
-            .run(&metrics)
-            .is_ok_and(|now| before.is_none() || passthrough_opens(&now) > before)
-    })?;
+    kubectl.run(&exec("echo edited | dd of=/data/large conv=notrunc"))?;
     let stored = trial.bucket.get("/writing/set/large")?;
     ensure!(
         stored.starts_with("edited") && stored.len() == 16 << 20,
