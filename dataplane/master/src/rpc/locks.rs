@@ -226,8 +226,8 @@ impl locks_server::Locks for LockService {
         let or_below = request.get_ref().or_below;
         let term = self.leadership.confirmed_term().await?;
         if let Some(node) = self.authorizer.restrict(node.as_deref()) {
-            let need = if or_below { Need::Read } else { Need::Traverse };
-            node.admit(need, &node.path(dir)?).await?;
+            // A volume shows its whole Dataset, also if its ticket is only for a directory of that.
+            node.admit(Need::Traverse, &node.path(dir)?).await?;
         }
         let meta = term.namespace.meta();
         let enabled =
