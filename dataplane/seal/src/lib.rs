@@ -8,6 +8,7 @@
 //! that and the credentials (as in RFC 5297), so the same credentials sealed again are the same bytes.
 
 pub mod reference;
+pub mod upload;
 
 use forebay_types::{Credentials, MountSpec, Sealed};
 use forebay_ufs_spec::service_options;

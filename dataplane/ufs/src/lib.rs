@@ -20,6 +20,7 @@ mod http;
 mod location;
 pub mod memory;
 mod object;
+mod object_api;
 mod open;
 mod options;
 mod retry;
@@ -32,6 +33,7 @@ pub use directory::{
     Copied, MAX_RENAMED, copy_object, delete_copy, delete_object, rename_directory,
 };
 pub use error::{Error, Result};
+pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId};
 pub use open::{UnderStores, open, sync_timeout};
 pub use transfer::transfer;
 pub use under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore};

@@ -416,7 +416,8 @@ impl StoreWriter for MemStore {
         parts
             .ok_or_else(|| missing(&upload.key))?
             .insert(number, content);
-        Ok(Part(number.to_string()))
+        let id = number.to_string();
+        Ok(Part { number, id })
     }
 
     async fn complete_upload(

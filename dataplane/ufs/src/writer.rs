@@ -1,6 +1,9 @@
 //! The interface for changes to an under store.
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    object_api::ObjectApi,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
@@ -71,7 +74,11 @@ pub struct Upload {
 
 /// An uploaded part, as the store identifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part(pub String);
+pub struct Part {
+    /// From 0.
+    pub number: u32,
+    pub id: String,
+}
 
 /// Changes to an under store. Keys are relative to the URI of its mount.
 ///
@@ -84,6 +91,11 @@ pub trait StoreWriter: Send + Sync {
     /// How large objects can be.
     fn limits(&self) -> Limits {
         Limits::NONE
+    }
+
+    /// The same store for the clients of an S3 gateway.
+    fn object_api(&self) -> Option<&dyn ObjectApi> {
+        None
     }
 
     /// Fails for a key that the store would refuse or rewrite. Sends no request.

@@ -32,7 +32,7 @@ use std::{
 use tokio::sync::OnceCell;
 
 /// Maximum size of a listing in bytes: 5000 keys of 1 KiB with every byte encoded, and some room.
-const MAX_LISTING: usize = 24 << 20;
+pub(super) const MAX_LISTING: usize = 24 << 20;
 /// Maximum size of an error document in bytes.
 pub(super) const MAX_ERROR_DOCUMENT: usize = 64 << 10;
 

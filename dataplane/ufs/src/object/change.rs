@@ -27,6 +27,13 @@ pub(crate) enum Change<'a> {
         replaces: &'a Expected<'a>,
         properties: &'a HeaderMap,
     },
+    /// The same for one that does not fit in memory.
+    PutLarge {
+        content: &'a dyn LargePart,
+        mark: &'a str,
+        replaces: &'a Expected<'a>,
+        properties: &'a HeaderMap,
+    },
     /// Starts an upload in parts.
     CreateUpload {
         mark: &'a str,
@@ -76,6 +83,7 @@ impl<'a> Change<'a> {
     /// The same upload or deletion with another expectation.
     pub(crate) fn replacing(mut self, expected: &'a Expected<'a>) -> Change<'a> {
         if let Change::Put { replaces, .. }
+        | Change::PutLarge { replaces, .. }
         | Change::CompleteUpload { replaces, .. }
         | Change::Delete {
             version: Some(replaces),
@@ -90,6 +98,7 @@ impl<'a> Change<'a> {
     pub(crate) fn expected(&self) -> Option<&Expected<'_>> {
         match self {
             Change::Put { replaces, .. }
+            | Change::PutLarge { replaces, .. }
             | Change::CompleteUpload { replaces, .. }
             | Change::Copy { replaces, .. }
             | Change::Move { replaces, .. } => Some(replaces),
@@ -105,6 +114,7 @@ impl<'a> Change<'a> {
     pub(crate) fn properties(&self) -> Option<&HeaderMap> {
         match self {
             Change::Put { properties, .. }
+            | Change::PutLarge { properties, .. }
             | Change::CreateUpload { properties, .. }
             | Change::CompleteUpload { properties, .. }
             | Change::Copy { properties, .. } => Some(properties),
@@ -117,7 +127,7 @@ impl<'a> Change<'a> {
 pub(crate) enum Expected<'a> {
     /// The store compares when it makes the change.
     Unchecked(&'a Precondition),
-    /// It was compared before. Contains the headers of the object, if there is one.
+    /// It was compared before, or does not matter. Contains the headers of the object, if there is one.
     Checked(Option<HeaderMap>),
 }
 
@@ -190,6 +200,11 @@ pub(crate) trait WriteProtocol: Send + Sync {
         mark.to_owned()
     }
 
+    /// The mark of an upload, if its ID has it.
+    fn mark_of<'a>(&self, _upload: &'a str) -> Option<&'a str> {
+        None
+    }
+
     /// Whether a conflict of this change makes its upload useless.
     fn ends_upload(&self, change: &Change<'_>) -> bool {
         self.has_uploads() && matches!(change, Change::CompleteUpload { .. })
@@ -219,9 +234,13 @@ pub(crate) trait WriteProtocol: Send + Sync {
     ) -> Result<Option<Draft>>;
 
     /// Identifies a part by the response to its upload.
-    fn part(&self, _upload: &Upload, _number: u32, response: &HeaderMap) -> Option<Part> {
-        let etag = response.get(ETAG).map(HeaderValue::to_str)?;
-        Some(Part(etag.ok()?.to_owned()))
+    fn part(&self, _upload: &Upload, number: u32, response: &HeaderMap) -> Option<Part> {
+        let id = response
+            .get(ETAG)
+            .map(HeaderValue::to_str)?
+            .ok()?
+            .to_owned();
+        Some(Part { number, id })
     }
 
     /// By the headers of a copy, or of the response to it.

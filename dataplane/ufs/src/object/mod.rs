@@ -1,6 +1,7 @@
 //! Object stores over HTTP: what S3, Google Cloud Storage and Azure have in common. A `Protocol`
 //! says how a service differs.
 
+mod api;
 mod archive;
 pub(crate) mod bucket;
 pub(crate) mod change;
@@ -16,5 +17,6 @@ mod send;
 pub(crate) mod signing;
 pub(crate) mod store;
 mod unlisted;
+mod uploads;
 mod writer;
 pub(crate) mod xml;

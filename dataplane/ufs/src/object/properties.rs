@@ -2,6 +2,7 @@
 
 use crate::{
     error::{Error, Result},
+    object_api::Headers,
     options::Options,
 };
 use forebay_types::Code;
@@ -16,6 +17,8 @@ const CONTENT: [&str; 6] = [
     "content-type",
     "expires",
 ];
+/// What the names of user metadata start with in S3.
+const METADATA: &str = "x-amz-meta-";
 /// Metadata in which rclone, s3fs, s3cmd and gsutil record the time or checksum of the bytes. It would be wrong for others.
 const OF_BYTES: [&str; 4] = [
     "mtime",
@@ -160,6 +163,39 @@ impl Properties {
             }
         }
         headers
+    }
+
+    /// The headers for an object whose client has chosen its content headers and metadata.
+    pub(crate) fn chosen(&self, chosen: &Headers) -> Result<HeaderMap> {
+        let mut headers = self.given.clone();
+        for (name, value) in chosen {
+            let invalid = || {
+                let text = format!("invalid header '{}'", name.escape_debug());
+                Error::new(Code::InvalidArgument, text)
+            };
+            let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| invalid())?;
+            if let Some(key) = name.strip_prefix(METADATA) {
+                let name = HeaderName::try_from(format!("{}{key}", self.names.metadata));
+                headers.insert(name.map_err(|_| invalid())?, value);
+            } else if CONTENT.contains(&name.as_str()) {
+                self.set_content(&mut headers, name, value);
+            } else {
+                return Err(invalid());
+            }
+        }
+        Ok(headers)
+    }
+
+    /// The reverse, from the head of an object.
+    pub(crate) fn shown(&self, head: &HeaderMap) -> Headers {
+        let shown = head.iter().filter_map(|(name, value)| {
+            let name = match name.as_str().strip_prefix(self.names.metadata) {
+                Some(key) => format!("{METADATA}{key}"),
+                None => CONTENT.into_iter().find(|it| name == it)?.to_owned(),
+            };
+            Some((name, str::from_utf8(value.as_bytes()).ok()?.to_owned()))
+        });
+        shown.collect()
     }
 
     fn set_content(&self, headers: &mut HeaderMap, name: &str, value: HeaderValue) {

@@ -128,7 +128,9 @@ impl Bucket {
         self.counter.write();
         let send = |request| self.send_by(&*route.protocol, client, request);
         let response = match change {
-            Change::UploadLargePart { content, .. } => stream(request, *content, send).await?,
+            Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
+                stream(request, *content, send).await?
+            }
             // Object Lock demands a checksum even of no bytes.
             Change::Put { .. } | Change::UploadPart { .. } | Change::CompleteUpload { .. } => {
                 send(request.with_checksum().await.map_err(Failure::permanent)?).await?
@@ -177,9 +179,10 @@ fn flaw(change: &Change<'_>, written: &Written) -> Option<String> {
         Change::CompleteUpload { .. } | Change::Copy { .. } => {
             document().etag.is_some() || (is_blank && written.headers.contains_key(ETAG))
         }
-        Change::Put { .. } | Change::UploadPart { .. } | Change::UploadLargePart { .. } => {
-            is_blank || written.headers.contains_key(ETAG)
-        }
+        Change::Put { .. }
+        | Change::PutLarge { .. }
+        | Change::UploadPart { .. }
+        | Change::UploadLargePart { .. } => is_blank || written.headers.contains_key(ETAG),
         Change::AbortUpload { .. } | Change::Delete { .. } | Change::Move { .. } => is_blank,
     };
     (!is_complete).then(|| "a malformed response".to_owned())

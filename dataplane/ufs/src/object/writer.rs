@@ -18,6 +18,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     location::Location,
+    object_api::ObjectApi,
     retry::{Attempts, Failure},
     writer::{LargePart, Limits, Part, Precondition, StoreWriter, Upload, delete_original},
 };
@@ -132,7 +133,7 @@ impl ObjectStore {
         }
     }
 
-    async fn start_upload(&self, key: &[u8], properties: &HeaderMap) -> Result<Upload> {
+    pub(super) async fn start_upload(&self, key: &[u8], properties: &HeaderMap) -> Result<Upload> {
         let (absolute, mark) = (self.bucket.absolute(key), new_mark());
         let create = Change::CreateUpload {
             mark: &mark,
@@ -148,7 +149,12 @@ impl ObjectStore {
         Ok(Upload { key, id, mark })
     }
 
-    async fn send_part(&self, upload: &Upload, number: u32, part: Change<'_>) -> Result<Part> {
+    pub(super) async fn send_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        part: Change<'_>,
+    ) -> Result<Part> {
         let key = self.bucket.absolute(&upload.key);
         let written = self.bucket.write(&key, &part).await;
         let written = written.map_err(|refused| refused.error)?;
@@ -184,7 +190,7 @@ impl ObjectStore {
     ///
     /// A store that may ignore conditions gets them all the same, after the comparison: only they keep a slow upload from
     /// replacing a later one. If it refuses a condition that holds, the upload is repeated without.
-    async fn change(
+    pub(super) async fn change(
         &self,
         purpose: Purpose,
         key: &Bytes,
@@ -289,6 +295,10 @@ impl ObjectStore {
 impl StoreWriter for ObjectStore {
     fn limits(&self) -> Limits {
         self.bucket.route().writes().limits()
+    }
+
+    fn object_api(&self) -> Option<&dyn ObjectApi> {
+        Some(self)
     }
 
     fn check_key(&self, key: &[u8]) -> Result<()> {

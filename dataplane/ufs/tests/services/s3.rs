@@ -171,7 +171,10 @@ async fn an_upload_is_complete_only_if_the_store_says_so() {
         id: "u".to_owned(),
         mark: "m".to_owned(),
     };
-    let parts = [Part("p".to_owned())];
+    let parts = [Part {
+        number: 0,
+        id: "p".to_owned(),
+    }];
     let complete = || {
         store
             .writer()

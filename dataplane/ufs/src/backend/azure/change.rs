@@ -102,6 +102,10 @@ impl WriteProtocol for Azure {
         }
     }
 
+    fn mark_of<'a>(&self, upload: &'a str) -> Option<&'a str> {
+        upload.split(SCOPE_MARK).next()
+    }
+
     fn has_uploads(&self) -> bool {
         false
     }
@@ -140,6 +144,9 @@ impl WriteProtocol for Azure {
                 .with_body(content.clone())
                 .with_header(BLOB_TYPE, "BlockBlob")?
                 .with_header(MARK, mark)?,
+            Change::PutLarge { mark, .. } => put()
+                .with_header(BLOB_TYPE, "BlockBlob")?
+                .with_header(MARK, mark)?,
             Change::CreateUpload { .. } | Change::AbortUpload { .. } => return Ok(None),
             Change::UploadPart {
                 upload,
@@ -171,7 +178,8 @@ impl WriteProtocol for Azure {
     }
 
     fn part(&self, upload: &Upload, number: u32, _response: &HeaderMap) -> Option<Part> {
-        Some(Part(block_id(upload, number)))
+        let id = block_id(upload, number);
+        Some(Part { number, id })
     }
 
     fn copy_state(&self, headers: &HeaderMap) -> CopyState {
@@ -211,7 +219,7 @@ fn block_id(upload: &Upload, number: u32) -> String {
 fn list(parts: &[Part]) -> Bytes {
     let blocks = parts
         .iter()
-        .map(|Part(id)| format!("<Latest>{id}</Latest>"));
+        .map(|Part { id, .. }| format!("<Latest>{id}</Latest>"));
     let blocks: String = blocks.collect();
     format!("<BlockList>{blocks}</BlockList>").into()
 }

@@ -15,6 +15,7 @@ use crate::{
 use forebay_types::Credentials;
 use std::sync::Arc;
 
+mod api;
 mod file;
 mod reading;
 mod store;

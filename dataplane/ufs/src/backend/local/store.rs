@@ -38,7 +38,7 @@ const QUEUE: usize = 2;
 /// A local directory. Clones share the counters.
 #[derive(Clone, Debug)]
 pub struct LocalStore {
-    root: Arc<Path>,
+    pub(super) root: Arc<Path>,
     pub(super) counter: Arc<Counter>,
     pub(super) threads: Threads,
     /// Held while a file takes its place.

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
+    object_api::ObjectApi,
     writer::{PART_SIZE, Part, Precondition, StoreWriter, Upload},
 };
 use async_trait::async_trait;
@@ -21,14 +22,14 @@ use std::{
 };
 
 /// How the names of files begin that are being written.
-const TEMPORARY_PREFIX: &str = ".forebay-upload-";
+pub(super) const TEMPORARY_PREFIX: &str = ".forebay-upload-";
 
 /// Whether a file is being written, or was when its writer was killed.
 pub(super) fn is_upload(name: &[u8]) -> bool {
     name.starts_with(TEMPORARY_PREFIX.as_bytes())
 }
 
-fn at(what: &str, path: &Path, error: &io::Error) -> Error {
+pub(super) fn at(what: &str, path: &Path, error: &io::Error) -> Error {
     let errno = Errno::from_io_error(error).unwrap_or(Errno::IO);
     let code = match errno {
         Errno::NOSPC | Errno::DQUOT => Code::NoSpace,
@@ -56,18 +57,19 @@ fn present(path: &Path) -> Result<Option<Fingerprint>> {
 }
 
 /// Gives the file `from` the name `target`, if what is expected is there.
-fn take_place(from: &Path, target: &Path, condition: &Precondition) -> Result<()> {
+fn take_place(from: &Path, target: &Path, condition: Option<&Precondition>) -> Result<()> {
     let taken = match condition {
-        Precondition::Absent => match fs::hard_link(from, target) {
+        None => fs::rename(from, target),
+        Some(Precondition::Absent) => match fs::hard_link(from, target) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 return Err(changed(target));
             }
             linked => linked.and_then(|()| fs::remove_file(from)),
         },
-        Precondition::Version(expected) if present(target)?.as_ref() == Some(expected) => {
+        Some(Precondition::Version(expected)) if present(target)?.as_ref() == Some(expected) => {
             fs::rename(from, target)
         }
-        Precondition::Version(_) => return Err(changed(target)),
+        Some(Precondition::Version(_)) => return Err(changed(target)),
     };
     taken.map_err(|error| at("write", target, &error))
 }
@@ -101,7 +103,7 @@ impl LocalStore {
     }
 
     /// The path of a directory, whose prefix ends in `/`.
-    fn directory(&self, prefix: &[u8]) -> Result<PathBuf> {
+    pub(super) fn directory(&self, prefix: &[u8]) -> Result<PathBuf> {
         self.target(prefix.strip_suffix(b"/").unwrap_or(prefix))
     }
 
@@ -111,7 +113,7 @@ impl LocalStore {
     }
 
     /// Creates the hidden file of a new upload.
-    fn start(&self, key: &[u8]) -> Result<(Upload, PathBuf, File)> {
+    pub(super) fn start(&self, key: &[u8]) -> Result<(Upload, PathBuf, File)> {
         let mark = format!("{:032x}", rand::random::<u128>());
         let upload = Upload {
             key: Bytes::copy_from_slice(key),
@@ -120,13 +122,20 @@ impl LocalStore {
         };
         let path = self.draft(&upload)?;
         let directory = path.parent().expect("it is below the root");
-        let created = fs::create_dir_all(directory).and_then(|()| File::create_new(&path));
+        let create = || fs::create_dir_all(directory).and_then(|()| File::create_new(&path));
+        // An empty directory may be pruned between the two.
+        let created = create().or_else(|_| create());
         let file = created.map_err(|error| at("write", &path, &error))?;
         Ok((upload, path, file))
     }
 
     /// Gives a written file its place; removes it if that fails.
-    fn publish(&self, draft: &Path, key: &[u8], condition: &Precondition) -> Result<Fingerprint> {
+    pub(super) fn publish(
+        &self,
+        draft: &Path,
+        key: &[u8],
+        condition: Option<&Precondition>,
+    ) -> Result<Fingerprint> {
         let published = self.try_publish(draft, key, condition);
         if published.is_err() {
             let _ = fs::remove_file(draft);
@@ -138,7 +147,7 @@ impl LocalStore {
         &self,
         draft: &Path,
         key: &[u8],
-        condition: &Precondition,
+        condition: Option<&Precondition>,
     ) -> Result<Fingerprint> {
         let target = self.target(key)?;
         let written = File::open(draft).and_then(|file| file.sync_all().map(|()| file));
@@ -180,7 +189,7 @@ impl LocalStore {
     }
 
     /// Runs a change on a thread for blocking work.
-    async fn change<T: Send + 'static>(
+    pub(super) async fn change<T: Send + 'static>(
         &self,
         change: impl FnOnce(&LocalStore) -> Result<T> + Send + 'static,
     ) -> Result<T> {
@@ -192,6 +201,10 @@ impl LocalStore {
 
 #[async_trait]
 impl StoreWriter for LocalStore {
+    fn object_api(&self) -> Option<&dyn ObjectApi> {
+        Some(self)
+    }
+
     async fn put(
         &self,
         key: &[u8],
@@ -202,7 +215,7 @@ impl StoreWriter for LocalStore {
         let put = move |store: &LocalStore| {
             let (_, path, file) = store.start(&key)?;
             match file.write_all_at(&content, 0) {
-                Ok(()) => store.publish(&path, &key, &condition),
+                Ok(()) => store.publish(&path, &key, Some(&condition)),
                 Err(error) => {
                     let _ = fs::remove_file(&path);
                     Err(at("write", &path, &error))
@@ -229,7 +242,8 @@ impl StoreWriter for LocalStore {
             written.map_err(|error| at("write", &path, &error))
         };
         self.change(write).await?;
-        Ok(Part(number.to_string()))
+        let id = number.to_string();
+        Ok(Part { number, id })
     }
 
     async fn complete_upload(
@@ -239,7 +253,7 @@ impl StoreWriter for LocalStore {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let (path, key, condition) = (self.draft(upload)?, upload.key.clone(), condition.clone());
-        let finish = move |store: &LocalStore| store.publish(&path, &key, &condition);
+        let finish = move |store: &LocalStore| store.publish(&path, &key, Some(&condition));
         self.change(finish).await
     }
 
@@ -298,7 +312,7 @@ impl StoreWriter for LocalStore {
             if present(&source)? != Some(expected) {
                 return Err(changed(&source));
             }
-            take_place(&source, &target, &condition)?;
+            take_place(&source, &target, Some(&condition))?;
             sync_directory_of(&target)?;
             sync_directory_of(&source)?;
             present(&target)?.ok_or_else(|| changed(&target))

@@ -139,6 +139,9 @@ impl Dialect {
             Change::Put { content, mark, .. } => object(Method::PUT)
                 .with_body(content.clone())
                 .with_header(self.mark.clone(), mark),
+            Change::PutLarge { mark, .. } => {
+                object(Method::PUT).with_header(self.mark.clone(), mark)
+            }
             Change::CreateUpload { mark, .. } => object(Method::POST)
                 .with_query("uploads", b"")
                 .with_header(self.mark.clone(), mark),
@@ -173,8 +176,8 @@ fn of_upload(draft: Draft, upload: &Upload) -> Draft {
 
 fn list(parts: &[Part]) -> Bytes {
     let mut document = "<CompleteMultipartUpload>".to_owned();
-    for (number, Part(etag)) in (1..).zip(parts) {
-        let etag = quick_xml::escape::escape(etag);
+    for part in parts {
+        let (number, etag) = (part.number + 1, quick_xml::escape::escape(&part.id));
         let _ = write!(
             document,
             "<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"

@@ -1,0 +1,311 @@
+//! The [`ObjectApi`] of a directory.
+//!
+//! An upload is a directory below a hidden one in the root. It has the file `upload` with key and headers, and a file
+//! `NUMBER-MD5` for each part. Files have no content headers and no metadata.
+
+use super::{
+    store::LocalStore,
+    writer::{TEMPORARY_PREFIX, at},
+};
+use crate::{
+    error::{Error, Result},
+    object_api::{
+        Content, Headers, ListedPart, ListedUpload, MAX_LISTED, NewObject, ObjectApi, UploadId,
+        too_many_uploads,
+    },
+    writer::{PART_SIZE, Precondition},
+};
+use async_trait::async_trait;
+use forebay_types::{Code, Fingerprint};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use md5::{Digest as _, Md5};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Read as _, Write as _},
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const RECORD: &str = "upload";
+
+/// What the file [`RECORD`] has: key and headers.
+type Record = (Vec<u8>, Headers);
+
+/// A file that is being written. It is removed when this is dropped, unless it has got another name.
+struct Temporary {
+    path: PathBuf,
+    file: File,
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+fn new_id() -> String {
+    format!("{:032x}", rand::random::<u128>())
+}
+
+fn is_digest(text: &str) -> bool {
+    text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn mtime_ns(metadata: &fs::Metadata) -> i64 {
+    let seconds = metadata.mtime().saturating_mul(1_000_000_000);
+    seconds.saturating_add(metadata.mtime_nsec())
+}
+
+fn read_record(directory: &Path) -> Option<Record> {
+    postcard::from_bytes(&fs::read(directory.join(RECORD)).ok()?).ok()
+}
+
+fn parts_in(directory: &Path) -> io::Result<Vec<ListedPart>> {
+    let mut parts = BTreeMap::<u32, ListedPart>::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let Some((number, etag)) = name.to_str().and_then(|name| name.split_once('-')) else {
+            continue;
+        };
+        let Ok(number) = number.parse() else { continue };
+        let metadata = entry.metadata()?;
+        let part = ListedPart {
+            number,
+            etag: etag.to_owned(),
+            size: metadata.len(),
+            mtime_ns: mtime_ns(&metadata),
+        };
+        if parts
+            .get(&number)
+            .is_none_or(|it| it.mtime_ns < part.mtime_ns)
+        {
+            parts.insert(number, part);
+        }
+    }
+    Ok(parts.into_values().collect())
+}
+
+impl LocalStore {
+    fn uploads(&self) -> PathBuf {
+        self.root.join(format!("{TEMPORARY_PREFIX}parts"))
+    }
+
+    /// The directory and the headers of an upload.
+    async fn find(&self, upload: UploadId<'_>) -> Result<(PathBuf, Headers)> {
+        let (key, id) = (upload.key.to_vec(), upload.id.to_owned());
+        let find = move |store: &LocalStore| {
+            let directory = store.uploads().join(&id);
+            match is_digest(&id).then(|| read_record(&directory)).flatten() {
+                Some((found, headers)) if found == key => Ok((directory, headers)),
+                _ => Err(Error::new(Code::NotFound, "no such upload")),
+            }
+        };
+        self.change(find).await
+    }
+
+    /// The hidden file beside an object.
+    async fn temporary(&self, key: &[u8]) -> Result<Arc<Temporary>> {
+        let key = key.to_vec();
+        let start = move |store: &LocalStore| {
+            let (_, path, file) = store.start(&key)?;
+            Ok(Arc::new(Temporary { path, file }))
+        };
+        self.change(start).await
+    }
+
+    /// Writes piece by piece, because the time of each call is limited. Passes the pieces to `digest`.
+    async fn fill(
+        &self,
+        to: &Arc<Temporary>,
+        content: Content<'_>,
+        mut digest: Option<Md5>,
+    ) -> Result<Option<Md5>> {
+        let mut pieces = match content {
+            Content::Whole(bytes) => stream::iter([Ok(bytes.clone())]).boxed(),
+            Content::Large(part) => part.pieces(),
+        };
+        let mut unsynced = 0;
+        while let Some(piece) = pieces.try_next().await? {
+            unsynced += piece.len() as u64;
+            let (to, is_due) = (to.clone(), unsynced > 4 * PART_SIZE);
+            let write = move |_: &LocalStore| {
+                let mut written = (&to.file).write_all(&piece);
+                if is_due {
+                    written = written.and_then(|()| to.file.sync_data());
+                }
+                written.map_err(|error| at("write", &to.path, &error))?;
+                Ok(digest.map(|digest| digest.chain_update(&piece)))
+            };
+            digest = self.change(write).await?;
+            if is_due {
+                unsynced = 0;
+            }
+        }
+        Ok(digest)
+    }
+
+    async fn append(&self, to: &Arc<Temporary>, part: PathBuf) -> Result<()> {
+        let open = move |_: &LocalStore| {
+            let unknown = |_| Error::new(Code::InvalidArgument, "a part was not uploaded");
+            File::open(&part).map(Arc::new).map_err(unknown)
+        };
+        let part = self.change(open).await?;
+        loop {
+            let (to, part) = (to.clone(), part.clone());
+            let copy = move |_: &LocalStore| {
+                let copied = io::copy(&mut (&*part).take(4 * PART_SIZE), &mut &to.file);
+                let synced = copied.and_then(|bytes| to.file.sync_data().map(|()| bytes));
+                synced.map_err(|error| at("write", &to.path, &error))
+            };
+            if self.change(copy).await? < 4 * PART_SIZE {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn finish(
+        &self,
+        written: Arc<Temporary>,
+        key: &[u8],
+        condition: Option<&Precondition>,
+    ) -> Result<Fingerprint> {
+        let (key, condition) = (key.to_vec(), condition.cloned());
+        let publish =
+            move |store: &LocalStore| store.publish(&written.path, &key, condition.as_ref());
+        self.change(publish).await
+    }
+}
+
+#[async_trait]
+impl ObjectApi for LocalStore {
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint> {
+        let to = self.temporary(object.key).await?;
+        self.fill(&to, object.content, None).await?;
+        self.finish(to, object.key, object.condition).await
+    }
+
+    async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<String> {
+        let record = postcard::to_allocvec(&(key, headers)).expect("texts can be encoded");
+        let start = move |store: &LocalStore| {
+            let id = new_id();
+            let directory = store.uploads().join(&id);
+            let write = || {
+                fs::create_dir_all(&directory)?;
+                fs::write(directory.join(RECORD), &record)
+            };
+            // The hidden directory may be removed with the last other upload.
+            let written = write().or_else(|_| write());
+            written.map_err(|error| at("write", &directory, &error))?;
+            Ok(id)
+        };
+        self.change(start).await
+    }
+
+    async fn put_part(
+        &self,
+        upload: UploadId<'_>,
+        number: u32,
+        content: Content<'_>,
+    ) -> Result<String> {
+        let path = self.find(upload).await?.0.join(new_id());
+        let create = move |_: &LocalStore| {
+            let file = File::create_new(&path).map_err(|error| at("write", &path, &error))?;
+            Ok(Arc::new(Temporary { path, file }))
+        };
+        let to = self.change(create).await?;
+        let digest = self.fill(&to, content, Some(Md5::new())).await?;
+        let digest = u128::from_be_bytes(digest.unwrap_or_default().finalize().into());
+        let keep = move |_: &LocalStore| {
+            let path = to.path.with_file_name(format!("{number}-{digest:032x}"));
+            let kept = to
+                .file
+                .sync_data()
+                .and_then(|()| fs::rename(&to.path, &path));
+            kept.map_err(|error| at("write", &path, &error))
+        };
+        self.change(keep).await?;
+        Ok(format!("{digest:032x}"))
+    }
+
+    async fn join_parts(
+        &self,
+        upload: UploadId<'_>,
+        parts: &[(u32, String)],
+        condition: Option<&Precondition>,
+    ) -> Result<(Fingerprint, Headers)> {
+        let (directory, headers) = self.find(upload).await?;
+        if !parts.iter().all(|(_, etag)| is_digest(etag)) {
+            return Err(Error::new(
+                Code::InvalidArgument,
+                "a part has an invalid ETag",
+            ));
+        }
+        let to = self.temporary(upload.key).await?;
+        for (number, etag) in parts {
+            self.append(&to, directory.join(format!("{number}-{etag}")))
+                .await?;
+        }
+        let made = self.finish(to, upload.key, condition).await?;
+        if let Err(error) = self.drop_parts(upload).await {
+            tracing::warn!(%error, "cannot delete the parts of a completed upload");
+        }
+        Ok((made, headers))
+    }
+
+    async fn drop_parts(&self, upload: UploadId<'_>) -> Result<()> {
+        let (directory, _) = self.find(upload).await?;
+        let remove = move |store: &LocalStore| {
+            fs::remove_dir_all(&directory).map_err(|error| at("delete", &directory, &error))?;
+            // It stays while it has other uploads.
+            let _ = fs::remove_dir(store.uploads());
+            Ok(())
+        };
+        self.change(remove).await
+    }
+
+    async fn list_parts(&self, upload: UploadId<'_>) -> Result<Vec<ListedPart>> {
+        let (directory, _) = self.find(upload).await?;
+        let list = move |_: &LocalStore| {
+            parts_in(&directory).map_err(|error| at("list", &directory, &error))
+        };
+        self.change(list).await
+    }
+
+    async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
+        let prefix = prefix.to_vec();
+        let list = move |store: &LocalStore| {
+            let entries = match fs::read_dir(store.uploads()) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+                entries => entries.map_err(|error| at("list", &store.uploads(), &error))?,
+            };
+            // Others end meanwhile.
+            let uploads = entries.flatten().filter_map(|entry| {
+                let (key, _) = read_record(&entry.path()).filter(|it| it.0.starts_with(&prefix))?;
+                Some(ListedUpload {
+                    key: key.into(),
+                    id: entry.file_name().into_string().ok()?,
+                    started_ns: mtime_ns(&entry.path().join(RECORD).metadata().ok()?),
+                })
+            });
+            let uploads: Vec<_> = uploads.take(MAX_LISTED + 1).collect();
+            if uploads.len() > MAX_LISTED {
+                return Err(too_many_uploads());
+            }
+            Ok(uploads)
+        };
+        self.change(list).await
+    }
+
+    async fn prune(&self, prefix: &[u8]) -> Result<()> {
+        let path = self.directory(prefix)?;
+        let remove = move |_: &LocalStore| {
+            // It has entries, is gone, or is a link or a mount point.
+            let _ = fs::remove_dir(path);
+            Ok(())
+        };
+        self.change(remove).await
+    }
+}

@@ -1,0 +1,117 @@
+//! Changes to an under store as the clients of an object store ask for them.
+//!
+//! Unlike with a [`StoreWriter`](crate::StoreWriter), an object keeps nothing of the one that it replaces, a condition is
+//! optional, and the caller chooses numbers and sizes of parts. An upload is known by its ID alone, so any process can
+//! continue it.
+
+use crate::{
+    error::Result,
+    writer::{LargePart, Precondition},
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use forebay_types::Fingerprint;
+use std::collections::BTreeMap;
+
+/// Most parts or uploads of a listing.
+pub(crate) const MAX_LISTED: usize = 10_000;
+
+/// Content headers and user metadata, by the names that S3 gives them, in lower case.
+pub type Headers = BTreeMap<String, String>;
+
+/// The bytes of an object or a part.
+#[derive(Clone, Copy)]
+pub enum Content<'a> {
+    Whole(&'a Bytes),
+    Large(&'a dyn LargePart),
+}
+
+impl Content<'_> {
+    pub(crate) fn length(self) -> u64 {
+        match self {
+            Content::Whole(bytes) => bytes.len() as u64,
+            Content::Large(part) => part.length(),
+        }
+    }
+}
+
+/// An object to store.
+#[derive(Clone, Copy)]
+pub struct NewObject<'a> {
+    pub key: &'a [u8],
+    pub content: Content<'a>,
+    pub headers: &'a Headers,
+    /// `None`: it replaces whatever is there.
+    pub condition: Option<&'a Precondition>,
+    /// Letters and digits. If the object that is there has this mark, the condition counts as met. Directories keep no
+    /// marks.
+    pub mark: &'a str,
+}
+
+/// An upload in parts.
+#[derive(Clone, Copy, Debug)]
+pub struct UploadId<'a> {
+    pub key: &'a [u8],
+    pub id: &'a str,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListedPart {
+    /// From 1.
+    pub number: u32,
+    /// Without quotes.
+    pub etag: String,
+    pub size: u64,
+    pub mtime_ns: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListedUpload {
+    pub key: Bytes,
+    pub id: String,
+    pub started_ns: i64,
+}
+
+/// See the [module](self). Calls about an upload fail with [`forebay_types::Code::NotFound`] if there is none.
+#[async_trait]
+pub trait ObjectApi: Send + Sync {
+    /// Stores an object with one request.
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint>;
+
+    /// Returns the ID of a new upload.
+    async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<String>;
+
+    /// Stores the part with this number, counted from 1. Returns its ETag, without quotes.
+    async fn put_part(
+        &self,
+        upload: UploadId<'_>,
+        number: u32,
+        content: Content<'_>,
+    ) -> Result<String>;
+
+    /// Makes an object of the parts with these numbers and ETags. Returns what the store has under the key afterwards.
+    async fn join_parts(
+        &self,
+        upload: UploadId<'_>,
+        parts: &[(u32, String)],
+        condition: Option<&Precondition>,
+    ) -> Result<(Fingerprint, Headers)>;
+
+    async fn drop_parts(&self, upload: UploadId<'_>) -> Result<()>;
+
+    /// By number.
+    async fn list_parts(&self, upload: UploadId<'_>) -> Result<Vec<ListedPart>>;
+
+    /// The incomplete uploads whose keys start with `prefix`. [`forebay_types::Code::TooLarge`] beyond 10,000.
+    async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>>;
+
+    /// Removes a directory if it is empty, in a store where it does not end with its last object.
+    async fn prune(&self, _prefix: &[u8]) -> Result<()> {
+        Ok(())
+    }
+}
+
+pub(crate) fn too_many_uploads() -> crate::Error {
+    let text = format!("more than {MAX_LISTED} uploads are incomplete: use a longer prefix");
+    crate::Error::new(forebay_types::Code::TooLarge, text)
+}
