@@ -11,6 +11,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "scratch",
         "certificates",
         "locks",
+        "keys",
+        "gateway",
+        "locations",
     ]
     .map(|n| format!("proto/forebay/v1/{n}.proto"));
     println!("cargo:rerun-if-changed=proto");
@@ -30,6 +33,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .btree_map(".")
+        // No secret is logged.
+        .skip_debug([".forebay.v1.GatewayAccess.Key"])
         // Every call and answer is moved several times, and would be as large as these.
         .boxed(".forebay.v1.Call.what.operation")
         .boxed(".forebay.v1.Answer.what.applied")

@@ -1,4 +1,4 @@
-//! The daemons: `forebay master|worker|fuse|node|keeper|mounter`. Each prints `ready …` once it is serving.
+//! The daemons: `forebay master|worker|fuse|gateway|node|keeper|mounter`. Each prints `ready …` once it is serving.
 
 use crate::{
     args::MounterArgs,
@@ -9,11 +9,12 @@ use crate::{
     signal::StopSignals,
     succession::await_successor,
 };
-use forebay_config::{FuseConfig, MasterConfig, NodeConfig, WorkerConfig};
+use forebay_config::{FuseConfig, GatewayConfig, MasterConfig, NodeConfig, WorkerConfig};
 use forebay_fuse::{
     FuseHost, NodeHost,
     keeper::{self, KeeperConfig},
 };
+use forebay_gateway::Gateway;
 use forebay_master::Master;
 use forebay_service::{Shutdown, config, http};
 use forebay_worker::Worker;
@@ -105,6 +106,34 @@ pub(crate) async fn fuse(file: &Path) -> Result<(), Failure> {
         () = host.ended() => tracing::info!("another process unmounted the file system"),
     }
     host.unmount().await?;
+    shutdown.finish().await;
+    Ok(())
+}
+
+/// `forebay gateway --config FILE`.
+pub(crate) async fn gateway(file: &Path) -> Result<(), Failure> {
+    let mut stop = StopSignals::install()?;
+    let mut registry = init();
+    let shutdown = Shutdown::new();
+    let config: GatewayConfig = config::load(Some(file))?;
+    let listen = config.http;
+    let dialer = certificate::dialer(config.tls.clone(), false, None, &shutdown);
+    let starting = async {
+        dialer.transport().ready().await;
+        Gateway::start(config, None, &dialer, &mut registry, &shutdown).await
+    };
+    let Some(gateway) = started(starting, &mut stop, &shutdown).await? else {
+        return Ok(());
+    };
+    if let Some(listen) = listen {
+        http::serve(listen, Arc::new(registry), gateway.readiness(), &shutdown).await?;
+    }
+    print_ready(&gateway.address().to_string());
+    stop.wait().await;
+    tokio::select! {
+        () = gateway.drain() => {}
+        () = stop.wait() => tracing::warn!("second signal received, exiting immediately"),
+    }
     shutdown.finish().await;
     Ok(())
 }

@@ -1,7 +1,9 @@
 //! The data directory of `forebay local` unless the user names one.
 
 use crate::failure::Failure;
+use forebay_types::MountSpec;
 use std::{
+    collections::BTreeSet,
     env,
     hash::{DefaultHasher, Hash, Hasher},
     os::unix::ffi::OsStrExt,
@@ -12,6 +14,15 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Depends on the mount point, so that two mounts do not share a directory.
 pub(crate) fn of(mount_point: &Path) -> Result<PathBuf, Failure> {
     Ok(below(&cache_root()?, mount_point))
+}
+
+/// The same where nothing is mounted: it depends on the under stores and their paths.
+pub(crate) fn of_mounts(mounts: &[MountSpec]) -> Result<PathBuf, Failure> {
+    let stores = mounts
+        .iter()
+        .map(|mount| format!("{}={}\0", mount.path, mount.uri));
+    let stores: String = stores.collect::<BTreeSet<_>>().into_iter().collect();
+    Ok(cache_root()?.join(name(Path::new(&stores))))
 }
 
 /// The parent of all default directories.

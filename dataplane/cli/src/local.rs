@@ -1,4 +1,4 @@
-//! `forebay local`: master, worker and FUSE host in one process, with the same code as the daemons.
+//! `forebay local`: master, worker, FUSE host and S3 gateway in one process, with the same code as the daemons.
 
 use crate::{
     args::LocalArgs,
@@ -9,18 +9,24 @@ use crate::{
     signal::StopSignals,
     tier_arg,
 };
-use forebay_config::{Eviction, FuseConfig, MasterConfig, ScrubConfig, TierSpec, WorkerConfig};
+use forebay_config::{
+    Eviction, FuseConfig, GatewayConfig, MasterConfig, ScrubConfig, TierSpec, WorkerConfig,
+};
 use forebay_fuse::FuseHost;
+use forebay_gateway::{Gateway, KeyFile};
 use forebay_master::Master;
 use forebay_rpc::{Dialer, unix::MAX_PATH};
 use forebay_service::{Shutdown, config, data_dir::DataDir, http};
 use forebay_types::{Address, ByteSize, MountSpec};
 use forebay_ufs_spec::COPIES;
+use forebay_vfs::NodeWorker;
 use forebay_worker::Worker;
+use futures::future::OptionFuture;
 use prometheus_client::registry::Registry;
 use serde::Deserialize;
 use std::{
     env, fs,
+    io::{self, Write as _},
     net::SocketAddr,
     os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
@@ -39,7 +45,7 @@ const MAX_SOCKET_DIR_LEN: usize = MAX_PATH - "/master.sock".len();
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct LocalConfig {
-    /// Empty directory to mount on. Required unless the command line names one.
+    /// Empty directory to mount on. Required unless the command line names one, or `s3` is set.
     mount_point: Option<PathBuf>,
     /// Under stores to mount. Required unless the command line names some, which replace these.
     #[serde(deserialize_with = "forebay_config::mounts")]
@@ -52,6 +58,8 @@ struct LocalConfig {
     memory: Option<ByteSize>,
     /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     http: Option<SocketAddr>,
+    /// Address on which the S3 protocol is served. Absent: not served.
+    s3: Option<SocketAddr>,
     /// Allow other users to access the mount.
     allow_other: bool,
     /// In a virtual machine, keep idle cores from halting while many requests arrive. Needs root.
@@ -64,7 +72,8 @@ struct LocalConfig {
 
 /// The settings after merging command line, file and defaults.
 struct Plan {
-    mount_point: PathBuf,
+    mount_point: Option<PathBuf>,
+    s3: Option<SocketAddr>,
     mounts: Vec<MountSpec>,
     data_dir: PathBuf,
     tiers: Vec<TierSpec>,
@@ -81,7 +90,9 @@ pub(crate) async fn run(dialer: &Dialer, args: LocalArgs) -> Result<(), Failure>
     let mut stop = StopSignals::install()?;
     let mut registry = init();
     let mut plan = plan(args)?;
-    forebay_fuse::mount::check(&plan.mount_point)?;
+    if let Some(mount_point) = &plan.mount_point {
+        forebay_fuse::mount::check(mount_point)?;
+    }
     let (data_dir, ()) = DataDir::open_checked(&plan.data_dir, "local", || {
         DataDir::check(&plan.data_dir.join("worker"), "worker")?;
         Master::check(&plan.data_dir.join("master"))
@@ -137,7 +148,7 @@ async fn serve(
     stop: &mut StopSignals,
 ) -> Result<(), Failure> {
     let starting = start(plan, sockets, master, dialer, &mut registry, shutdown);
-    let (_worker, mut host) = tokio::select! {
+    let (_worker, host, gateway) = tokio::select! {
         started = starting => started?,
         () = stop.wait() => return Ok(()),
     };
@@ -147,14 +158,33 @@ async fn serve(
             Arc::new(move || serving.has_begun().then(|| "stopping".to_owned()));
         http::serve(listen, Arc::new(registry), readiness, shutdown).await?;
     }
-    print_ready(&plan.mount_point.display().to_string());
+    let mut endpoint = String::new();
+    if let Some(gateway) = &gateway {
+        endpoint = format!("http://{}", gateway.address());
+        let key = gateway.key().map(KeyFile::variables).unwrap_or_default();
+        // If the reader is gone, it keeps running.
+        let _ = writeln!(io::stdout(), "{key}AWS_ENDPOINT_URL_S3={endpoint}");
+    }
+    print_ready(
+        &plan
+            .mount_point
+            .as_ref()
+            .map_or(endpoint, |at| at.display().to_string()),
+    );
     let mut stopped = tokio::select! {
         stopped = stop.wait_or(shutdown) => stopped,
-        () = host.ended() => {
+        Some(()) = OptionFuture::from(host.as_ref().map(FuseHost::ended)) => {
             tracing::info!("another process unmounted the file system");
             Ok(())
         }
     };
+    if let Some(gateway) = &gateway {
+        tokio::select! {
+            () = gateway.drain() => {}
+            () = stop.wait() => {}
+        }
+    }
+    let Some(mut host) = host else { return stopped };
     if stopped.is_ok() {
         finish_renames(plan, &host, stop).await;
         stopped = finish_write_back(&mut host, stop).await;
@@ -225,7 +255,7 @@ async fn start(
     dialer: &Dialer,
     registry: &mut Registry,
     shutdown: &Shutdown,
-) -> Result<(Worker, FuseHost), Failure> {
+) -> Result<(Worker, Option<FuseHost>, Option<Gateway>), Failure> {
     master.configured().await;
     let quarter = plan.memory / 4;
     let worker = WorkerConfig {
@@ -248,8 +278,26 @@ async fn start(
         memory: ByteSize(2 * quarter),
     };
     let worker = Worker::start(worker, dialer, registry, shutdown).await?;
+    let mut gateway = None;
+    if let Some(listen) = plan.s3 {
+        let config = GatewayConfig {
+            listen,
+            master: master.address().into(),
+            worker_socket: None,
+            key_file: Some(plan.data_dir.join("s3.env")),
+            https: None,
+            http: None,
+            memory: ByteSize(plan.memory),
+            tls: None,
+        };
+        let local = Some(NodeWorker::InProcess(worker.local()));
+        gateway = Some(Gateway::start(config, local, dialer, registry, shutdown).await?);
+    }
+    let Some(mount_point) = plan.mount_point.clone() else {
+        return Ok((worker, None, gateway));
+    };
     let host = FuseConfig {
-        mount_point: plan.mount_point.clone(),
+        mount_point,
         master: master.address().into(),
         spread_reads: false,
         worker_socket: None,
@@ -265,29 +313,38 @@ async fn start(
         memory: ByteSize(quarter),
     };
     let host = FuseHost::start(host, Some(worker.local()), dialer, registry, shutdown).await?;
-    Ok((worker, host))
+    Ok((worker, Some(host), gateway))
 }
 
 /// The command line overrides the file, and the file overrides the defaults.
-fn plan(args: LocalArgs) -> Result<Plan, Failure> {
+fn plan(mut args: LocalArgs) -> Result<Plan, Failure> {
     let file: LocalConfig = match &args.config {
         Some(path) => config::load(Some(path))?,
         None => LocalConfig::default(),
     };
-    let mount_point = args.mount_point.or(file.mount_point).ok_or_else(|| {
-        Failure::usage(
+    let s3 = args.s3.or(file.s3);
+    let is_store = |first: &mut PathBuf| {
+        let text = first.to_string_lossy();
+        let is_alone = args.mounts.uris.is_empty() && file.mounts.is_empty();
+        s3.is_some()
+            && (is_alone || text.contains("://") || (text.contains('=') && !first.exists()))
+    };
+    if let Some(store) = args.mount_point.take_if(is_store) {
+        args.mounts
+            .uris
+            .insert(0, store.to_string_lossy().into_owned());
+    }
+    let mount_point = args.mount_point.or(file.mount_point);
+    let mount_point = mount_point
+        .as_deref()
+        .map(absolute_mount_point)
+        .transpose()?;
+    if mount_point.is_none() && s3.is_none() {
+        return Err(Failure::usage(
             "no mount point given: add it to the command line, \
              or set 'mount_point' in the configuration file",
-        )
-    })?;
-    if mount_point.to_string_lossy().contains("://") {
-        return Err(Failure::usage(format!(
-            "{} is no mount point: name the directory to mount on first",
-            mount_point.display()
-        )));
+        ));
     }
-    let mount_point = std::path::absolute(&mount_point)
-        .map_err(|error| Failure::usage(format!("invalid mount point: {error}")))?;
     let mut mounts = if args.mounts.uris.is_empty() {
         mount_arg::with_options(file.mounts, &args.mounts.options)?
     } else {
@@ -307,7 +364,10 @@ fn plan(args: LocalArgs) -> Result<Plan, Failure> {
     let data_dir = match args.data_dir.or(file.data_dir) {
         Some(dir) => std::path::absolute(&dir)
             .map_err(|error| Failure::usage(format!("invalid data directory: {error}")))?,
-        None => default_dir::of(&mount_point)?,
+        None => match &mount_point {
+            Some(mount_point) => default_dir::of(mount_point)?,
+            None => default_dir::of_mounts(&mounts)?,
+        },
     };
     let mut tiers = args
         .tiers
@@ -330,6 +390,7 @@ fn plan(args: LocalArgs) -> Result<Plan, Failure> {
     }
     Ok(Plan {
         mount_point,
+        s3,
         mounts,
         data_dir,
         tiers,
@@ -340,6 +401,17 @@ fn plan(args: LocalArgs) -> Result<Plan, Failure> {
         eviction: file.eviction,
         scrub: file.scrub,
     })
+}
+
+fn absolute_mount_point(given: &Path) -> Result<PathBuf, Failure> {
+    if given.to_string_lossy().contains("://") {
+        return Err(Failure::usage(format!(
+            "{} is no mount point: name the directory to mount on first",
+            given.display()
+        )));
+    }
+    std::path::absolute(given)
+        .map_err(|error| Failure::usage(format!("invalid mount point: {error}")))
 }
 
 /// Directory for the Unix sockets: in the data directory or, if that path is too long, a private

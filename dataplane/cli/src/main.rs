@@ -105,6 +105,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Master(args) => daemon::master(&args.config).await,
             Command::Worker(args) => daemon::worker(&args.config).await,
             Command::Fuse(args) => daemon::fuse(&args.config).await,
+            Command::Gateway(args) => daemon::gateway(&args.config).await,
             Command::Node(args) => daemon::node(&args.config).await,
             Command::Keeper(args) => daemon::keeper(&args.config).await,
             Command::Mounter(args) => daemon::mounter(&args).await,

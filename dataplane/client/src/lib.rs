@@ -19,6 +19,7 @@ mod local_wire;
 mod locks;
 pub mod master;
 mod mounts;
+pub mod object;
 pub mod placement;
 pub mod read;
 pub mod seqpacket;

@@ -3,6 +3,7 @@
 use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
+use forebay_proto::v1::LocalPut;
 use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
@@ -174,6 +175,12 @@ pub trait LocalWorker: Send + Sync + 'static {
 
     /// Stores content in an under store, and returns what that has then. `Stale`: it has something else there.
     async fn upload(&self, _content: Arc<File>, _to: Upload) -> Result<Fingerprint> {
+        Err(cannot_write())
+    }
+
+    /// Stores content as an object or a part, as the client of an object store asks for it. Of a part, the result has only
+    /// the ETag.
+    async fn put(&self, _content: Arc<File>, _to: LocalPut) -> Result<Fingerprint> {
         Err(cannot_write())
     }
 

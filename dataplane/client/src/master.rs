@@ -13,9 +13,10 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use forebay_proto::{
     convert::{code_of, leader_of},
     v1::{
-        admin_client::AdminClient, locks_client::LocksClient, metadata_client::MetadataClient,
-        registry_client::RegistryClient, scratch_client::ScratchClient,
-        write_back_client::WriteBackClient,
+        admin_client::AdminClient, gateways_client::GatewaysClient, keys_client::KeysClient,
+        locations_client::LocationsClient, locks_client::LocksClient,
+        metadata_client::MetadataClient, registry_client::RegistryClient,
+        scratch_client::ScratchClient, write_back_client::WriteBackClient,
     },
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
@@ -246,6 +247,18 @@ impl Master {
 
     pub fn locks(&self) -> LocksClient<Channel> {
         LocksClient::new(self.channel())
+    }
+
+    pub fn keys(&self) -> KeysClient<Channel> {
+        KeysClient::new(self.channel()).max_decoding_message_size(MAX_MESSAGE)
+    }
+
+    pub fn gateways(&self) -> GatewaysClient<Channel> {
+        GatewaysClient::new(self.channel()).max_decoding_message_size(MAX_MESSAGE)
+    }
+
+    pub fn locations(&self) -> LocationsClient<Channel> {
+        LocationsClient::new(self.channel())
     }
 
     pub fn scratch(&self) -> ScratchClient<Channel> {

@@ -15,8 +15,9 @@ use async_trait::async_trait;
 use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
-    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalRequest, LocalRescue,
-    LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalWrites, local_request::Call,
+    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalRequest,
+    LocalRescue, LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalWrites,
+    local_request::Call,
 };
 use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
@@ -334,6 +335,12 @@ impl SocketWorker {
         }
     }
 
+    async fn store(&self, call: Call, content: &File) -> Result<Fingerprint> {
+        let (response, _) = self.call_again(call, Some(content)).await?;
+        let stored = response.stored.map(Into::into);
+        stored.ok_or_else(|| self.failed("the response to an upload has no fingerprint"))
+    }
+
     /// Makes a call, which passes the descriptor of `content`.
     async fn call(&self, call: Call, content: Option<&File>) -> Result<Answer> {
         let (answered, answer) = oneshot::channel();
@@ -450,10 +457,11 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
-        let call = Call::Upload(to.into());
-        let (response, _) = self.call_again(call, Some(&content)).await?;
-        let stored = response.stored.map(Into::into);
-        stored.ok_or_else(|| self.failed("the response to an upload has no fingerprint"))
+        self.store(Call::Upload(to.into()), &content).await
+    }
+
+    async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Fingerprint> {
+        self.store(Call::Put(to), &content).await
     }
 
     async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {

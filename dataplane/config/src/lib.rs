@@ -6,12 +6,14 @@
 //! `forebay_service::config`. What values a daemon accepts is checked by its own crate.
 
 mod fuse;
+mod gateway;
 mod master;
 mod mounts;
 mod tls;
 mod worker;
 
 pub use fuse::{FuseConfig, NodeConfig};
+pub use gateway::GatewayConfig;
 pub use master::{MasterConfig, Peer};
 pub use mounts::mounts;
 pub use tls::{IssuerConfig, TlsConfig};

@@ -15,11 +15,11 @@ use crate::{
     mounter::{Mounted, Mounter},
 };
 use anyhow::Context;
-use forebay_client::{LeaseEvent, LocalWorker, Master, ReadAhead, RemoteReader, SocketWorker};
+use forebay_client::{LeaseEvent, LocalWorker, Master};
 use forebay_config::FuseConfig;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
-use forebay_vfs::{Namespace, Vfs};
+use forebay_vfs::{NodeWorker, Vfs};
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus_client::registry::Registry;
 use std::{
@@ -246,26 +246,17 @@ async fn connect(
     dialer: &Dialer,
     shutdown: &Shutdown,
 ) -> anyhow::Result<Vfs> {
-    let memory = config.memory.0;
-    let stop = shutdown.token();
     let master = if config.spread_reads {
         Master::spreading_reads(dialer, &config.master)
     } else {
         Master::new(dialer, &config.master)
     };
-    // Half for metadata, half for read-ahead.
-    let namespace = Namespace::connect(master, memory / 2, stop.clone()).await?;
-    let ahead = ReadAhead::new(memory / 2);
-    let remote = Arc::new(RemoteReader::new(dialer, &config.master, &ahead));
-    let local = match (local, &config.worker_socket) {
-        (Some(local), _) => Some(local),
-        (None, Some(path)) => {
-            let worker = SocketWorker::connect(path, remote.clone(), stop).await?;
-            Some(worker as Arc<dyn LocalWorker>)
-        }
-        (None, None) => None,
+    let worker = match (local, &config.worker_socket) {
+        (Some(local), _) => NodeWorker::InProcess(local),
+        (None, Some(socket)) => NodeWorker::Running(socket.clone()),
+        (None, None) => NodeWorker::None,
     };
-    Ok(Vfs::new(namespace, local, remote))
+    Ok(Vfs::connect(dialer, master, worker, config.memory.0, shutdown.token()).await?)
 }
 
 /// Handles what the worker reports about leases.

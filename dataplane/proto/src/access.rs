@@ -14,14 +14,15 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
     let Some(caller) = caller else {
         return service == "Certificates";
     };
-    // Masters and workers have to do with their own cluster only.
+    // Masters, workers and gateways have to do with their own cluster only.
     if caller.cluster().is_some() && caller.cluster() != own.cluster() {
         return false;
     }
     match caller {
         // People act through a master: with `kubectl exec`.
         Principal::Master { .. } => match service {
-            "Raft" | "Admin" | "Metadata" | "Locks" | "WorkerData" | "Unsent" => true,
+            "Raft" | "Admin" | "Metadata" | "Locks" | "Keys" | "Locations" | "WorkerData"
+            | "Unsent" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             _ => false,
@@ -35,11 +36,18 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
             _ => false,
         },
         Principal::Node(_) => match service {
-            "Metadata" | "Locks" => true,
+            "Metadata" | "Locks" | "Locations" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             "WorkerData" => method == "Read",
             // Whether a master lives.
+            "Raft" => method == "Hello",
+            _ => false,
+        },
+        Principal::Gateway { .. } => match service {
+            "Metadata" | "Keys" | "Gateways" => true,
+            "Registry" => method == "Topology",
+            "WorkerData" => method == "Read",
             "Raft" => method == "Hello",
             _ => false,
         },
@@ -55,26 +63,29 @@ mod tests {
     const METHODS: &str = include_str!(concat!(env!("OUT_DIR"), "/methods.txt"));
 
     /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
-    /// hosts, O: the operator, -: everybody.
-    const TABLE: [(&str, &str); 21] = [
+    /// hosts, G: gateways, O: the operator, -: everybody.
+    const TABLE: [(&str, &str); 24] = [
         ("/Admin/", "M O"),
         ("/Certificates/", "-"),
         ("/FuseHost/", ""),
+        ("/Gateways/", "G"),
+        ("/Keys/", "M G"),
+        ("/Locations/", "M N"),
         ("/Locks/", "M N"),
-        ("/Metadata/ReportStale", "M W N"),
-        ("/Metadata/", "M N"),
-        ("/Raft/Hello", "M W N"),
+        ("/Metadata/ReportStale", "M W N G"),
+        ("/Metadata/", "M N G"),
+        ("/Raft/Hello", "M W N G"),
         ("/Raft/", "M"),
         ("/Registry/Credentials", "W"),
         ("/Registry/Heartbeat", "W"),
         ("/Registry/Register", "W"),
-        ("/Registry/Topology", "M W N"),
+        ("/Registry/Topology", "M W N G"),
         ("/Replication/", "W"),
         ("/Scratch/", "W"),
         ("/Unsent/", "M"),
         ("/WriteBack/Dirty", "M N"),
         ("/WriteBack/Publish", "W"),
-        ("/WorkerData/Read", "M W N"),
+        ("/WorkerData/Read", "M W N G"),
         ("/WorkerData/Load", "M"),
         ("/WorkerData/Free", "M"),
         ("/WorkerData/", "M"),
@@ -90,12 +101,18 @@ mod tests {
         Principal::Worker { cluster, node }
     }
 
+    fn gateway(cluster: &str) -> Principal {
+        let (cluster, node) = (cluster.to_owned(), "n".to_owned());
+        Principal::Gateway { cluster, node }
+    }
+
     #[test]
     fn every_method_is_for_those_whom_the_table_names() {
         let callers = [
             ("M", master("c")),
             ("W", worker("c")),
             ("N", Principal::Node("n".to_owned())),
+            ("G", gateway("c")),
             ("O", Principal::Operator),
         ];
         assert!(METHODS.lines().count() > 30);
@@ -115,7 +132,7 @@ mod tests {
                 let may = may_call(method, Some(caller), &own);
                 assert_eq!(may, allowed.contains(letter), "{method} by {caller}");
             }
-            for foreign in [master("other"), worker("other")] {
+            for foreign in [master("other"), worker("other"), gateway("other")] {
                 assert!(!may_call(method, Some(&foreign), &own), "{method}");
             }
         }

@@ -89,3 +89,9 @@ pub fn limits_from_wire(limits: &BTreeMap<String, v1::Limits>) -> TenantLimits {
     });
     TenantLimits(tenants.collect())
 }
+
+impl std::fmt::Debug for v1::gateway_access::Key {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Key({})", self.id)
+    }
+}

@@ -6,7 +6,7 @@ use tracing_subscriber::{EnvFilter, fmt};
 /// Libraries whose info messages are irrelevant to operators. A filter that names one of them
 /// overrides this.
 const QUIET: &str = "h2=warn,hyper=warn,hyper_util=warn,tower=warn,tonic=warn,reqwest=warn,\
-                     rustls=warn,reqsign=warn,s3s=warn,kube_client=warn";
+                     rustls=warn,reqsign=warn,s3s=off,kube_client=warn";
 
 /// The audit log is written unless a filter names it.
 const AUDIT: &str = "audit=info";

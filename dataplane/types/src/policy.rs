@@ -4,6 +4,9 @@
 use serde::{Deserialize, Serialize, Serializer};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
+/// The entry of [`AccessPolicy::nodes`] that has the tickets of all S3 gateways. No node can have this name.
+pub const GATEWAYS: &str = "gateway:";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessPolicy {
     /// By node name. Nodes that are not listed may do nothing.

@@ -22,6 +22,13 @@ pub enum Principal {
         /// Name of its node.
         node: String,
     },
+    /// An S3 gateway: `spiffe://forebay/CLUSTER/gateway/NODE`.
+    Gateway {
+        /// Uid of the CacheCluster.
+        cluster: String,
+        /// Name of its node.
+        node: String,
+    },
     /// The FUSE host of a node, which serves volumes of all clusters: `spiffe://forebay/node/NODE`.
     Node(String),
     /// `spiffe://forebay/operator`.
@@ -32,7 +39,9 @@ impl Principal {
     /// The cluster that it belongs to, if it is one.
     pub fn cluster(&self) -> Option<&str> {
         match self {
-            Principal::Master { cluster, .. } | Principal::Worker { cluster, .. } => Some(cluster),
+            Principal::Master { cluster, .. }
+            | Principal::Worker { cluster, .. }
+            | Principal::Gateway { cluster, .. } => Some(cluster),
             Principal::Node(_) | Principal::Operator => None,
         }
     }
@@ -44,6 +53,7 @@ impl fmt::Display for Principal {
         match self {
             Principal::Master { cluster, id } => write!(f, "{cluster}/master/{id}"),
             Principal::Worker { cluster, node } => write!(f, "{cluster}/worker/{node}"),
+            Principal::Gateway { cluster, node } => write!(f, "{cluster}/gateway/{node}"),
             Principal::Node(node) => write!(f, "node/{node}"),
             Principal::Operator => f.write_str("operator"),
         }
@@ -74,6 +84,10 @@ impl FromStr for Principal {
                 cluster: cluster.to_owned(),
                 node: node.to_owned(),
             }),
+            [cluster, "gateway", node] => Ok(Principal::Gateway {
+                cluster: cluster.to_owned(),
+                node: node.to_owned(),
+            }),
             ["node", node] => Ok(Principal::Node(node.to_owned())),
             ["operator"] => Ok(Principal::Operator),
             _ => Err(unknown()),
@@ -90,6 +104,7 @@ mod tests {
         for text in [
             "spiffe://forebay/0b5a3c52-2d1c/master/3",
             "spiffe://forebay/0b5a3c52-2d1c/worker/gpu-1.example.com",
+            "spiffe://forebay/0b5a3c52-2d1c/gateway/gpu-1",
             "spiffe://forebay/node/gpu-1",
             "spiffe://forebay/operator",
         ] {

@@ -26,6 +26,21 @@ impl Deref for Data {
     }
 }
 
+impl AsRef<[u8]> for Data {
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
+impl From<Data> for Bytes {
+    fn from(data: Data) -> Bytes {
+        match data {
+            Data::Shared(bytes) => bytes,
+            pooled @ Data::Pooled(_) => Bytes::from_owner(pooled),
+        }
+    }
+}
+
 /// A buffer that goes back to the thread on which it is dropped.
 #[derive(Debug)]
 pub struct Buffer {

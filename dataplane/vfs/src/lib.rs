@@ -1,7 +1,8 @@
-//! File access for every front end: the FUSE host and the command line.
+//! File access for every front end: the FUSE host, the S3 gateway, the command line, and your own programs. Start at
+//! [`Objects`](volume::objects::Objects), which works by path; `examples/objects.rs` is a whole program.
 //!
 //! ```text
-//! FUSE host   CLI   ...        speak to the kernel, to people
+//! FUSE host   CLI   gateway    speak to the kernel, to people
 //!        \     |    /
 //!        [`Volume`]            names and files as one writer sees them: [`Reader`], [`Writer`]
 //!             |
@@ -27,7 +28,7 @@ pub use data::Data;
 pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
 pub use handle::{ReadHandle, Source};
 pub use namespace::{Invalidation, Leased, Listing, Namespace, Resolved, Usage};
-pub use vfs::{Located, Vfs};
+pub use vfs::{Located, NodeWorker, Vfs};
 pub use volume::{
     Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,
 };

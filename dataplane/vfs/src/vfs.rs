@@ -7,18 +7,29 @@ use crate::{
     namespace::{Leased, Listing, Namespace},
 };
 use bytes::Bytes;
-use forebay_client::{Ensured, Error, LeaseId, LocalFile, LocalWorker, RemoteReader, Result};
-use forebay_types::{Attr, Code, FileId, FileRef, Ino, MountId, Name, PAGE_SIZE};
+use forebay_client::{
+    Ensured, Error, LeaseId, LocalFile, LocalWorker, Master, RemoteReader, Result, SocketWorker,
+};
+use forebay_proto::v1::{HostsRequest, HostsResponse};
+use forebay_rpc::Dialer;
+use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use std::{
+    fs::File,
     future::pending,
     ops::Range,
+    path::PathBuf,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// How often the node's worker is asked for a file while no master answers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a master may take to name the hosts of a file.
+const HOSTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads published files. Futures are ready at the first poll whenever nothing has to be waited for.
 ///
@@ -28,6 +39,17 @@ pub struct Vfs {
     local: Option<Arc<dyn LocalWorker>>,
     remote: Arc<RemoteReader>,
     ahead: Option<Arc<ReadAhead>>,
+}
+
+/// The worker of this node.
+pub enum NodeWorker {
+    /// Bytes come from the workers of other nodes.
+    None,
+    InProcess(Arc<dyn LocalWorker>),
+    /// It listens at this Unix socket, or connecting fails.
+    Running(PathBuf),
+    /// It listens there now or later.
+    Expected(PathBuf),
 }
 
 /// A version of a file that is open until this is dropped.
@@ -48,6 +70,11 @@ impl OpenFile {
 
     pub(crate) async fn read(&self, range: Range<u64>) -> Result<Data> {
         self.vfs.read(self.handle(), range).await
+    }
+
+    /// As [`Vfs::fill`].
+    pub(crate) async fn fill(&self, range: Range<u64>) -> Result<Option<&Arc<File>>> {
+        self.vfs.fill(self.handle(), range).await
     }
 
     /// Leaves the file open.
@@ -92,6 +119,30 @@ impl Vfs {
         }
     }
 
+    /// Connects to the masters. `memory`: bytes for metadata and read-ahead, half for each.
+    pub async fn connect(
+        dialer: &Dialer,
+        master: Master,
+        worker: NodeWorker,
+        memory: u64,
+        stop: CancellationToken,
+    ) -> Result<Vfs> {
+        let ahead = forebay_client::ReadAhead::new(memory / 2);
+        let remote = Arc::new(RemoteReader::new(dialer, master.addresses(), &ahead));
+        let namespace = Namespace::connect(master, memory / 2, stop.clone()).await?;
+        let local: Option<Arc<dyn LocalWorker>> = match worker {
+            NodeWorker::None => None,
+            NodeWorker::InProcess(worker) => Some(worker),
+            NodeWorker::Running(socket) => {
+                Some(SocketWorker::connect(&socket, remote.clone(), stop).await?)
+            }
+            NodeWorker::Expected(socket) => {
+                Some(SocketWorker::expect(&socket, remote.clone(), stop))
+            }
+        };
+        Ok(Vfs::new(namespace, local, remote))
+    }
+
     /// Names and attributes.
     pub fn namespace(&self) -> &Namespace {
         &self.namespace
@@ -117,6 +168,70 @@ impl Vfs {
     pub async fn read_dir(&self, ino: Ino) -> Result<Leased<Arc<Listing>>> {
         let listing = self.namespace.read_dir(ino).await;
         listing.map_err(|error| self.vanished(ino, error))
+    }
+
+    /// What a relative path below a directory leads to. Ready at the first poll when cached.
+    pub async fn find(&self, dir: Ino, path: &[u8]) -> Result<Option<Attr>> {
+        let mut found: Option<Attr> = None;
+        let names = path.split(|byte| *byte == b'/');
+        for name in names.filter(|name| !matches!(*name, b"" | b".")) {
+            let is_directory = found.is_none_or(|attr| attr.kind == FileKind::Directory);
+            let (Ok(name), true) = (Name::new(name.to_vec()), is_directory) else {
+                return Ok(None);
+            };
+            found = self
+                .lookup(found.map_or(dir, |attr| attr.ino), &name)
+                .await?
+                .value;
+            if found.is_none() {
+                return Ok(None);
+            }
+        }
+        match found {
+            None => Ok(Some(self.attr(dir).await?.value)),
+            found => Ok(found),
+        }
+    }
+
+    /// Has files cached on this node, in their order. Paths that lead to no file below `dir` are left out. Returns when all
+    /// have been looked up.
+    pub async fn ahead(&self, dir: Ino, paths: Vec<Vec<u8>>) {
+        /// Names that are looked up at once.
+        const AT_ONCE: usize = 32;
+        let Some(worker) = &self.local else { return };
+        let find = async |path: Vec<u8>| match self.find(dir, &path).await? {
+            Some(attr) if attr.kind == FileKind::File => {
+                self.namespace.file_ref(attr.ino, false).await.map(Some)
+            }
+            _ => Ok(None),
+        };
+        let mut files = stream::iter(paths)
+            .map(|path| find(path).boxed())
+            .buffered(AT_ONCE)
+            .boxed();
+        while let Some(found) = files.next().await {
+            match found {
+                Ok(Some(file)) => worker.load_ahead(vec![file]),
+                Ok(None) => {}
+                Err(error) => tracing::debug!(%error, "cannot look up a file to read ahead"),
+            }
+        }
+    }
+
+    /// For each extent of a file, the node on which it is read fastest, of those with pods of `volume`; of all if that is
+    /// empty. A hint: the answer is empty if no master gives one at once.
+    pub async fn hosts(&self, ino: Ino, volume: &str) -> HostsResponse {
+        let request = HostsRequest {
+            ino: ino.0,
+            volume: volume.to_owned(),
+        };
+        let mut client = self.namespace.master().locations();
+        if !self.namespace.is_cut_off()
+            && let Ok(Ok(answer)) = timeout(HOSTS_TIMEOUT, client.hosts(request)).await
+        {
+            return answer.into_inner();
+        }
+        HostsResponse::default()
     }
 
     /// Opens a file for reading. `already_open`: for a reader that has the file open, and wants the same content again.
@@ -278,25 +393,11 @@ impl Vfs {
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
-        if let (Source::Cached { file, lease, .. }, Some(local)) = (handle.source(), &self.local) {
-            let ensured = match handle.whole_file() {
-                Some(_) => Ok(Ensured::Present),
-                None => local.ensure(*lease, range.clone()).await,
-            };
-            match ensured {
-                Ok(Ensured::Present) => {
-                    let len = (range.end - range.start) as usize;
-                    match Buffer::read(file, range.start, len) {
-                        Ok(buffer) => return Ok(Data::Pooled(buffer)),
-                        Err(error) => {
-                            tracing::warn!(%error, file = %handle.file().id, "cached file cannot be read; reading past the cache");
-                        }
-                    }
-                }
-                Ok(Ensured::NotCached) => {}
-                Err(error) if error.code == Code::Stale => return Err(self.stale_handle(handle)),
+        if let Some(file) = self.fill(handle, range.clone()).await? {
+            match Buffer::read(file, range.start, (range.end - range.start) as usize) {
+                Ok(buffer) => return Ok(Data::Pooled(buffer)),
                 Err(error) => {
-                    tracing::debug!(%error, file = %handle.file().id, "fill failed; reading past the cache");
+                    tracing::warn!(%error, file = %handle.file().id, "cached file cannot be read; reading past the cache");
                 }
             }
         }
@@ -314,6 +415,34 @@ impl Vfs {
             return Err(self.stale_handle(handle));
         }
         self.finish(handle, self.read_uncached(&located, range).await)
+    }
+
+    /// The cached file, once it has a range. `None`: that has to be read past the cache.
+    async fn fill<'a>(
+        &self,
+        handle: &'a ReadHandle,
+        range: Range<u64>,
+    ) -> Result<Option<&'a Arc<File>>> {
+        let (Source::Cached { file, lease, whole }, Some(local)) = (handle.source(), &self.local)
+        else {
+            return Ok(None);
+        };
+        if handle.whole_file().is_some() {
+            return Ok(Some(file));
+        }
+        let is_all = range == (0..handle.file().size());
+        match local.ensure(*lease, range).await {
+            Ok(Ensured::Present) => {
+                whole.fetch_or(is_all, Ordering::Relaxed);
+                Ok(Some(file))
+            }
+            Ok(Ensured::NotCached) => Ok(None),
+            Err(error) if error.code == Code::Stale => Err(self.stale_handle(handle)),
+            Err(error) => {
+                tracing::debug!(%error, file = %handle.file().id, "fill failed; reading past the cache");
+                Ok(None)
+            }
+        }
     }
 
     async fn read_uncached(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {

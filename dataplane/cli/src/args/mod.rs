@@ -75,6 +75,8 @@ pub(crate) enum Command {
     Worker(DaemonArgs),
     /// Run a FUSE host that serves one mount
     Fuse(DaemonArgs),
+    /// Run an S3 gateway
+    Gateway(DaemonArgs),
     /// Run the FUSE host of a Kubernetes node, which serves the volumes of the CSI driver
     Node(DaemonArgs),
     /// Run the keeper of a Kubernetes node, which preserves mounts while the FUSE host restarts
@@ -253,10 +255,11 @@ pub(crate) struct MountArgs {
 Examples:
   forebay local /tmp/data s3://bucket/prefix --option region=eu-central-1
   forebay local /tmp/data s3://bucket models=gs://models --tier SSD=/mnt/nvme/forebay:500GiB
+  forebay local events=s3://bucket/events --s3 127.0.0.1:9000
 
 {}", store_help::options()))]
 pub(crate) struct LocalArgs {
-    /// Empty directory to mount on
+    /// Empty directory to mount on; optional with --s3
     #[arg(value_name = "MOUNTPOINT", required_unless_present = "config")]
     pub(crate) mount_point: Option<PathBuf>,
     #[command(flatten)]
@@ -273,6 +276,9 @@ pub(crate) struct LocalArgs {
     /// Address to serve /metrics, /healthz and /readyz on [default: none]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) http: Option<SocketAddr>,
+    /// Address to serve the S3 protocol on; top-level directories are buckets [default: none]
+    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
+    pub(crate) s3: Option<SocketAddr>,
     /// Allow other users to read the mount
     #[arg(long)]
     pub(crate) allow_other: bool,
@@ -282,6 +288,19 @@ pub(crate) struct LocalArgs {
     /// TOML file with the same settings; the command line overrides it
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
+}
+
+/// Also takes a URL, `localhost`, and a port alone, which is one of the loopback interface.
+fn listen_address(text: &str) -> Result<SocketAddr, String> {
+    let text = text.trim_start_matches("http://").trim_end_matches('/');
+    let port = text
+        .trim_start_matches("localhost")
+        .trim_start_matches(':')
+        .parse::<u16>();
+    let address = port
+        .map(|port| ([127, 0, 0, 1], port).into())
+        .or_else(|_| text.parse());
+    address.map_err(|_| "use an IP address and a port, such as 127.0.0.1:9000".to_owned())
 }
 
 #[derive(Args)]

@@ -1,4 +1,4 @@
-//! Changes attributes. The masters keep user-defined extended attributes; three built-in ones concern the mount.
+//! Changes attributes. The masters keep user-defined extended attributes; the built-in ones are not stored.
 
 use super::{
     failure::{Failure, Result},
@@ -7,7 +7,9 @@ use super::{
     request::RequestId,
 };
 use crate::inodes::Backing;
-use forebay_types::{Attr, Code, FileKind, Ino, SetAttr, XattrChange, XattrError, Xattrs};
+use forebay_types::{
+    Attr, Code, FileKind, Ino, SetAttr, XattrChange, XattrError, Xattrs, page::EXTENT_SIZE,
+};
 use forebay_vfs::Target;
 
 /// The extended attribute of every inode that names the masters, so that a program finds the cluster
@@ -18,6 +20,10 @@ pub const ROOT_XATTR: &str = "user.forebay.root";
 
 /// Reading this one waits until the mount shows everything that was committed before.
 pub const CURRENT_XATTR: &str = "user.forebay.current";
+
+/// Where the tasks that read a file should run: a line with the bytes of an extent, one with the index of the host of each
+/// extent, and for each host one with its node and the addresses of its pods that use the volume.
+const HOSTS_XATTR: &str = "user.forebay.hosts";
 
 const SET_UID: u16 = 0o4000;
 const SET_GID: u16 = 0o2000;
@@ -78,12 +84,36 @@ impl<B: Backing> Fs<B> {
             self.namespace().catch_up().await?;
             return Ok(b"1".into());
         }
+        if name == HOSTS_XATTR.as_bytes() {
+            return self.hosts(ino).await;
+        }
         // The kernel asks for `security.capability` before each buffered write.
         if !Xattrs::allows(name) {
             return Err(missing());
         }
         let xattrs = self.xattrs(ino).await?;
         xattrs.get(name).map(Vec::from).ok_or_else(missing)
+    }
+
+    async fn hosts(&self, node: Ino) -> Result<Vec<u8>> {
+        let (Some(volume), Target::Inode(ino)) = (&self.volume_id, self.target(node).await?) else {
+            return Err(missing());
+        };
+        let answer = self.vfs.hosts(ino, volume).await;
+        if answer.extents.is_empty() {
+            return Err(missing());
+        }
+        let extents: Vec<_> = answer.extents.iter().map(u32::to_string).collect();
+        let hosts = answer
+            .hosts
+            .into_iter()
+            .map(|host| [vec![host.node], host.addresses].concat());
+        let lines = [vec![EXTENT_SIZE.to_string()], extents]
+            .into_iter()
+            .chain(hosts);
+        Ok(lines
+            .flat_map(|words| (words.join(" ") + "\n").into_bytes())
+            .collect())
     }
 
     /// The names of all extended attributes, each followed by a NUL.

@@ -39,6 +39,8 @@ const LOOKUPS: usize = 16_384;
 pub struct Fs<B> {
     pub(super) vfs: Arc<Vfs>,
     pub(super) root: MountRoot,
+    /// The handle of its volume on Kubernetes.
+    pub(crate) volume_id: Option<String>,
     pub(super) reading: Arc<Reading<B>>,
     /// `None` in a read-only mount.
     pub(super) writing: Option<Writing>,
@@ -104,6 +106,7 @@ impl<B: Backing> Fs<B> {
             drafts: OpenDrafts::new((vfs.clone(), None), parts, reading.clone(), dirty),
             vfs,
             root,
+            volume_id: None,
             reading,
             writing: None,
             directories: Directories::default(),

@@ -194,6 +194,7 @@ async fn prepare(
     let local = worker.clone().map(|worker| worker as Arc<dyn LocalWorker>);
     let vfs = Vfs::new(cluster.namespace.clone(), local, cluster.remote.clone());
     let mut fs = Fs::new(vfs, root, node.passthrough, node.metrics.clone());
+    fs.volume_id = Some(volume.id.clone());
     let device = Device::default();
     if volume.writable {
         let internal = |error: io::Error| Status::internal(error.to_string());

@@ -4,6 +4,7 @@
 //! Callers without the certificate of a node or a worker are not restricted here, and neither is anybody
 //! in a cluster that has no policy.
 
+pub(crate) mod announced;
 pub(crate) mod changes;
 pub(crate) mod node;
 mod rate;
@@ -14,7 +15,7 @@ use crate::{
     raft::state_machine::Machine,
 };
 use forebay_rpc::{Transport, caller};
-use forebay_types::{Code, MountSpec, Principal};
+use forebay_types::{Code, MountSpec, Principal, policy::GATEWAYS};
 use node::{Need, NodeAccess};
 use rate::RateLimiter;
 use std::{sync::Arc, time::Instant};
@@ -30,10 +31,11 @@ pub(crate) struct Authorizer {
     openings: RateLimiter,
 }
 
-/// The node whose FUSE host sent a request.
+/// The node whose FUSE host sent a request; for a gateway, [`GATEWAYS`] followed by its node.
 pub(crate) fn node_of<T>(request: &Request<T>) -> Option<String> {
     match caller(request)? {
         Principal::Node(node) => Some(node.clone()),
+        Principal::Gateway { node, .. } => Some(format!("{GATEWAYS}{node}")),
         _ => None,
     }
 }
@@ -61,7 +63,16 @@ impl Authorizer {
         let name = node?;
         let meta = self.machine.meta();
         let policy = meta.policy()?;
-        let own = policy.access.nodes.get(name).cloned().unwrap_or_default();
+        let nodes = &policy.access.nodes;
+        let own = match name.strip_prefix(GATEWAYS) {
+            // So the certificate of a gateway ends with its node, like that of a worker.
+            Some(node) if nodes.get(node).is_some_and(|node| node.has_worker) => {
+                nodes.get(GATEWAYS)
+            }
+            Some(_) => None,
+            None => nodes.get(name),
+        };
+        let own = own.cloned().unwrap_or_default();
         Some(NodeAccess {
             authorizer: self,
             name,
@@ -81,6 +92,12 @@ impl Authorizer {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses a gateway on a node without a worker. `name`: from [`node_of`].
+    pub(crate) fn admit_gateway(&self, name: Option<&str>) -> Result<()> {
+        let admitted = self.admit_worker(name.and_then(|name| name.strip_prefix(GATEWAYS)));
+        admitted.map_err(|error| Error::new(Code::PermissionDenied, error.message))
     }
 
     /// Refuses the credentials of an isolated mount to the worker of a node that does not use it.

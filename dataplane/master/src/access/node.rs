@@ -145,12 +145,12 @@ impl NodeAccess<'_> {
             What::Operation(operation) => self.target(operation)?,
         };
         self.check(need, &path)?;
-        self.check_file_limit(call, tenant_of(&path))?;
+        self.check_file_limit(call, &path)?;
         self.turn(&path)
     }
 
     /// Refuses a call that adds a name, if the tenant has too many.
-    fn check_file_limit(&self, call: &What, tenant: &str) -> Result<()> {
+    fn check_file_limit(&self, call: &What, path: &[u8]) -> Result<()> {
         use v1::operation::Op::{Create, Link, Mkdir, Publish};
         let slack = match call {
             What::OpenFile(asked)
@@ -165,7 +165,12 @@ impl NodeAccess<'_> {
             },
             _ => return Ok(()),
         };
-        match self.meta.file_limit(tenant, slack) {
+        self.check_files(path, slack)
+    }
+
+    /// Fails if the tenant of a path has `slack` files beyond its limit.
+    pub(crate) fn check_files(&self, path: &[u8], slack: u64) -> Result<()> {
+        match self.meta.file_limit(tenant_of(path), slack) {
             Some(reason) => Err(self.authorizer.refuse(Code::QuotaExceeded, reason)),
             None => Ok(()),
         }

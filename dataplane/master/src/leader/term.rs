@@ -5,7 +5,7 @@
 //! leader in between has done: a listing of an under store that began earlier, for example.
 
 use crate::{
-    access::changes::for_workers,
+    access::{announced::Announced, changes::for_workers},
     error::{Error, Result},
     jobs::{
         context::JobContext, pin, quota::QuotaCounter, reap, replicate, table::Jobs, volume,
@@ -14,6 +14,7 @@ use crate::{
     locks::{Expiry, Renewals},
     metrics::Metrics,
     namespace::{
+        keys::change::KeyChanges,
         mounts::{Mounts, OpenUnderStore, Opened},
         sync::Sync,
         through::WriteThrough,
@@ -45,6 +46,8 @@ pub(crate) struct LeaderTerm {
     pub(crate) cluster: String,
     pub(crate) namespace: Namespace,
     pub(crate) through: WriteThrough,
+    pub(crate) keys: KeyChanges,
+    pub(crate) announced: Announced,
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) quotas: QuotaCounter,
     pub(crate) fleet: Fleet,
@@ -172,6 +175,13 @@ impl MasterContext {
             upgrade,
             configured,
             quotas: QuotaCounter::new(namespace.clone(), &shutdown),
+            keys: KeyChanges::new(
+                namespace.clone(),
+                mounts.clone(),
+                through.clone(),
+                proposer.clone(),
+            ),
+            announced: Announced::default(),
             namespace,
             through,
             mounts,

@@ -4,6 +4,7 @@ mod attributes;
 pub(crate) mod background_rename;
 mod following;
 mod key_locks;
+pub(crate) mod keys;
 mod locks;
 pub(crate) mod mounts;
 mod operation;

@@ -182,12 +182,20 @@ impl WriteThrough {
 
     /// The same for an operation of a job of the leader.
     pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
-        let _alone = self.lock(&names(&op)).await;
-        let changing = self.mount_of(&op).map(|mount| self.changing.of(mount));
-        let _changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
+        let _turn = self.turn(&op).await?;
         let change = self.change_store(&op).await?;
         let command = self.command(op, change.as_ref());
         self.proposer.propose(command).await
+    }
+
+    /// Waits until the leader may make an operation of its own. Others on its names wait while the result lives.
+    pub(super) async fn turn(&self, op: &Op) -> Result<impl Sized + use<>> {
+        let alone = self.lock(&names(op)).await;
+        let changing = self.mount_of(op).map(|mount| self.changing.of(mount));
+        let changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
+        self.check_published(op)?;
+        self.check_renamed(op)?;
+        Ok((changing, alone))
     }
 
     /// What makes the tree follow the under store. Without a change, the journal gives the reason for the refusal.

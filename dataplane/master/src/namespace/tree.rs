@@ -360,7 +360,7 @@ pub(crate) fn unknown(ino: Ino) -> Error {
 }
 
 /// The names in an absolute path; repeated and trailing slashes are ignored.
-fn segments(path: &[u8]) -> Result<Vec<Name>> {
+pub(super) fn segments(path: &[u8]) -> Result<Vec<Name>> {
     let bad = |why: &str| {
         let shown = String::from_utf8_lossy(path);
         Error::new(

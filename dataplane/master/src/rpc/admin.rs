@@ -219,6 +219,8 @@ impl Admin for AdminService {
             problems,
             usage,
             has_access_policy: meta.policy().is_some(),
+            has_gateway_access: term.announced.has_gateway_access(),
+            has_volume_pods: term.announced.has_pods(),
         }))
     }
 
@@ -377,6 +379,35 @@ impl Admin for AdminService {
         changes::replace(meta, &self.proposer, request.into_inner().into(), &who).await?;
         term.workers().set_policy(changes::for_workers(meta));
         Ok(Response::new(v1::SetAccessPolicyResponse {}))
+    }
+
+    async fn set_gateway_access(
+        &self,
+        request: Request<v1::GatewayAccess>,
+    ) -> std::result::Result<Response<v1::SetGatewayAccessResponse>, Status> {
+        self.metrics.call("SetGatewayAccess");
+        let term = self.leadership.confirmed_term().await?;
+        let raised = term.upgrade.raise(Level::V0_3).await;
+        raised.map_err(|error| error.context("cannot use a gateway yet"))?;
+        let (who, tenants) = (caller_name(&request), request.get_ref().tenants.len());
+        if term.announced.set_gateway_access(request.into_inner()) {
+            tracing::info!(
+                who,
+                tenants,
+                "the keys or buckets of the gateways have changed"
+            );
+        }
+        Ok(Response::new(v1::SetGatewayAccessResponse {}))
+    }
+
+    async fn set_volume_pods(
+        &self,
+        request: Request<v1::VolumePods>,
+    ) -> std::result::Result<Response<v1::SetVolumePodsResponse>, Status> {
+        self.metrics.call("SetVolumePods");
+        let term = self.leadership.confirmed_term().await?;
+        term.announced.set_pods(request.into_inner());
+        Ok(Response::new(v1::SetVolumePodsResponse {}))
     }
 
     async fn run_volume_job(

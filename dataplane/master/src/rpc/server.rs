@@ -1,13 +1,14 @@
 //! Serves the services until shutdown.
 
 use super::{
-    admin::AdminService, hello::HelloService, leader_hint, locks::LockService,
-    metadata::MetadataService, raft::RaftService, registry::RegistryService,
-    scratch::ScratchService, write_back::WriteBackService,
+    admin::AdminService, hello::HelloService, keys::KeyService, leader_hint,
+    locations::LocationService, locks::LockService, metadata::MetadataService, raft::RaftService,
+    registry::RegistryService, scratch::ScratchService, write_back::WriteBackService,
 };
 use crate::{leader::leadership::Leadership, raft::transport::MAX_MESSAGE};
 use forebay_proto::v1::{
-    admin_server::AdminServer, locks_server::LocksServer, metadata_server::MetadataServer,
+    admin_server::AdminServer, gateways_server::GatewaysServer, keys_server::KeysServer,
+    locations_server::LocationsServer, locks_server::LocksServer, metadata_server::MetadataServer,
     raft_server::RaftServer, registry_server::RegistryServer, scratch_server::ScratchServer,
     write_back_server::WriteBackServer,
 };
@@ -48,6 +49,16 @@ pub(crate) fn serve(
         proposer: admin.proposer.clone(),
         metrics: admin.metrics.clone(),
     };
+    let keys = KeyService {
+        authorizer: admin.authorizer.clone(),
+        leadership: leadership.clone(),
+        metrics: admin.metrics.clone(),
+    };
+    let locations = LocationService {
+        authorizer: admin.authorizer.clone(),
+        leadership: leadership.clone(),
+        metrics: admin.metrics.clone(),
+    };
     let routes = Routes::new(RaftServer::new(raft).max_decoding_message_size(MAX_MESSAGE))
         .add_service(
             MetadataServer::from_arc(metadata)
@@ -57,6 +68,9 @@ pub(crate) fn serve(
         .add_service(WriteBackServer::new(write_back))
         .add_service(ScratchServer::new(scratch))
         .add_service(LocksServer::new(locks))
+        .add_service(KeysServer::new(keys.clone()))
+        .add_service(GatewaysServer::new(keys))
+        .add_service(LocationsServer::new(locations))
         .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }

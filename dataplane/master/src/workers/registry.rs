@@ -263,6 +263,11 @@ impl Workers {
         self.published.write().log.set_policy(policy);
     }
 
+    /// The node that the certificate of a worker names.
+    pub(crate) fn node_of(&self, id: WorkerId) -> Option<String> {
+        self.known.lock().get(&id)?.node.clone()
+    }
+
     /// The worker whose certificate names this node.
     pub(crate) fn of_node(&self, node: &str) -> Option<v1::Worker> {
         let known = self.known.lock();

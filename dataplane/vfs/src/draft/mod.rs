@@ -16,6 +16,7 @@ mod queued;
 mod room;
 mod scratch;
 mod space;
+mod spool;
 mod streaming;
 
 pub(crate) use context::Context;
@@ -29,3 +30,4 @@ pub(crate) use held::{ANYBODY, Held, LOCAL, lost_lock};
 pub(crate) use names::turns;
 pub(crate) use persist::publication;
 pub(crate) use queued::apply_queued;
+pub(crate) use spool::Spool;

@@ -53,6 +53,7 @@ mod drafts;
 mod files;
 mod locks;
 mod names;
+pub mod objects;
 mod queue;
 mod quota;
 mod reader;

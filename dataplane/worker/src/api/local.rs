@@ -7,6 +7,7 @@ use forebay_client::{
     DraftRecord, Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
     Reservation, Result, StreamEvent, Upload,
 };
+use forebay_proto::v1::LocalPut;
 use forebay_types::{ContentId, FileRef, Fingerprint, MountId};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
@@ -70,6 +71,10 @@ impl LocalWorker for LocalSession {
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
         self.engine.upload(content, to).await
+    }
+
+    async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Fingerprint> {
+        self.engine.put(content, to).await
     }
 
     async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {

@@ -10,12 +10,12 @@ use forebay_client::{
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1::{
-    self, DraftRow, LocalKeep, LocalRequest, LocalReserve, LocalResponse, LocalStream, LocalUpload,
-    local_request::Call,
+    self, DraftRow, LocalKeep, LocalPut, LocalRequest, LocalReserve, LocalResponse, LocalStream,
+    LocalUpload, local_request::Call,
 };
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, MountId};
+use forebay_types::{Code, FileRef, Fingerprint, MountId};
 use futures::{StreamExt, poll, stream::FuturesUnordered};
 use prost::Message;
 use std::{
@@ -158,6 +158,7 @@ impl Connection {
             }
             Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
+            Some(Call::Put(to)) => self.put(to, passed).await,
             Some(Call::Retract(from)) => self.retract(from, passed).await,
             // A FUSE host of version 0.2 then does without passthrough, or uploads the file at once.
             Some(
@@ -231,13 +232,15 @@ impl Connection {
     }
 
     async fn upload(&self, upload: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
-        let to = upload.into();
-        let stored = self.session.upload(content(passed)?, to).await?;
-        let response = LocalResponse {
-            stored: Some(stored.into()),
-            ..LocalResponse::default()
-        };
-        Ok((response, None))
+        let stored = self.session.upload(content(passed)?, upload.into()).await;
+        stored.map(stored_answer)
+    }
+
+    async fn put(&self, to: LocalPut, passed: Option<OwnedFd>) -> Result<Answer> {
+        self.session
+            .put(content(passed)?, to)
+            .await
+            .map(stored_answer)
     }
 
     async fn retract(&self, from: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
@@ -317,6 +320,14 @@ impl Connection {
         };
         Ok((response, None))
     }
+}
+
+fn stored_answer(stored: Fingerprint) -> Answer {
+    let response = LocalResponse {
+        stored: Some(stored.into()),
+        ..LocalResponse::default()
+    };
+    (response, None)
 }
 
 fn invalid(what: impl Into<String>) -> Error {

@@ -3,6 +3,7 @@
 pub(crate) mod buffer;
 mod incomplete;
 mod large_part;
+mod object;
 mod space;
 pub(crate) mod streaming;
 

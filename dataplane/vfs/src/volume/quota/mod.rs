@@ -75,6 +75,17 @@ impl Quotas {
         self.decide(at, size, || growth, fits).await
     }
 
+    /// The same, but charges the growth.
+    pub(super) async fn charge_key(
+        &self,
+        at: (MountId, &Bytes),
+        size: u64,
+        growth: u64,
+    ) -> Result<()> {
+        let charge = |ledger: &mut Ledger| ledger.charge(at.1, || growth);
+        self.decide(at, size, || growth, charge).await
+    }
+
     async fn decide(
         &self,
         (mount, key): (MountId, &Bytes),

@@ -1,0 +1,146 @@
+//! Maps the keys of a bucket to paths of the cluster's tree. Pure.
+
+use forebay_proto::v1::gateway_access::Window;
+use forebay_types::{Name, NameError};
+use std::sync::Arc;
+
+/// Directories of the tree, each under a prefix of keys. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Bucket {
+    /// In the order of their prefixes, so a window precedes those within it.
+    windows: Arc<[Window]>,
+}
+
+/// The place of a key.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Place<'a> {
+    /// Ends in `/` if the key does.
+    pub(crate) path: String,
+    pub(crate) window: &'a Window,
+}
+
+/// Why a key has no place.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Nowhere {
+    /// No window has it.
+    Outside,
+    NoPath(NameError),
+}
+
+impl Place<'_> {
+    pub(crate) fn is_directory(&self) -> bool {
+        self.path.ends_with('/')
+    }
+
+    /// Whether it is the directory of the window itself.
+    pub(crate) fn is_top(&self) -> bool {
+        self.path.trim_end_matches('/') == self.window.path.trim_end_matches('/')
+    }
+}
+
+impl Bucket {
+    pub(crate) fn new(mut windows: Vec<Window>) -> Bucket {
+        windows.sort_by(|a, b| (&a.prefix, a.writable).cmp(&(&b.prefix, b.writable)));
+        let windows = windows.into();
+        Bucket { windows }
+    }
+
+    /// Whether its files may change through Forebay.
+    pub(crate) fn is_writable(&self) -> bool {
+        self.windows.iter().any(|window| window.writable)
+    }
+
+    /// In the innermost window that has the key; for `writing`, a writable one comes first.
+    pub(crate) fn place(&self, key: &str, writing: bool) -> Result<Place<'_>, Nowhere> {
+        let windows = self
+            .windows
+            .iter()
+            .filter(|window| key.starts_with(&window.prefix));
+        let window = windows.max_by_key(|window| writing && window.writable);
+        let window = window.ok_or(Nowhere::Outside)?;
+        let rest = &key[window.prefix.len()..];
+        for name in rest.split_terminator('/') {
+            Name::new(name.to_owned()).map_err(Nowhere::NoPath)?;
+        }
+        let path = [window.path.trim_end_matches('/'), "/", rest].concat();
+        Ok(Place { path, window })
+    }
+
+    /// The windows that may have keys with a prefix, in the order of keys, without those that lie within another.
+    pub(crate) fn windows<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Window> {
+        let mut outer: Option<&str> = None;
+        self.windows.iter().filter(move |window| {
+            let is_outermost = outer.is_none_or(|outer| !window.prefix.starts_with(outer));
+            if is_outermost {
+                outer = Some(&window.prefix);
+            }
+            is_outermost
+                && (window.prefix.starts_with(prefix) || prefix.starts_with(&window.prefix))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use forebay_types::policy::is_within;
+
+    fn bucket() -> Bucket {
+        let window = |(prefix, path, writable): (&str, &str, bool)| Window {
+            bucket: "lake".to_owned(),
+            prefix: prefix.to_owned(),
+            path: path.to_owned(),
+            writable,
+        };
+        let windows = [
+            ("db/t/", "/a/t", false),
+            ("db/", "/a/db", true),
+            ("db-2/", "/a/two", false),
+        ];
+        Bucket::new(windows.map(window).into())
+    }
+
+    #[test]
+    fn a_key_has_a_place_only_if_it_is_a_path_in_a_window() {
+        let bucket = bucket();
+        let path = |key, writing| bucket.place(key, writing).map(|place| place.path);
+        assert_eq!(path("db/t/x", false).as_deref(), Ok("/a/t/x"));
+        assert_eq!(path("db/t/x", true).as_deref(), Ok("/a/db/t/x"));
+        assert_eq!(path("db/x/", true).as_deref(), Ok("/a/db/x/"));
+        assert!(bucket.place("db/", true).unwrap().is_top());
+        for key in ["db", "other/x", "/db/x"] {
+            assert_eq!(path(key, false), Err(Nowhere::Outside), "{key}");
+        }
+        for key in ["db/../b/x", "db/a//b", "db//", "db/./x", "db/a\0", "db/a//"] {
+            assert!(matches!(path(key, false), Err(Nowhere::NoPath(_))), "{key}");
+        }
+    }
+
+    #[test]
+    fn listings_use_the_outermost_windows_in_order() {
+        let bucket = bucket();
+        let paths = |prefix| {
+            bucket
+                .windows(prefix)
+                .map(|it| &*it.path)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(paths("d"), ["/a/two", "/a/db"]);
+        assert_eq!(paths("db/t/x"), ["/a/db"]);
+        assert!(paths("e").is_empty());
+    }
+
+    #[test]
+    fn fuzz_keys() {
+        let bucket = bucket();
+        forebay_fuzz::fuzz(&[b"db/t/../x", b"db-2/a/b/"], |bytes| {
+            if let Ok(place) = bucket.place(&String::from_utf8_lossy(bytes), true) {
+                assert!(is_within(
+                    place.path.as_bytes(),
+                    place.window.path.as_bytes()
+                ));
+                assert!(!place.path.split('/').any(|name| name == ".."));
+            }
+        });
+    }
+}

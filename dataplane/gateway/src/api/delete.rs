@@ -1,0 +1,108 @@
+//! `DeleteObject` and `DeleteObjects`.
+
+use super::{
+    Answer, Api,
+    target::{require_null, require_writable, to_change},
+};
+use crate::{
+    access::{
+        Key,
+        bucket::{Bucket, Nowhere},
+    },
+    error,
+    front::Exchange,
+};
+use futures::{FutureExt as _, StreamExt as _, stream};
+use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
+
+const MAX_KEYS: usize = 1_000;
+/// Keys of a request that are deleted at the same time.
+const AT_ONCE: usize = 32;
+
+async fn delete(
+    api: &Api,
+    (bucket, caller): (&Bucket, &Key),
+    object: &dto::ObjectIdentifier,
+) -> S3Result<()> {
+    require_null(object.version_id.as_deref())?;
+    if object.e_tag.is_some() || object.size.is_some() || object.last_modified_time.is_some() {
+        return Err(conditional());
+    }
+    require_writable(caller)?;
+    // There is no such object.
+    if matches!(bucket.place(&object.key, true), Err(Nowhere::NoPath(_))) {
+        return Ok(());
+    }
+    let place = to_change(bucket, caller, &object.key)?;
+    if place.is_top() {
+        return Ok(());
+    }
+    api.objects
+        .remove(&place.path, &place.window.path)
+        .await
+        .map_err(error::from)
+}
+
+fn conditional() -> s3s::S3Error {
+    s3_error!(NotImplemented, "a deletion takes no conditions")
+}
+
+pub(super) async fn one(
+    api: &Api,
+    request: S3Request<dto::DeleteObjectInput>,
+) -> Answer<dto::DeleteObjectOutput> {
+    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let bucket = api.bucket(caller, &input.bucket).await?;
+    if input.if_match.is_some() {
+        return Err(conditional());
+    }
+    let object = dto::ObjectIdentifier {
+        key: input.key,
+        version_id: input.version_id,
+        ..dto::ObjectIdentifier::default()
+    };
+    delete(api, (&bucket, caller), &object).await?;
+    Ok(S3Response::new(dto::DeleteObjectOutput::default()))
+}
+
+pub(super) async fn many(
+    api: &Api,
+    request: S3Request<dto::DeleteObjectsInput>,
+) -> Answer<dto::DeleteObjectsOutput> {
+    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let bucket = &api.bucket(caller, &input.bucket).await?;
+    require_writable(caller)?;
+    if input.delete.objects.len() > MAX_KEYS {
+        return Err(s3_error!(
+            MalformedXML,
+            "one request deletes at most {MAX_KEYS} keys"
+        ));
+    }
+    let deletions = input.delete.objects.into_iter().map(|object| {
+        async move { (delete(api, (bucket, caller), &object).await, object) }.boxed()
+    });
+    let mut outcomes = stream::iter(deletions.collect::<Vec<_>>()).buffered(AT_ONCE);
+    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+    while let Some((outcome, object)) = outcomes.next().await {
+        let (key, version_id) = (Some(object.key), object.version_id);
+        match outcome {
+            Ok(()) if input.delete.quiet == Some(true) => {}
+            Ok(()) => deleted.push(dto::DeletedObject {
+                key,
+                version_id,
+                ..dto::DeletedObject::default()
+            }),
+            Err(error) => errors.push(dto::Error {
+                code: Some(error.code().as_str().to_owned()),
+                key,
+                message: error.message().map(str::to_owned),
+                version_id,
+            }),
+        }
+    }
+    Ok(S3Response::new(dto::DeleteObjectsOutput {
+        deleted: Some(deleted),
+        errors: Some(errors),
+        ..dto::DeleteObjectsOutput::default()
+    }))
+}

@@ -1,0 +1,114 @@
+//! Finds the bucket and the object that a request names, as far as its key reaches them.
+
+use super::Api;
+use crate::{
+    access::{
+        Key,
+        bucket::{Bucket, Nowhere, Place},
+    },
+    error,
+};
+use forebay_proto::v1::gateway_access::Window;
+use forebay_types::{FileKind, Name, policy::is_within};
+use forebay_vfs::volume::objects::Object;
+use s3s::{S3Error, S3Result, s3_error};
+
+pub(super) fn no_such_key() -> S3Error {
+    s3_error!(NoSuchKey, "there is no object with this key")
+}
+
+/// Buckets have no versions.
+pub(super) fn require_null(version: Option<&str>) -> S3Result<()> {
+    match version {
+        None | Some("null") => Ok(()),
+        Some(_) => Err(s3_error!(
+            InvalidArgument,
+            "the only version of an object is 'null'"
+        )),
+    }
+}
+
+pub(super) fn require_writable(key: &Key) -> S3Result<()> {
+    if key.writable {
+        return Ok(());
+    }
+    Err(s3_error!(AccessDenied, "this key can only read"))
+}
+
+/// The place of a key that a request changes.
+pub(super) fn to_change<'a>(bucket: &'a Bucket, caller: &Key, key: &str) -> S3Result<Place<'a>> {
+    require_writable(caller)?;
+    match bucket.place(key, true) {
+        Ok(place) if place.window.writable => Ok(place),
+        Ok(_) => Err(s3_error!(
+            AccessDenied,
+            "the bucket is read-only: it needs a mount with the option write, and a claim that may write"
+        )),
+        Err(Nowhere::Outside) => Err(s3_error!(
+            AccessDenied,
+            "the key is outside of what is mounted of this bucket"
+        )),
+        Err(Nowhere::NoPath(why)) => Err(s3_error!(
+            InvalidArgument,
+            "the key is not a path ({why}): use another one"
+        )),
+    }
+}
+
+impl Api {
+    pub(super) async fn bucket(&self, caller: &Key, name: &str) -> S3Result<Bucket> {
+        let tenant = &caller.tenant;
+        let granted = tenant.buckets.get(name);
+        if let (Some(tree), Ok(_)) = (&tenant.tree, Name::new(name.to_owned())) {
+            let path = format!("/{name}");
+            let mut found = self.objects.stat(&path).await.map_err(error::from)?;
+            if found.is_none() && granted.is_none() {
+                // Another gateway may have just created it.
+                self.objects.catch_up().await.map_err(error::from)?;
+                found = self.objects.stat(&path).await.map_err(error::from)?;
+            }
+            if found.is_some_and(|found| found.attr.kind == FileKind::Directory) {
+                let overlaps = |mount: &String| {
+                    let (mount, path) = (mount.as_bytes(), path.as_bytes());
+                    is_within(mount, path) || is_within(path, mount)
+                };
+                let window = Window {
+                    writable: tree
+                        .writable
+                        .as_ref()
+                        .is_none_or(|mounts| mounts.iter().any(overlaps)),
+                    path,
+                    ..Window::default()
+                };
+                return Ok(Bucket::new(vec![window]));
+            }
+        }
+        let what = if tenant.tree.is_some() {
+            "top-level directory"
+        } else {
+            "claim in the namespace of this key"
+        };
+        granted.cloned().ok_or_else(|| {
+            s3_error!(
+                NoSuchBucket,
+                "there is no {what} with the name of the bucket"
+            )
+        })
+    }
+
+    /// The object with a key, as of now if the bucket can be changed.
+    pub(super) async fn object(&self, bucket: &Bucket, key: &str) -> S3Result<Object> {
+        let place = bucket.place(key, false).map_err(|_| no_such_key())?;
+        if bucket.is_writable() {
+            self.objects.catch_up().await.map_err(error::from)?;
+        }
+        let found = self.objects.stat(&place.path).await.map_err(error::from)?;
+        let is_meant =
+            |found: &Object| (found.attr.kind == FileKind::Directory) == place.is_directory();
+        let mut found = found.filter(is_meant).ok_or_else(no_such_key)?;
+        if place.is_directory() {
+            found.attr.size = 0;
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,150 @@
+//! Accepts connections, and serves HTTP/1.1 on them.
+
+use super::{
+    line::{Line, Stream},
+    phase::{HEAD, MAX_HEAD},
+    tls::Certificates,
+};
+use crate::front::Front;
+use forebay_rpc::accept;
+use forebay_service::Shutdown;
+use futures::{FutureExt as _, future::poll_fn};
+use hyper::{server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use std::{convert::Infallible, io, pin::Pin, sync::Arc};
+use tokio::{
+    io::AsyncWriteExt as _,
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    time::timeout,
+};
+use tokio_util::{either::Either, sync::CancellationToken, task::TaskTracker};
+
+/// Connections that are served, and further ones that get an error. Others wait in the backlog of the socket.
+const CONNECTIONS: usize = 4_096;
+const REFUSED: usize = 256;
+/// Bytes that hyper buffers in each direction.
+const BUFFER: usize = 128 << 10;
+
+pub(crate) struct Server {
+    front: Arc<Front>,
+    certificates: Option<Certificates>,
+    served: Semaphore,
+    draining: CancellationToken,
+    /// Counts the connections that may still have a request to answer.
+    active: TaskTracker,
+}
+
+impl Server {
+    pub(crate) fn new(front: Front, certificates: Option<Certificates>) -> Server {
+        Server {
+            front: Arc::new(front),
+            certificates,
+            served: Semaphore::new(CONNECTIONS),
+            draining: CancellationToken::new(),
+            active: TaskTracker::new(),
+        }
+    }
+
+    pub(crate) async fn run(self: Arc<Self>, listener: TcpListener, shutdown: Shutdown) {
+        let open = Arc::new(Semaphore::new(CONNECTIONS + REFUSED));
+        let accepting = async {
+            while let Ok(permit) = open.clone().acquire_owned().await {
+                let (socket, _) = accept::next(|| listener.accept()).await;
+                let server = self.clone();
+                shutdown.spawn(async move {
+                    if let Err(error) = server.connection(socket).await {
+                        tracing::debug!(%error, "a connection has failed");
+                    }
+                    drop(permit);
+                });
+            }
+        };
+        self.draining.run_until_cancelled(accepting).await;
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining.is_cancelled()
+    }
+
+    pub(crate) async fn drain(&self) {
+        self.draining.cancel();
+        self.active.close();
+        self.active.wait().await;
+    }
+
+    async fn connection(&self, socket: TcpStream) -> io::Result<()> {
+        socket.set_nodelay(true)?;
+        let stream: Stream = match &self.certificates {
+            None => Either::Left(socket),
+            Some(certificates) => {
+                let handshake = timeout(HEAD, certificates.acceptor().accept(socket)).await;
+                Either::Right(Box::new(handshake??))
+            }
+        };
+        let line = Line::new(stream, self.front.metrics.clone());
+        let shared = line.shared.clone();
+        tokio::select! {
+            biased;
+            done = self.converse(line) => done,
+            () = shared.overdue() => Err(io::ErrorKind::TimedOut.into()),
+        }
+    }
+
+    async fn converse(&self, mut line: Line) -> io::Result<()> {
+        let permit = self.served.try_acquire();
+        let refusal = if permit.is_ok() {
+            self.serve(&mut line).await?;
+            let text = || format!("the headers of a request may have {MAX_HEAD} bytes");
+            let is_full = line.shared.is_head_full();
+            is_full.then(|| refusal("400 Bad Request", "RequestHeaderSectionTooLarge", &text()))
+        } else {
+            let text = format!("the gateway serves at most {CONNECTIONS} connections");
+            Some(refusal("503 Service Unavailable", "SlowDown", &text))
+        };
+        line.start_closing();
+        line.write_all(refusal.unwrap_or_default().as_bytes())
+            .await?;
+        line.shutdown().await?;
+        tokio::io::copy(&mut line, &mut tokio::io::sink())
+            .await
+            .map(drop)
+    }
+
+    async fn serve(&self, line: &mut Line) -> io::Result<()> {
+        let (_active, shared) = (self.active.token(), line.shared.clone());
+        let service = service_fn(|request| {
+            let (front, busy) = (self.front.clone(), shared.start_request());
+            async move { Ok::<_, Infallible>(front.answer(request, busy).await) }.boxed()
+        });
+        let mut builder = http1::Builder::new();
+        // `writev` keeps hyper from copying placeholders. The time of headers is limited by the line.
+        builder
+            .writev(true)
+            .max_buf_size(BUFFER)
+            .header_read_timeout(None);
+        let mut connection = builder.serve_connection(TokioIo::new(line), service);
+        let served = poll_fn(|cx| connection.poll_without_shutdown(cx));
+        let served = if let Some(served) = self.draining.run_until_cancelled(served).await {
+            served
+        } else {
+            Pin::new(&mut connection).graceful_shutdown();
+            poll_fn(|cx| connection.poll_without_shutdown(cx)).await
+        };
+        match served {
+            Err(error) if !shared.is_head_full() && !error.is_parse() => {
+                Err(io::Error::other(error))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A response that is sent without hyper.
+fn refusal(status: &str, code: &str, message: &str) -> String {
+    let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
+    let length = body.len();
+    format!(
+        "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-type: application/xml\r\ncontent-length: {length}\r\n\r\n{body}"
+    )
+}
