@@ -1,49 +1,24 @@
 """Unmodified engines on forebay://, with MinIO as the under store (`make hadoop-engines`)."""
 
-import hashlib
 import itertools
 import json
 import os
-import signal
 import subprocess
-import tempfile
 import unittest
-import zlib
 from pathlib import Path
 
+import spark
+from spark import DELTA, JOB_SECONDS, Job, Rows, Settings
 from testbed import testbed
 
 JAR = os.environ["FOREBAY_JAR"]
-FORMATS = sorted(map(str, Path(os.environ["TABLE_FORMATS"]).glob("*.jar")))
-JOBS = Path(__file__).resolve().parent / "jobs"
-JOB_SECONDS = 900
 WRITERS_PER_NODE, COMMITS = 4, 4
 
-SPARK = {
-    "spark.hadoop.fs.forebay.impl": "io.forebay.hadoop.ForebayFileSystem",
-    "spark.hadoop.fs.AbstractFileSystem.forebay.impl": "io.forebay.hadoop.ForebayFs",
-    "spark.sql.shuffle.partitions": "2",
-    "spark.ui.enabled": "false",
-}
-DELTA = {
-    "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
-    "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
-    "spark.databricks.delta.snapshotPartitions": "1",
-    # Otherwise the writers of one driver would take turns.
-    "spark.databricks.delta.commitLock.enabled": "false",
-}
-ICEBERG = {
-    "spark.sql.catalog.lake": "org.apache.iceberg.spark.SparkCatalog",
-    "spark.sql.catalog.lake.type": "hadoop",
-    "spark.sql.catalog.lake.warehouse": "forebay://lake/iceberg",
-}
+ICEBERG = spark.iceberg("forebay://lake/iceberg")
 HIVE = {
     "spark.sql.catalogImplementation": "hive",
     "spark.sql.warehouse.dir": "forebay://lake/warehouse",
 }
-
-Settings = dict[str, str]
-Rows = list[list[object]]
 
 
 class Engines(unittest.TestCase):
@@ -63,42 +38,17 @@ class Engines(unittest.TestCase):
         self.bed.local("bucket", "s3://lake", self.endpoint)
         return self.bed.claims / "bucket"
 
-    def submit(
-        self, mount: str, settings: Settings, job: str, *arguments: object
-    ) -> tuple[subprocess.Popen[bytes], Path]:
-        directory = Path(tempfile.mkdtemp(dir=self.bed.work))
-        settings = SPARK | settings | {"spark.local.dir": str(directory)}
-        settings["spark.hadoop.fs.forebay.mount.lake"] = str(self.bed.claims / mount)
-        command = ["spark-submit", "--master", "local[2]", "--jars", ",".join([JAR, *FORMATS])]
-        command += [
-            "--driver-java-options",
-            f"-XX:TieredStopAtLevel=1 -Djava.io.tmpdir={directory}",
-        ]
-        for key, value in settings.items():
-            command += ["--conf", f"{key}={value}"]
-        with open(directory / "log", "w") as log:
-            process = subprocess.Popen(
-                [*command, JOBS / job, *map(str, arguments)],
-                cwd=directory,
-                env=self.bed.environment | {"SPARK_LOCAL_IP": "127.0.0.1"},
-                stdout=log,
-                stderr=log,
-                process_group=0,
-            )
-        self.bed.cleanup.callback(kill_group, process)
-        return process, directory / "log"
+    def on(self, mount: str) -> Settings:
+        return spark.FOREBAY | {
+            "spark.jars": f"{JAR},{spark.jars('TABLE_FORMATS')}",
+            "spark.hadoop.fs.forebay.mount.lake": str(self.bed.claims / mount),
+        }
 
-    def finish(self, *jobs: tuple[subprocess.Popen[bytes], Path]) -> None:
-        for process, log in jobs:
-            status = process.wait(JOB_SECONDS)
-            lines = log.read_text(errors="replace").splitlines()
-            problems = [line for line in lines if " INFO " not in line and line[:1] != "\t"]
-            self.assertEqual(status, 0, "\n".join(problems[-60:]))
+    def submit(self, mount: str, settings: Settings, job: str, *arguments: object) -> Job:
+        return Job(self.bed, self.on(mount) | settings, job, *arguments)
 
     def query(self, mount: str, settings: Settings, *queries: str) -> list[Rows]:
-        result = self.bed.work / "result.json"
-        self.finish(self.submit(mount, settings, "query.py", result, *queries))
-        return json.loads(result.read_text())
+        return spark.query(self.bed, self.on(mount) | settings, *queries)
 
     def append_on_two_nodes(self, settings: Settings, table: str) -> Rows:
         """Returns the rows that the table must have afterwards."""
@@ -108,23 +58,14 @@ class Engines(unittest.TestCase):
         jobs = [
             self.submit(f"node-{n}", settings, "append.py", table, n, fifo, *sizes) for n in "01"
         ]
-        self.finish(*jobs)
+        for job in jobs:
+            job.finish()
         return [list(row) for row in itertools.product(range(2), *map(range, sizes))]
 
     def test_parquet(self) -> None:
-        self.finish(self.submit("node-0", {}, "parquet.py", "forebay://lake/table"))
-        ids = [n for n in range(200_000) if n % 5 or n % 10 == 0] + [1]
-        expected = []
-        for part in range(5):
-            texts = [hashlib.md5(b"%d" % n).hexdigest() for n in ids if n % 5 == part]
-            checksum = sum(zlib.crc32(text.encode()) for text in texts)
-            expected.append([f"12:0{part} größe", len(texts), checksum])
-
+        self.submit("node-0", {}, "parquet.py", "forebay://lake/table").finish()
+        query, expected = spark.parquet_summary("forebay://lake/table")
         bucket = self.mount_bucket()
-        query = (
-            "SELECT part, count(*), sum(crc32(text)) FROM parquet.`forebay://lake/table`"
-            " GROUP BY part ORDER BY part"
-        )
         for mount in "node-1", "bucket":
             self.assertEqual(self.query(mount, {}, query), [expected])
         others = [p.name for p in bucket.glob("table/**/*") if "part" not in p.name[:4]]
@@ -201,12 +142,6 @@ class Engines(unittest.TestCase):
         self.assertEqual(put.returncode, 0, put.stderr)
         self.assertEqual(shell("C.UTF-8", "-cat", "forebay://node-1/gr*").stdout, "text")
         self.assertIn("start it with LC_ALL=C.UTF-8", shell("C", "-ls", "forebay://node-1/").stderr)
-
-
-def kill_group(process: subprocess.Popen[bytes]) -> None:
-    if process.poll() is None:
-        os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
 
 
 if __name__ == "__main__":

@@ -1,0 +1,250 @@
+"""Starts stores, mounts and gateways on loopback, and stops them in reverse order.
+
+The tests of all clients share it. FOREBAY_BIN names the program.
+"""
+
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+KEY, SECRET = "test-key", "test-secret"
+TIMEOUT_SECONDS = 120
+
+
+@dataclass
+class Server:
+    process: subprocess.Popen[str]
+    # The text of its output that said that it is ready, and all output up to there.
+    found: str
+    output: str
+
+
+@dataclass
+class Service:
+    """An S3 endpoint, and a key for it."""
+
+    endpoint: str
+    key: str = KEY
+    secret: str = SECRET
+
+    @property
+    def variables(self) -> dict[str, str]:
+        return {
+            "AWS_ENDPOINT_URL_S3": self.endpoint,
+            "AWS_ACCESS_KEY_ID": self.key,
+            "AWS_SECRET_ACCESS_KEY": self.secret,
+            "AWS_REGION": "us-east-1",
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+
+
+@dataclass(kw_only=True)
+class Gateway(Service):
+    process: subprocess.Popen[str]
+
+
+@dataclass(kw_only=True)
+class Proxy(Service):
+    """A store whose requests are recorded."""
+
+    log: Path
+
+    def requests(self, start: float = 0, end: float = float("inf")) -> list[str]:
+        """Returns the method and target of each request between two values of `time.time()`."""
+        lines = (line.split(" ", 1) for line in self.log.read_text().splitlines())
+        return [request for at, request in lines if start <= float(at) <= end]
+
+
+class Testbed:
+    """The processes of one run. The claim NAME is mounted at `claims / NAME`."""
+
+    def __init__(self, work: Path, claims: Path, cleanup: ExitStack) -> None:
+        self.work = work
+        self.claims = claims
+        # Nothing is inherited, so no proxy, profile or key of the user can lead to another host.
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(work),
+            "LC_ALL": "C.UTF-8",
+            "AWS_ACCESS_KEY_ID": KEY,
+            "AWS_SECRET_ACCESS_KEY": SECRET,
+            "AWS_REGION": "us-east-1",
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+        self._forebay = os.environ["FOREBAY_BIN"]
+        self.cleanup = cleanup
+
+    def memory_s3(self) -> str:
+        """Starts the S3 server of the field trials, with the bucket `b`. Returns its endpoint."""
+        server = self.start([sys.executable, REPOSITORY / "e2e/field/s3server.py"], r"^\d+")
+        return f"http://127.0.0.1:{server.found}"
+
+    def minio(self) -> str:
+        """Starts MinIO with the bucket `lake`. Returns its endpoint."""
+        (self.work / "minio/lake").mkdir(parents=True)
+        return self.start(
+            ["minio", "server", "--address=127.0.0.1:0", self.work / "minio"],
+            r"(?<=API: )http://127\.0\.0\.1:\d+",
+            MINIO_ROOT_USER=KEY,
+            MINIO_ROOT_PASSWORD=SECRET,
+            MINIO_BROWSER="off",
+            MINIO_UPDATE="off",
+        ).found
+
+    def proxy(self, endpoint: str, delay_ms: int = 0) -> Proxy:
+        """Starts another endpoint of a store, which records and delays its requests."""
+        log = self.directory("proxy") / "requests"
+        log.touch()
+        command = [sys.executable, Path(__file__).with_name("store_proxy.py")]
+        server = self.start([*command, endpoint.rpartition(":")[2], str(delay_ms), log], r"^\d+")
+        return Proxy(f"http://127.0.0.1:{server.found}", log=log)
+
+    def local(self, claim: str, store: str | Path, *options: str, cache: str = "1GiB") -> None:
+        """Mounts a store with `forebay local`."""
+        self._local([self._mount_point(claim), store], options, cache)
+
+    def gateway(
+        self, buckets: dict[str, str | Path], *options: str, cache: str = "1GiB"
+    ) -> Gateway:
+        """Serves stores as buckets with `forebay local`."""
+        stores = [f"{bucket}={store}" for bucket, store in buckets.items()]
+        server = self._local([*stores, "--s3=127.0.0.1:0"], options, cache)
+        endpoint = re.search(r"^AWS_ENDPOINT_URL_S3=(.*)", server.output, re.MULTILINE)[1]
+        return Gateway(endpoint, *key_in(server.output), process=server.process)
+
+    def two_nodes(self, store: str, *options: str) -> str:
+        """Mounts a store as node-0 and node-1 of one cluster. Returns the master's metrics URL."""
+        master, nodes = self._cluster(store, options)
+        for n, node in enumerate(nodes):
+            # The mounts of the playground itself are read-only.
+            point = self._mount_point(f"node-{n}")
+            self._role("fuse", **node, mount_point=str(point), writable=True)
+        return f"http://{master['http']}/metrics"
+
+    def two_gateways(
+        self, bucket: str, store: str, *options: str, **settings: str
+    ) -> list[Gateway]:
+        """Serves a store as a bucket on two nodes of one cluster, with one key."""
+        key_file, gateways = self.directory("key") / "key", []
+        scheme = "https" if "https" in settings else "http"
+        settings |= {"listen": "127.0.0.1:0", "key_file": str(key_file)}
+        for node in self._cluster(f"{bucket}={store}", options)[1]:
+            server = self._role("gateway", **node, **settings)
+            address = re.search(r"127\.0\.0\.1:\d+", server.found)[0]
+            key = key_in(key_file.read_text())
+            gateways.append(Gateway(f"{scheme}://{address}", *key, process=server.process))
+        return gateways
+
+    def directory(self, name: str) -> Path:
+        """Returns a new directory."""
+        return Path(tempfile.mkdtemp(prefix=f"{name}.", dir=self.work))
+
+    def reserve_port(self) -> int:
+        """Returns a port for a server that cannot choose one. Linux gives it to no other socket."""
+        holder = self.cleanup.enter_context(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        return holder.getsockname()[1]
+
+    def _local(self, arguments: list[str | Path], options: tuple[str, ...], cache: str) -> Server:
+        state = self.directory("state")
+        command = [self._forebay, "local", *arguments]
+        command += [f"--data-dir={state}", f"--tier=SSD={state}/cache:{cache}"]
+        return self.start(command + [f"--option={option}" for option in options], r"^ready\b")
+
+    def _cluster(
+        self, store: str, options: tuple[str, ...]
+    ) -> tuple[dict[str, str], list[dict[str, str]]]:
+        """Starts a master and two workers. Returns the master, and the settings of each node."""
+        directory = self.directory("cluster")
+        command = [self._forebay, "playground", directory, store]
+        command += ["--workers=2", "--mounts=0", "--tier-size=1GiB"]
+        command += [f"--option={option}" for option in options]
+        master = json.loads(self.start(command, r'^\{"processes".*').found)["processes"][0]
+        sockets = [f"{directory}/w{n}.sock" for n in range(2)]
+        return master, [{"master": master["address"], "worker_socket": path} for path in sockets]
+
+    def _role(self, role: str, **settings: object) -> Server:
+        config = self.directory(role) / "config.toml"
+        config.write_text("".join(f"{k} = {json.dumps(v)}\n" for k, v in settings.items()))
+        return self.start([self._forebay, role, "--config", config], r"^ready\b.*")
+
+    def _mount_point(self, claim: str) -> Path:
+        point = self.claims / claim
+        point.mkdir(parents=True, exist_ok=True)
+        # Only a process that was killed leaves its mount behind.
+        self.cleanup.callback(subprocess.run, ["fusermount3", "-uzq", point])
+        return point
+
+    def start(self, command: list[str | Path], ready: str, **variables: str) -> Server:
+        """Starts a server, and waits for a line of its output that matches `ready`."""
+        process = subprocess.Popen(
+            command,
+            env=self.environment | variables,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            # Ctrl-C must not stop the store before the mounts that still write to it.
+            start_new_session=True,
+        )
+        self.cleanup.callback(stop, process)
+        watchdog = threading.Timer(TIMEOUT_SECONDS, process.terminate)
+        watchdog.start()
+        output = []
+        try:
+            for line in process.stdout:
+                output.append(line)
+                if found := re.search(ready, line):
+                    server = Server(process, found[0], "".join(output))
+                    # A full pipe would block the server.
+                    threading.Thread(target=drain, args=[process, output]).start()
+                    self.cleanup.push(lambda failure, *_: failure and show(command, output))
+                    return server
+        finally:
+            watchdog.cancel()
+        show(command, output)
+        raise RuntimeError(f"{command[0]} did not start")
+
+
+def key_in(text: str) -> tuple[str, str]:
+    variables = dict(re.findall(r"^(AWS_\w+)=(.*)", text, re.MULTILINE))
+    return variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"]
+
+
+def drain(process: subprocess.Popen[str], output: list[str]) -> None:
+    with process.stdout as lines:
+        output.extend(lines)
+
+
+def show(command: list[str | Path], output: list[str]) -> None:
+    print("== last output of", *command, file=sys.stderr)
+    sys.stderr.writelines(output[-20:])
+
+
+def stop(process: subprocess.Popen[str]) -> None:
+    process.terminate()
+    try:
+        process.wait(TIMEOUT_SECONDS)
+    except subprocess.TimeoutExpired:
+        process.kill()
+        raise
+
+
+@contextmanager
+def testbed(claims: Path | None = None) -> Iterator[Testbed]:
+    for number in signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, signal.default_int_handler)
+    with tempfile.TemporaryDirectory(prefix="forebay.") as work, ExitStack() as cleanup:
+        yield Testbed(Path(work), claims or Path(work, "claims"), cleanup)
