@@ -79,7 +79,7 @@ def main():
                 prefix = f"{run}/{directory}/"
                 bucket.control(op="many", prefix=prefix, n=FILES // DIRECTORIES, size=SIZE)
         bucket.control(op="stall", ms=STORE_DELAY_MS)
-        with mount(bucket, Path(temporary, "data"), Path(temporary, "cache")) as point:
+        with mount(bucket, Path(temporary, "data")) as point:
             fs = fsspec.filesystem("forebay", root=temporary)
             print(f"One reader, {FILES} shuffled files of {SIZE} bytes; medians of the runs")
             title = f"cold, store at {STORE_DELAY_MS} ms"

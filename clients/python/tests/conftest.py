@@ -1,11 +1,22 @@
-"""A bucket and its mounts. `root` is what /forebay is in a pod."""
+"""A bucket, its mounts and its gateway. `root` is what /forebay is in a pod."""
 
 import uuid
 from contextlib import ExitStack
 
 import fsspec
 import pytest
-from servers import mount, serve_bucket
+from servers import gateway, mount, serve_bucket, use
+
+
+@pytest.fixture(autouse=True)
+def no_gateway_of_the_user(monkeypatch):
+    monkeypatch.delenv("AWS_ENDPOINT_URL_S3", raising=False)
+
+
+@pytest.fixture
+def access():
+    """How `fs` and `cold_claim` reach their claims. The marks of servers.py override it."""
+    return "mount"
 
 
 @pytest.fixture(scope="session")
@@ -21,14 +32,24 @@ def root(bucket, tmp_path_factory):
     # The blank is escaped in the mount table.
     root = tmp_path_factory.mktemp("the claims")
     with (
-        mount(bucket, root / "out", tmp_path_factory.mktemp("data"), "out", write="through"),
-        mount(bucket, root / "other", tmp_path_factory.mktemp("data"), "other", write="through"),
+        mount(bucket, root / "out", "out", write="through"),
+        mount(bucket, root / "other", "other", write="through"),
     ):
         yield root
 
 
+@pytest.fixture(scope="session")
+def served(bucket):
+    """A gateway with the same claims as `root`, and a cache of its own."""
+    with gateway(bucket, {"out": "out", "other": "other"}, write="through") as served:
+        yield served
+
+
 @pytest.fixture
-def fs(root):
+def fs(access, request, monkeypatch, tmp_path):
+    if access == "gateway":
+        use(request.getfixturevalue("served"), monkeypatch)
+    root = request.getfixturevalue("root") if access == "mount" else tmp_path / "no mounts"
     return fsspec.filesystem("forebay", root=str(root), skip_instance_cache=True)
 
 
@@ -48,10 +69,10 @@ def store():
 
 
 @pytest.fixture
-def cold_claim(store, tmp_path, monkeypatch):
-    """Stores files, and mounts them read-only with an empty cache as the claim `data`.
+def cold_claim(access, store, tmp_path, monkeypatch):
+    """Stores files, and offers them read-only with an empty cache as the claim `data`.
 
-    URLs find the claim without options, also in child processes. Returns the mount point.
+    URLs find the claim without options, also in child processes. Returns the mount point, if any.
     """
     root = tmp_path / "claims"
     monkeypatch.setenv("FSSPEC_FOREBAY_ROOT", str(root))
@@ -60,7 +81,10 @@ def cold_claim(store, tmp_path, monkeypatch):
     def start(files):
         for name, content in files.items():
             store.put(name, content)
-        return mounts.enter_context(mount(store, root / "data", tmp_path / "cache"))
+        if access == "mount":
+            return servers.enter_context(mount(store, root / "data"))
+        use(servers.enter_context(gateway(store, {"data": ""})), monkeypatch)
+        return None
 
-    with ExitStack() as mounts:
+    with ExitStack() as servers:
         yield start

@@ -1,16 +1,20 @@
-"""Starts and stops a bucket and real Forebay mounts of it. FOREBAY_BIN names the program."""
+"""Starts and stops a bucket, and real Forebay mounts and gateways of it."""
 
 import http.client
 import json
-import os
-import subprocess
 import sys
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.parse import quote, urlencode
 
+import pytest
+import testbed
+
 # Once a minute, a master lists one key and asks for the attributes of that object: this one.
 FIRST_KEY = "-first"
+
+on_both_paths = pytest.mark.parametrize("access", ["mount", "gateway"])
+on_the_gateway = pytest.mark.parametrize("access", ["gateway"])
 
 
 class Bucket:
@@ -52,80 +56,52 @@ def _is_health_check(request):
 
 
 @contextmanager
-def _running(command, **options):
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, **options) as process:
-        try:
-            yield process
-        finally:
-            process.terminate()
-            try:
-                process.wait(30)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                raise
-
-
-@contextmanager
 def serve_bucket():
-    with _running([sys.executable, Path(__file__).with_name("store_server.py")]) as server:
-        bucket = Bucket(int(server.stdout.readline()))
+    with testbed.testbed() as bed:
+        server = bed.start([sys.executable, Path(__file__).with_name("store_server.py")], r"^\d+")
+        bucket = Bucket(int(server.found))
         bucket.put(FIRST_KEY, b"")
         yield bucket
-
-
-@contextmanager
-def _forebay(arguments, home, point=None):
-    """Runs a command, and yields its first line of output, which says that it is ready."""
-    # Nothing is inherited, so no proxy, profile or key of the user can lead to another host.
-    environment = {
-        "PATH": os.environ["PATH"],
-        "HOME": str(home),
-        "AWS_ACCESS_KEY_ID": "test",
-        "AWS_SECRET_ACCESS_KEY": "test-secret",
-        "AWS_REGION": "us-east-1",
-        "AWS_EC2_METADATA_DISABLED": "true",
-    }
-    try:
-        with _running([os.environ["FOREBAY_BIN"], *arguments], env=environment) as process:
-            line = process.stdout.readline()
-            assert line, f"forebay {arguments[0]} has exited with {process.wait()}"
-            yield line
-    finally:
-        # Only a process that was killed leaves its mount behind.
-        if point:
-            subprocess.run(["fusermount3", "-uzq", point], check=False)
 
 
 def _options(bucket, **others):
     endpoint = f"http://127.0.0.1:{bucket.port}"
     options = {"endpoint": endpoint, "path_style": "true", "sync": "1h", **others}
-    return [f"--option={key}={value}" for key, value in options.items()]
+    return [f"{key}={value}" for key, value in options.items()]
 
 
 @contextmanager
-def mount(bucket, point, data, prefix="", **options):
-    """Runs `forebay local`, with its cache in the directory `data`."""
-    point.mkdir(parents=True, exist_ok=True)
-    cache = [f"--data-dir={data}", f"--tier=SSD={data}/ssd:2GiB"]
-    arguments = ["local", point, f"s3://b/{prefix}", *cache, *_options(bucket, **options)]
-    with _forebay(arguments, data, point):
+def mount(bucket, point, prefix="", **options):
+    """Runs `forebay local` with a mount."""
+    with testbed.testbed(point.parent) as bed:
+        bed.local(point.name, f"s3://b/{prefix}", *_options(bucket, **options), cache="2GiB")
         yield point
 
 
 @contextmanager
-def two_nodes(bucket, directory):
+def gateway(bucket, prefixes, **options):
+    """Runs `forebay local` with a gateway. `prefixes` has the prefix of each claim."""
+    stores = {claim: f"s3://b/{prefix}" for claim, prefix in prefixes.items()}
+    with testbed.testbed() as bed:
+        yield bed.gateway(stores, *_options(bucket, **options), cache="2GiB")
+
+
+def use(service, monkeypatch):
+    """Sets the variables that a pod gets from the gateway's Secret."""
+    for name, value in service.variables.items():
+        monkeypatch.setenv(name, value)
+
+
+@contextmanager
+def two_nodes(bucket):
     """Runs a master and two workers, each with a writable mount, and yields the mount points."""
-    cluster = ["playground", directory, "s3://b", "--workers=2", "--mounts=0", "--tier-size=1GiB"]
-    with ExitStack() as stack:
-        arguments = [*cluster, *_options(bucket, write="through")]
-        master = json.loads(stack.enter_context(_forebay(arguments, directory)))["processes"][0]
-        points = [directory / "one", directory / "two"]
-        for node, point in enumerate(points):
-            point.mkdir()
-            config = point.with_suffix(".toml")
-            config.write_text(
-                f'mount_point = "{point}"\nmaster = "{master["address"]}"\n'
-                f'worker_socket = "{directory}/w{node}.sock"\nwritable = true\n'
-            )
-            stack.enter_context(_forebay(["fuse", f"--config={config}"], directory, point))
-        yield points
+    with testbed.testbed() as bed:
+        bed.two_nodes("s3://b", *_options(bucket, write="through"))
+        yield bed.claims / "node-0", bed.claims / "node-1"
+
+
+@contextmanager
+def two_gateways(bucket, claim, **settings):
+    """Runs a master and two workers, each with a gateway that has these settings."""
+    with testbed.testbed() as bed:
+        yield bed.two_gateways(claim, "s3://b", *_options(bucket, write="through"), **settings)

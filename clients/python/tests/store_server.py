@@ -3,11 +3,13 @@
 `GET /__requests?N` returns them, once N of them are downloads or after 30 s.
 """
 
+import hashlib
 import json
 import runpy
 import threading
 from http.server import ThreadingHTTPServer
 from pathlib import Path
+from urllib.parse import parse_qs
 
 FIELD = runpy.run_path(str(Path(__file__).parents[3] / "e2e/field/s3server.py"))
 requests = []
@@ -31,12 +33,25 @@ class Handler(FIELD["H"]):
         return is_valid
 
     def do_GET(self):
-        path, _, count = self.path.partition("?")
+        path, _, query = self.path.partition("?")
+        if upload := parse_qs(query).get("uploadId"):
+            return self.list_parts(upload[0])
         if path != "/__requests":
             return super().do_GET()
         with arrival:
-            arrival.wait_for(lambda: downloads() >= int(count), timeout=30)
+            arrival.wait_for(lambda: downloads() >= int(query), timeout=30)
             return self.send(200, json.dumps(requests).encode())
+
+    def list_parts(self, upload: str) -> None:
+        if upload not in FIELD["uploads"]:
+            return self.err(404, "NoSuchUpload")
+        parts = "".join(
+            f'<Part><PartNumber>{number}</PartNumber><ETag>"{hashlib.md5(body).hexdigest()}"</ETag>'
+            f"<Size>{len(body)}</Size><LastModified>2026-01-01T00:00:00.000Z</LastModified></Part>"
+            for number, body in sorted(FIELD["uploads"][upload][1].items())
+        )
+        result = f"<ListPartsResult><IsTruncated>false</IsTruncated>{parts}</ListPartsResult>"
+        return self.send(200, result.encode())
 
 
 class Server(ThreadingHTTPServer):

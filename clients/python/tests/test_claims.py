@@ -2,6 +2,7 @@
 
 import fsspec
 import pytest
+from servers import on_both_paths
 
 from forebay import NotMountedError
 
@@ -29,8 +30,9 @@ def test_a_claim_without_a_mount_says_what_to_do(tmp_path, call):
     with pytest.raises(NotMountedError) as refusal:
         getattr(fsspec.filesystem("forebay", root=tmp_path), call)("forebay://events/*")
     assert str(refusal.value) == (
-        f"claim 'events' is not mounted at {tmp_path}/events: mount it there, or name its mount"
-        " point with the storage option mounts={'events': DIRECTORY}"
+        f"claim 'events' is not mounted at {tmp_path}/events: mount it there, name its mount"
+        " point with the storage option mounts={'events': DIRECTORY}, or set AWS_ENDPOINT_URL_S3"
+        " to a gateway"
     )
     assert list((tmp_path / "events").iterdir()) == []
 
@@ -71,6 +73,14 @@ def test_no_path_leaves_its_claim(fs, root, folder, call):
     assert fs.cat_file(f"{folder}/file") == b"ours"
 
 
+@on_both_paths
+@pytest.mark.parametrize("call", CALLS)
+def test_dots_are_refused(fs, folder, call):
+    fs.pipe_file(f"{folder}/file", b"ours")
+    with pytest.raises(PermissionError, match="not allowed"):
+        CALLS[call](fs, f"{folder}/../../{folder}/file", f"{folder}/file")
+
+
 def test_a_link_out_of_the_claim_can_only_be_listed_and_removed(fs, root, folder, tmp_path):
     (tmp_path / "file").write_bytes(b"theirs")
     for name, target in {"file": "file", "dangling": "new", "directory": "."}.items():
@@ -96,6 +106,7 @@ def test_links_inside_the_claim_are_followed_but_not_by_walks(fs, root, folder):
 
 
 @pytest.mark.parametrize("path", ["forebay://", "forebay://out/", "out/.", "ou*"])
+@on_both_paths
 def test_a_whole_claim_is_neither_removed_nor_moved(fs, folder, path):
     with pytest.raises(PermissionError, match="whole claim"):
         fs.rm(path, recursive=True)

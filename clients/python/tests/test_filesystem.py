@@ -9,14 +9,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import fsspec
 import pytest
+from servers import on_both_paths
 
 
+@on_both_paths
 def test_a_listing_has_sorted_names_with_types_and_sizes(fs, folder):
-    fs.pipe({f"{folder}/b ü#?%.txt": b"123", f"{folder}/a/c": b""})
+    fs.pipe({f"{folder}/b ü#?%+&.txt": b"123", f"{folder}/a/c": b""})
     listing = fs.ls(f"forebay://{folder}/")
     assert [(entry["name"], entry["type"], entry["size"]) for entry in listing] == [
         (f"{folder}/a", "directory", 0),
-        (f"{folder}/b ü#?%.txt", "file", 3),
+        (f"{folder}/b ü#?%+&.txt", "file", 3),
     ]
     assert listing == [fs.info(name) for name in fs.ls(folder, detail=False)]
     assert fs.ls(listing[1]["name"]) == listing[1:]
@@ -24,6 +26,7 @@ def test_a_listing_has_sorted_names_with_types_and_sizes(fs, folder):
 
 
 @pytest.mark.parametrize("name", ["missing", "missing/below", "file/below"])
+@on_both_paths
 def test_a_missing_name_is_not_found(fs, folder, name):
     fs.touch(f"{folder}/file")
     path = f"{folder}/{name}"
@@ -56,6 +59,7 @@ def test_a_failure_does_not_look_like_missing_files(fs, folder, monkeypatch):
                 call(f"{folder}/broken")
 
 
+@on_both_paths
 def test_ranges_are_slices(fs, folder):
     path, content = f"{folder}/file", bytes(range(100))
     fs.pipe_file(path, content)
@@ -83,6 +87,7 @@ def test_the_bucket_has_what_was_written(fs, folder, bucket):
     assert bucket.get(path) == b""
 
 
+@on_both_paths
 def test_put_reports_its_progress(fs, folder, tmp_path, bucket):
     content = os.urandom(fs.blocksize + 1)
     (tmp_path / "file").write_bytes(content)
@@ -94,6 +99,7 @@ def test_put_reports_its_progress(fs, folder, tmp_path, bucket):
         fs.put_file(tmp_path / "file", f"{folder}/file", mode="create")
 
 
+@on_both_paths
 def test_one_of_many_writers_creates_a_name(fs, folder, bucket):
     path, start = f"{folder}/log/0.json", threading.Barrier(8)
 
@@ -118,12 +124,14 @@ def test_a_read_only_claim_refuses_writes(cold_claim):
     assert refusal.value.errno == errno.EROFS
 
 
+@on_both_paths
 def test_a_transaction_is_refused_before_it_writes(fs, folder):
     with pytest.raises(NotImplementedError, match="transaction"), fs.transaction:
         fs.pipe_file(f"{folder}/file", b"1")
     assert fs.ls(folder) == []
 
 
+@on_both_paths
 def test_mkdir_creates_parents_unless_told_not_to(fs, folder):
     with pytest.raises(FileNotFoundError):
         fs.mkdir(f"{folder}/a/b", create_parents=False)
@@ -144,6 +152,7 @@ def test_a_move_inside_a_claim_is_a_rename(fs, folder, root, bucket):
     assert bucket.get(f"{folder}/d/file") == b"1"
 
 
+@on_both_paths
 def test_patterns_and_other_claims_are_moved_by_copying(fs, folder, bucket):
     fs.pipe({f"{folder}/a/1.csv": b"1", f"{folder}/a/2.txt": b"2"})
     fs.mv(f"{folder}/a/*.csv", f"{folder}/b/")
@@ -152,6 +161,47 @@ def test_patterns_and_other_claims_are_moved_by_copying(fs, folder, bucket):
     assert bucket.get(f"other/{folder}/2.txt") == b"2"
 
 
+@on_both_paths
+def test_no_move_deletes_its_own_result(fs, folder):
+    file = f"{folder}/a/file"
+    fs.pipe_file(file, b"1")
+    fs.mv(file, f"{folder}/a")
+    fs.mv(f"{folder}/a", f"{folder}/a", recursive=True)
+    for source, target in ("a", "a/b"), ("a/", "a/b"), ("*", "a/b/"), ("a/*", "a/"):
+        with pytest.raises(OSError):
+            fs.mv(f"{folder}/{source}", f"{folder}/{target}", recursive=True)
+    assert fs.cat(folder + "/a/file") == b"1"
+    fs.mv(f"{folder}/a/*", f"{folder}/a/new/", recursive=True)
+    assert fs.find(folder) == [f"{folder}/a/new/file"]
+
+
+@on_both_paths
+def test_directories_are_removed_with_all_their_markers(fs, folder, bucket):
+    for pattern in "a", "**":
+        fs.mkdir(f"{folder}/a/b/empty")
+        fs.mkdir(f"{folder}/a/c")
+        fs.pipe({f"{folder}/a/c/file": b"1", f"{folder}/a/d/e/file": b"2"})
+        fs.rm(f"{folder}/{pattern}", recursive=True)
+        assert not fs.exists(f"{folder}/a")
+        assert f"{folder}/a".encode() not in bucket.control(op="keys")
+
+
+@on_both_paths
+def test_files_and_directories_are_not_taken_for_each_other(fs, folder):
+    fs.pipe_file(f"{folder}/a/file", b"1")
+    fs.touch(f"{folder}/a/file", truncate=False)
+    with pytest.raises(IsADirectoryError):
+        fs.rm_file(f"{folder}/a")
+    with pytest.raises(NotADirectoryError):
+        fs.rmdir(f"{folder}/a/file")
+    with pytest.raises(FileExistsError):
+        fs.makedirs(f"{folder}/a/file", exist_ok=True)
+    with pytest.raises(FileNotFoundError):
+        fs.rm(f"{folder}/missing")
+    assert fs.cat_file(f"{folder}/a/file") == b"1"
+
+
+@on_both_paths
 def test_what_is_deeper_than_asked_is_not_deleted(fs, folder):
     deep = f"{folder}/a/b/c/file"
     fs.touch(deep)
@@ -168,6 +218,7 @@ def test_what_is_deeper_than_asked_is_not_deleted(fs, folder):
     assert fs.find(folder) == []
 
 
+@on_both_paths
 def test_a_pickled_file_system_keeps_its_options(fs, folder):
     fs.pipe_file(f"{folder}/file", b"1")
     assert pickle.loads(pickle.dumps(fs)).cat(f"{folder}/file") == b"1"

@@ -64,8 +64,8 @@ def test_only_a_missing_attribute_is_tolerated(fs, folder, on_catch_up):
         fs.ls(folder)
 
 
-def test_another_node_sees_each_change_at_once(tmp_path):
-    with serve_bucket() as bucket, two_nodes(bucket, tmp_path / "c") as at:
+def test_another_node_sees_each_change_at_once():
+    with serve_bucket() as bucket, two_nodes(bucket) as at:
         writer, reader = (fsspec.filesystem("forebay", mounts={"c": point}) for point in at)
         for turn in range(20):
             name = f"c/{turn:02}"

@@ -1,7 +1,10 @@
-"""fsspec's own tests for implementations, on a writable mount of a bucket."""
+"""fsspec's own tests for implementations, on a writable mount and on the gateway."""
 
 import pytest
 from fsspec.tests import abstract
+from servers import on_both_paths
+
+pytestmark = on_both_paths
 
 
 class Fixtures(abstract.AbstractFixtures):

@@ -11,6 +11,7 @@ import pyarrow as pa
 import pyarrow.dataset as ds
 import pyarrow.parquet as pq
 import pytest
+from servers import on_both_paths
 
 ROWS = 200_000
 EVENTS = pd.DataFrame(
@@ -48,14 +49,14 @@ def scan():
     return dataset.to_table().to_pandas()
 
 
-READERS = {
+BY_URL = {
     "pandas-parquet": lambda: pd.read_parquet("forebay://data/events"),
     "pandas-csv": lambda: pd.read_csv("forebay://data/events.csv"),
     "pyarrow-dataset": scan,
     "duckdb-parquet": lambda: query("forebay://data/events/*.parquet"),
-    "duckdb-mount": query_the_mount,
     "duckdb-csv": lambda: query("forebay://data/events.csv"),
 }
+READERS = {**BY_URL, "duckdb-mount": query_the_mount}
 
 
 @pytest.fixture(scope="module")
@@ -67,7 +68,10 @@ def files():
     return files
 
 
-@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize(
+    ("access", "reader"),
+    [*(("mount", name) for name in READERS), *(("gateway", name) for name in BY_URL)],
+)
 def test_a_table_is_read_from_the_bucket_only_once(cold_claim, store, files, reader):
     cold_claim(files)
     before = store.requests()
@@ -92,6 +96,7 @@ def write_with_duckdb(fs, path):
 
 
 @pytest.mark.parametrize("write", [write_with_pandas, write_with_pyarrow, write_with_duckdb])
+@on_both_paths
 def test_a_written_and_replaced_table_is_in_the_bucket(fs, folder, bucket, write):
     path = f"{folder}/new/events.parquet"
     for _ in range(2):
@@ -100,6 +105,7 @@ def test_a_written_and_replaced_table_is_in_the_bucket(fs, folder, bucket, write
     assert fs.find(folder) == [path]
 
 
+@on_both_paths
 def test_a_partitioned_table_is_written_and_filtered(fs, folder):
     table, url = EVENTS.assign(day=EVENTS.id % 3), f"forebay://{folder}/events"
     table.to_parquet(url, partition_cols=["day"], index=False, storage_options=fs.storage_options)

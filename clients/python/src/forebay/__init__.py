@@ -1,6 +1,6 @@
 """`forebay://CLAIM/path` for fsspec, and hints about the files that are read next."""
 
-from .claims import NotMountedError
+from .claim import NotMountedError
 from .filesystem import ForebayFileSystem
 from .hints import ahead
 from .sampler import PrefetchSampler

@@ -1,83 +1,31 @@
-"""Maps names of the form `CLAIM/path` to paths in the claim's mount, and keeps them inside it."""
+"""Finds the claim of a name of the form `CLAIM/path`: its mount, or else the gateway."""
 
 import errno
 import os
 from collections.abc import Mapping
 
+from .claim import Claim, NotMountedError
+from .gateway.bucket import Bucket, list_buckets
+from .gateway.client import Client
+from .mounted import MountedClaim
 from .mounts import MountTable
 
 StrPath = str | os.PathLike[str]
 
 
-class NotMountedError(OSError):
-    """A claim has no mount. Not a `FileNotFoundError`, which libraries take for "no data yet"."""
-
-
-class Claim:
-    """A mounted claim. Its paths are relative to `directory`, which contains no links."""
-
-    def __init__(self, name: str, directory: str, writable: bool) -> None:
-        self.name = name
-        self.directory = directory
-        self.writable = writable
-
-    def join(self, path: str) -> str:
-        """Returns the local path without looking at the mount, so links are not checked."""
-        if ".." in path and ".." in path.split("/"):
-            raise PermissionError(errno.EACCES, "'..' is not allowed", self._url(path))
-        return f"{self.directory}/{path}"
-
-    def resolve(self, path: str, *, follow: bool = True) -> str:
-        """Returns the local path, unless a link leads out of the claim.
-
-        Without `follow`, the last name may be any link, for calls that act on the link itself.
-        """
-        local = self.join(path)
-        checked = local if follow else local.rpartition("/")[0]
-        if self._has_link(checked):
-            target = os.path.realpath(checked)
-            if not f"{target}/".startswith(f"{self.directory}/"):
-                raise PermissionError(errno.EACCES, "a link leaves the claim", self._url(path))
-        return local
-
-    def catch_up(self) -> None:
-        """Waits until the mount shows everything that other nodes have published."""
-        try:
-            os.getxattr(self.directory, "user.forebay.current")
-        except OSError as error:
-            # A FUSE host of version 0.2 lacks the attribute.
-            if error.errno != errno.ENODATA:
-                raise
-
-    def _has_link(self, local: str) -> bool:
-        # Several times faster than `realpath`, and the kernel needs no attributes to answer.
-        while len(local) > len(self.directory):
-            try:
-                os.readlink(local)
-            except OSError as error:
-                if error.errno not in (errno.EINVAL, errno.ENOENT, errno.ENOTDIR):
-                    raise
-                local = local.rpartition("/")[0]
-            else:
-                return True
-        return False
-
-    def _url(self, path: str) -> str:
-        return f"forebay://{self.name}/{path}"
-
-
 class Claims:
-    """The claims at `root/CLAIM`, and those that `mounts` places elsewhere."""
+    """The claims at `root/CLAIM`, those that `mounts` places elsewhere, and the gateway's."""
 
     def __init__(self, root: StrPath, mounts: Mapping[str, StrPath]) -> None:
         self._root = os.path.abspath(root)
         self._elsewhere = {name: os.path.abspath(place) for name, place in mounts.items()}
         self._found: dict[str, Claim] = {}
+        self._client: Client | None = None
 
     def split(self, name: str) -> tuple[Claim, str]:
         """Splits `CLAIM/path` into the claim and the path."""
         first, _, path = name.partition("/")
-        return self._found.get(first) or self._find(first), path
+        return self._found.get(first) or self._found.setdefault(first, self._find(first)), path
 
     def mounted(self) -> list[str]:
         """Returns the names of the claims that are mounted."""
@@ -85,8 +33,18 @@ class Claims:
         table = MountTable()
         return [name for name in sorted(names) if table.find(os.path.realpath(self._place(name)))]
 
+    def names(self) -> list[str]:
+        """Returns the names of the claims that are mounted, or that the gateway serves."""
+        client = self._gateway()
+        return sorted({*self.mounted(), *(list_buckets(client) if client else ())})
+
     def _place(self, name: str) -> str:
         return self._elsewhere.get(name) or os.path.join(self._root, name)
+
+    def _gateway(self) -> Client | None:
+        # Not before it is needed: a pod with mounts may have these variables for another service.
+        self._client = self._client or Client.from_environment()
+        return self._client
 
     def _find(self, name: str) -> Claim:
         if name in ("", ".", ".."):
@@ -94,13 +52,21 @@ class Claims:
         place = self._place(name)
         directory = os.path.realpath(place)
         mount = MountTable().find(directory)
-        if mount is None or not _is_directory(directory):
+        if mount and _is_directory(directory):
+            return MountedClaim(name, directory, mount.writable)
+        missing = f"claim {name!r} is not mounted at {place}"
+        client = self._gateway()
+        if client is None:
             raise NotMountedError(
-                f"claim {name!r} is not mounted at {place}: mount it there, or name its mount"
-                f" point with the storage option mounts={{{name!r}: DIRECTORY}}"
+                f"{missing}: mount it there, name its mount point with the storage option"
+                f" mounts={{{name!r}: DIRECTORY}}, or set AWS_ENDPOINT_URL_S3 to a gateway"
             )
-        claim = self._found[name] = Claim(name, directory, mount.writable)
-        return claim
+        bucket = Bucket(name, client)
+        try:
+            bucket.check()
+        except NotMountedError as error:
+            raise NotMountedError(f"{missing}, and {error}") from None
+        return bucket
 
 
 def _is_directory(path: str) -> bool:

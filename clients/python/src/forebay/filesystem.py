@@ -1,31 +1,28 @@
-"""The fsspec file system for `forebay://CLAIM/path`, over the mounts of the pod."""
+"""The fsspec file system for `forebay://CLAIM/path`, over the pod's mounts or the gateway."""
 
 import errno
 import glob
 import io
 import os
 import shutil
-import stat
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from datetime import datetime, timezone
-from typing import Any, TypeVar
+from typing import Any
 
 # fsspec has no type information.
 import fsspec  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
+from .claim import Claim, Info
 from .claims import Claims, StrPath
-from .files import open_file, read_range
 
-Info = dict[str, Any]
 Paths = StrPath | list[str]
-T = TypeVar("T")
 
 
 class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
-    """Files of the claims that are mounted in this pod.
+    """Files of the claims that are mounted in this pod, or that the gateway serves.
 
     A claim is expected at `root/CLAIM`, unless `mounts` maps its name to another directory.
+    Without a mount there, it is a bucket of the gateway that `AWS_ENDPOINT_URL_S3` names.
     """
 
     protocol = "forebay"
@@ -45,34 +42,8 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             return [cls._strip_protocol(one) for one in path]
         return os.fspath(path).removeprefix("forebay://").strip("/")
 
-    def _unchecked_path(self, path: str) -> str:
-        """Returns the local path without a lookup. Only for hints, which follow no links."""
-        claim, inside = self._claims.split(self._strip_protocol(path))
-        return claim.join(inside)
-
-    def _local(self, path: StrPath, *, follow: bool = True) -> str:
-        claim, inside = self._claims.split(self._strip_protocol(path))
-        return claim.resolve(inside, follow=follow)
-
-    def _existing(self, path: StrPath, call: Callable[[str], T], *, follow: bool = True) -> T:
-        """Calls a function with a local path that another node may have just created."""
-        claim, inside = self._claims.split(self._strip_protocol(path))
-        try:
-            return call(claim.resolve(inside, follow=follow))
-        except FileNotFoundError:
-            if not claim.writable:
-                raise
-        claim.catch_up()
-        return call(claim.resolve(inside, follow=follow))
-
-    def _creating(self, path: StrPath, call: Callable[[str], T], *, follow: bool = True) -> T:
-        """Calls a function with a local path, whose parents appear as in an object store."""
-        local = self._local(path, follow=follow)
-        try:
-            return call(local)
-        except FileNotFoundError:
-            os.makedirs(os.path.dirname(local), exist_ok=True)
-        return call(local)
+    def _split(self, path: StrPath) -> tuple[Claim, str]:
+        return self._claims.split(self._strip_protocol(path))
 
     def invalidate_cache(self, path: StrPath | None = None) -> None:
         """Waits until a claim, or every claim, shows all that other nodes have published."""
@@ -86,42 +57,23 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         name = self._strip_protocol(path)
         if not name:
             return {"name": "", "size": 0, "type": "directory"}
-        try:
-            return _describe(name, self._existing(name, os.stat))
-        except NotADirectoryError as error:
-            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), name) from error
+        claim, inside = self._claims.split(name)
+        return {"name": name, **claim.info(inside)}
 
     def ls(self, path: StrPath, detail: bool = True, **_: Any) -> list[Info] | list[str]:
         name = self._strip_protocol(path)
-        names = self._children(name) if name else self._claims.mounted()
-        if not detail:
-            return names
-        if not name or names == [name]:
-            return [self.info(one) for one in names]
-        return list(self._entries(name, names))
-
-    def _children(self, name: str) -> list[str]:
+        if not name:
+            names = self._claims.names()
+            return [self.info(one) for one in names] if detail else names
         claim, inside = self._claims.split(name)
-        if claim.writable:
-            claim.catch_up()
         try:
-            return [f"{name}/{child}" for child in sorted(os.listdir(claim.resolve(inside)))]
+            if not detail:
+                return [f"{name}/{child}" for child in sorted(claim.children(inside))]
+            entries = claim.entries(inside)
         except NotADirectoryError:
-            return [self.info(name)["name"]]
-
-    def _entries(self, directory: str, names: list[str]) -> Iterator[Info]:
-        local = self._local(directory)
-        for name in names:
-            try:
-                status = os.lstat(local + name[len(directory) :])
-            except FileNotFoundError:
-                continue  # Deleted since the listing.
-            # Only links to files are followed, so that a walk cannot run in circles.
-            if stat.S_ISLNK(status.st_mode):
-                with suppress(OSError):
-                    target = os.stat(self._local(name))
-                    status = target if stat.S_ISREG(target.st_mode) else status
-            yield _describe(name, status)
+            file = self.info(name)
+            return [file] if detail else [name]
+        return [{"name": f"{name}/{child}", **entries[child]} for child in sorted(entries)]
 
     # fsspec's own versions of the next five take any error for a missing file. An outage or a
     # missing mount would then look like a dataset with fewer files.
@@ -153,7 +105,10 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         yield from super().walk(path, maxdepth, topdown, on_error, **options)
 
     def modified(self, path: StrPath) -> datetime:
-        return datetime.fromtimestamp(self._existing(path, os.stat).st_mtime, timezone.utc)
+        info = self.info(path)
+        if "mtime" not in info:
+            raise IsADirectoryError(errno.EISDIR, "only a mount has times of directories", path)
+        return datetime.fromtimestamp(info["mtime"], timezone.utc)
 
     # Content
 
@@ -164,13 +119,14 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             raise NotImplementedError(
                 f"cannot write forebay://{path} in a transaction: write another name and move it"
             )
-        access = self._existing if "r" in mode else self._creating
-        return access(path, lambda local: open_file(local, mode))
+        claim, inside = self._split(path)
+        return claim.open(inside, mode)
 
     def cat_file(
         self, path: StrPath, start: int | None = None, end: int | None = None, **_: Any
     ) -> bytes:
-        return self._existing(path, lambda local: read_range(local, start, end))
+        claim, inside = self._split(path)
+        return claim.read(inside, start, end)
 
     def pipe_file(self, path: StrPath, value: bytes, mode: str = "overwrite", **_: Any) -> None:
         with self.open(path, _WRITE_MODES[mode]) as file:
@@ -196,46 +152,62 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
                     callback.relative_update(len(block))
 
     def cp_file(self, path1: StrPath, path2: StrPath, **_: Any) -> None:
-        if stat.S_ISDIR(self._existing(path1, os.stat).st_mode):
+        claim, inside = self._split(path1)
+        if claim.info(inside)["type"] == "directory":
             self.makedirs(path2, exist_ok=True)
-        else:
-            source = self._local(path1)
-            self._creating(path2, lambda target: shutil.copyfile(source, target))
+        elif not claim.copy(inside, *self._split(path2)):
+            with self.open(path1) as source, self.open(path2, "wb") as target:
+                shutil.copyfileobj(source, target, self.blocksize)
 
     def touch(self, path: StrPath, truncate: bool = True, **_: Any) -> None:
-        if truncate or not self.exists(path):
-            self.open(path, "wb" if truncate else "ab").close()
-        else:
-            os.utime(self._local(path))
+        claim, inside = self._split(path)
+        if truncate:
+            self.open(path, "wb").close()
+            return
+        try:
+            self.open(path, "xb").close()
+        except FileExistsError:
+            claim.touch(inside)
 
     # Changes of names
 
     def mkdir(self, path: StrPath, create_parents: bool = True, **_: Any) -> None:
-        (self._creating if create_parents else self._existing)(path, os.mkdir)
+        claim, inside = self._split(path)
+        claim.mkdir(inside, parents=create_parents)
 
     def makedirs(self, path: StrPath, exist_ok: bool = False) -> None:
-        os.makedirs(self._local(path), exist_ok=exist_ok)
+        claim, inside = self._split(path)
+        claim.mkdir(inside, parents=True, exist_ok=exist_ok)
 
     def rmdir(self, path: StrPath) -> None:
-        self._existing(path, os.rmdir, follow=False)
+        claim, inside = self._split(path)
+        claim.rmdir(inside)
 
     def rm_file(self, path: StrPath) -> None:
-        self._existing(path, os.unlink, follow=False)
+        claim, inside = self._split(path)
+        claim.unlink(inside)
 
     def rm(self, path: Paths, recursive: bool = False, maxdepth: int | None = None) -> None:
-        names = self.expand_path(path, maxdepth=maxdepth)
-        _refuse_whole_claims(names)
-        for name in reversed(names):
-            self._remove(name, maxdepth if recursive else 0)
+        self._remove(self._removable(path, maxdepth), maxdepth if recursive else 0)
 
-    def _remove(self, name: str, depth: int | None) -> None:
-        if not stat.S_ISDIR(self._existing(name, os.lstat, follow=False).st_mode):
-            self.rm_file(name)
-            return
-        if depth != 0:
-            for child in self._children(name):
-                self._remove(child, None if depth is None else depth - 1)
-        self.rmdir(name)
+    def _removable(self, path: Paths, maxdepth: int | None) -> list[str]:
+        names: list[str] = self.expand_path(path, maxdepth=maxdepth)
+        for name in names:
+            # A mount point cannot be removed, and the kernel would say so only once it is empty.
+            if "/" not in os.path.normpath(name):
+                text = "cannot remove or move a whole claim: name the files in it"
+                raise PermissionError(errno.EACCES, text, f"forebay://{name}")
+        return names
+
+    def _remove(self, names: list[str], depth: int | None) -> None:
+        for name in reversed(names):
+            claim, inside = self._claims.split(name)
+            try:
+                claim.remove(inside, depth)
+            except FileNotFoundError:
+                # In a bucket, a directory disappears with its last file.
+                if not any(other.startswith(f"{name}/") for other in names):
+                    raise
 
     def mv(
         self,
@@ -245,52 +217,35 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         maxdepth: int | None = None,
         **_: Any,
     ) -> None:
-        """Renames a file or directory. Patterns, lists and moves between claims are copied."""
-        _refuse_whole_claims(self.expand_path(path1, maxdepth=maxdepth))
+        """Renames a file or directory within a mount. Everything else is copied and deleted."""
+        names = self._removable(path1, maxdepth)
         if not isinstance(path1, list) and not isinstance(path2, list):
             path1, path2 = os.fspath(path1), os.fspath(path2)
             is_one = not glob.has_magic(path1) and not path1.endswith("/") and maxdepth is None
             if is_one and self._rename(path1, path2):
                 return
+        sources = {os.path.normpath(name) for name in names}
+        for target in self._strip_protocol(path2 if isinstance(path2, list) else [path2]):
+            # The copies would be deleted with their sources.
+            parts = os.path.normpath(target).split("/")
+            if any("/".join(parts[: end + 1]) in sources for end in range(len(parts))):
+                raise OSError(errno.EINVAL, "the target is part of what is moved", target)
         self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise")
-        self.rm(path1, recursive=recursive, maxdepth=maxdepth)
+        self._remove(names, maxdepth if recursive else 0)
 
     def _rename(self, source: str, target: str) -> bool:
         """Returns `False` if the file must be copied instead."""
-        self._existing(source, os.lstat, follow=False)
-        local = self._local(source, follow=False)
-        if local == self._local(target, follow=False):
-            return True
-        if target.endswith("/") or self.isdir(target):
-            target = f"{target.rstrip('/')}/{os.path.basename(local)}"
-        try:
-            self._creating(target, lambda new: os.rename(local, new), follow=False)
-        except OSError as error:
-            if error.errno != errno.EXDEV:
-                raise
-            return False
-        return True
+        claim, inside = self._split(source)
+        is_other = self._split(target) != (claim, inside)
+        if is_other and (target.endswith("/") or self.isdir(target)):
+            target = f"{target.rstrip('/')}/{os.path.basename(inside)}"
+        return claim.rename(inside, *self._split(target))
 
 
 # fsspec's own "create" looks first and then writes, so two writers could both succeed.
 _WRITE_MODES = {"overwrite": "wb", "create": "xb"}
-_TYPES = {stat.S_IFREG: "file", stat.S_IFDIR: "directory"}
-
-
-def _describe(name: str, status: os.stat_result) -> Info:
-    kind = _TYPES.get(stat.S_IFMT(status.st_mode), "other")
-    size = status.st_size if kind == "file" else 0
-    return {"name": name, "size": size, "type": kind, "mtime": status.st_mtime}
 
 
 def _raise_unless_missing(error: OSError) -> None:
     if not isinstance(error, FileNotFoundError):
         raise error
-
-
-def _refuse_whole_claims(names: list[str]) -> None:
-    """A mount point cannot be removed, and the kernel would say so only once it is empty."""
-    for name in names:
-        if "/" not in os.path.normpath(name):
-            text = "cannot remove or move a whole claim: name the files in it"
-            raise PermissionError(errno.EACCES, text, f"forebay://{name}")

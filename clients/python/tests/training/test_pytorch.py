@@ -6,6 +6,7 @@ import random
 import fsspec
 import pytest
 import torch
+from servers import on_both_paths
 from torch.utils.data import BatchSampler, DataLoader, Dataset, DistributedSampler, RandomSampler
 
 from forebay import PrefetchSampler
@@ -19,8 +20,9 @@ pytestmark = pytest.mark.filterwarnings("ignore:This DataLoader will create 4 wo
 
 class Hashes(Dataset):
     def __init__(self):
-        # Created in the parent, so workers inherit or unpickle it.
+        # Created in the parent, so workers inherit it with its connection, or unpickle it.
         self.fs = fsspec.filesystem("forebay")
+        self.fs.ls("data")
 
     def __len__(self):
         return len(URLS)
@@ -35,6 +37,7 @@ def epoch_of(loader):
 
 @pytest.mark.parametrize("persistent", [False, True])
 @pytest.mark.parametrize("start_method", ["fork", "spawn"])
+@on_both_paths
 def test_four_workers_read_the_bucket_only_once(cold_claim, store, start_method, persistent):
     cold_claim(FILES)
     dataset = Hashes()

@@ -1,0 +1,167 @@
+"""A claim that is mounted in this pod. Keeps paths inside the mount."""
+
+import errno
+import io
+import os
+import shutil
+import stat
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from .claim import Claim, Info
+from .files import open_file, read_range
+
+T = TypeVar("T")
+
+_TYPES = {stat.S_IFREG: "file", stat.S_IFDIR: "directory"}
+
+
+class MountedClaim(Claim):
+    """Its paths are relative to `directory`, which contains no links."""
+
+    def __init__(self, name: str, directory: str, writable: bool) -> None:
+        super().__init__(name)
+        self._directory = directory
+        self._writable = writable
+
+    def join(self, path: str) -> str:
+        """Returns the local path without looking at the mount, so links are not checked."""
+        self._refuse_dots(path)
+        return f"{self._directory}/{path}"
+
+    def info(self, path: str) -> Info:
+        try:
+            return _describe(self._existing(path, os.stat))
+        except NotADirectoryError as error:
+            raise self._error(errno.ENOENT, path) from error
+
+    def children(self, path: str) -> list[str]:
+        if self._writable:
+            self.catch_up()
+        return os.listdir(self._resolve(path))
+
+    def entries(self, path: str) -> dict[str, Info]:
+        names, local = self.children(path), self._resolve(path)
+        entries = {}
+        for name in names:
+            try:
+                status = os.lstat(f"{local}/{name}")
+            except FileNotFoundError:
+                continue  # Deleted since the listing.
+            # Only links to files are followed, so that a walk cannot run in circles.
+            if stat.S_ISLNK(status.st_mode):
+                with suppress(OSError):
+                    target = os.stat(self._resolve(f"{path}/{name}"))
+                    status = target if stat.S_ISREG(target.st_mode) else status
+            entries[name] = _describe(status)
+        return entries
+
+    def open(self, path: str, mode: str) -> io.BufferedIOBase:
+        access = self._existing if "r" in mode else self._creating
+        return access(path, lambda local: open_file(local, mode))
+
+    def read(self, path: str, start: int | None, end: int | None) -> bytes:
+        return self._existing(path, lambda local: read_range(local, start, end))
+
+    def copy(self, path: str, other: Claim, target: str) -> bool:
+        if not isinstance(other, MountedClaim):
+            return False
+        source = self._resolve(path)
+        other._creating(target, lambda local: shutil.copyfile(source, local))
+        return True
+
+    def rename(self, path: str, other: Claim, target: str) -> bool:
+        if not isinstance(other, MountedClaim):
+            return False
+        self._existing(path, os.lstat, follow=False)
+        source = self._resolve(path, follow=False)
+        try:
+            other._creating(target, lambda local: os.rename(source, local), follow=False)
+        except OSError as error:
+            if error.errno != errno.EXDEV:
+                raise
+            return False
+        return True
+
+    def touch(self, path: str) -> None:
+        os.utime(self._resolve(path))
+
+    def mkdir(self, path: str, *, parents: bool, exist_ok: bool = False) -> None:
+        if parents:
+            os.makedirs(self._resolve(path), exist_ok=exist_ok)
+        else:
+            self._existing(path, os.mkdir)
+
+    def rmdir(self, path: str) -> None:
+        self._existing(path, os.rmdir, follow=False)
+
+    def unlink(self, path: str) -> None:
+        self._existing(path, os.unlink, follow=False)
+
+    def remove(self, path: str, depth: int | None) -> None:
+        if not stat.S_ISDIR(self._existing(path, os.lstat, follow=False).st_mode):
+            self.unlink(path)
+            return
+        if depth != 0:
+            for child in self.children(path):
+                self.remove(f"{path}/{child}", None if depth is None else depth - 1)
+        self.rmdir(path)
+
+    def catch_up(self) -> None:
+        try:
+            os.getxattr(self._directory, "user.forebay.current")
+        except OSError as error:
+            # A FUSE host of version 0.2 lacks the attribute.
+            if error.errno != errno.ENODATA:
+                raise
+
+    def _existing(self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
+        """Calls a function with a local path that another node may have just created."""
+        try:
+            return call(self._resolve(path, follow=follow))
+        except FileNotFoundError:
+            if not self._writable:
+                raise
+        self.catch_up()
+        return call(self._resolve(path, follow=follow))
+
+    def _creating(self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
+        """Calls a function with a local path, whose parents appear as in an object store."""
+        local = self._resolve(path, follow=follow)
+        try:
+            return call(local)
+        except FileNotFoundError:
+            os.makedirs(os.path.dirname(local), exist_ok=True)
+        return call(local)
+
+    def _resolve(self, path: str, *, follow: bool = True) -> str:
+        """Returns the local path, unless a link leads out of the claim.
+
+        Without `follow`, the last name may be any link, for calls that act on the link itself.
+        """
+        local = self.join(path)
+        checked = local if follow else local.rpartition("/")[0]
+        if self._has_link(checked):
+            target = os.path.realpath(checked)
+            if not f"{target}/".startswith(f"{self._directory}/"):
+                raise self._error(errno.EACCES, path, "a link leaves the claim")
+        return local
+
+    def _has_link(self, local: str) -> bool:
+        # Several times faster than `realpath`, and the kernel needs no attributes to answer.
+        while len(local) > len(self._directory):
+            try:
+                os.readlink(local)
+            except OSError as error:
+                if error.errno not in (errno.EINVAL, errno.ENOENT, errno.ENOTDIR):
+                    raise
+                local = local.rpartition("/")[0]
+            else:
+                return True
+        return False
+
+
+def _describe(status: os.stat_result) -> Info:
+    kind = _TYPES.get(stat.S_IFMT(status.st_mode), "other")
+    return {"size": status.st_size if kind == "file" else 0, "type": kind, "mtime": status.st_mtime}
