@@ -1,0 +1,53 @@
+# Real clients of the S3 gateway (docs/engines.md), and its benchmarks. Part of the Makefile.
+
+.PHONY: s3-clients s3a test-s3 test-s3-spark test-s3-trino bench-gateway bench-tpch
+
+TEST_STEPS += test-s3
+test-all: TEST_STEPS += test-s3-spark test-s3-trino
+
+S3_SPARK := $(TOOLS)/spark-4.0.1
+# Spark's directory comes first, because its jobs need the Python that has PySpark.
+S3_PYTHON = PATH="$(S3_SPARK)/bin:$(TOOLS)/s3-clients/bin:$$PATH:/usr/sbin" \
+	PYTHONPATH=clients/tests:clients/s3/tests:clients/python/src \
+	S3A=$(TOOLS)/s3a/jars TABLE_FORMATS=$(S3_SPARK)/formats TRINO_HOME=$(TOOLS)/trino $(TOOLS)/s3-clients/bin/python
+S3_PYTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(S3_PYTHON) $(PYTEST)
+
+s3-clients:
+	@clients/s3/install $(TOOLS) clients
+
+s3a:
+	@scripts/install-deps hadoop
+	@clients/hadoop/install-spark $(S3_SPARK) 4.0.1
+	@clients/s3/install $(TOOLS) s3a
+
+# boto3, pyarrow, pandas, DuckDB, rclone and deltalake, with MinIO as the under store. TEST=name selects tests.
+ifneq ($(shell command -v micromamba),)
+test-s3: test-build s3-clients rclone
+	$(S3_PYTEST) clients/s3/tests --ignore clients/s3/tests/engines
+else
+test-s3:
+	@echo "not tested: clients of the gateway (make test-s3 needs micromamba)"
+endif
+
+# Spark with S3A: Parquet, the magic committer, Delta Lake and Iceberg.
+test-s3-spark: test-build s3-clients s3a
+	$(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_spark.py
+
+# Trino with its connectors for Hive and Iceberg.
+test-s3-trino: test-build s3-clients
+	@scripts/install-deps hadoop
+	@clients/s3/install $(TOOLS) trino
+	$(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_trino.py
+
+# GET, listing and PUT beside MinIO, versitygw and nginx: make bench-gateway GATEWAY="--only get --seconds 1".
+bench: bench-gateway
+bench-gateway: build s3-clients
+	@clients/s3/install $(TOOLS) peers
+	FOREBAY_BIN=$(BIN)/forebay $(S3_PYTHON) -B clients/s3/tests/benchmarks/gateway.py $(GATEWAY)
+
+# TPC-H from a store that answers after 20 ms. A scale of 1 is about 300 MB of Parquet; 0 leaves the engine out.
+DUCKDB_SCALE ?= 1
+SPARK_SCALE ?= 0.1
+bench-tpch: build s3-clients s3a hadoop-jar
+	FOREBAY_BIN=$(BIN)/forebay FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B clients/s3/tests/benchmarks/tpch.py \
+		--duckdb $(DUCKDB_SCALE) --spark $(SPARK_SCALE)

@@ -1,0 +1,66 @@
+"""Spark with S3A, unmodified, on the gateway (`make test-s3-spark`)."""
+
+import json
+
+import pytest
+import spark
+from lake import MAGIC_COMMITTER, Lake, s3a
+from spark import Job, Settings
+from testbed import Service
+
+SUMMARY = "count(*), sum(crc32(md5(string(id))))"
+ROWS = "SELECT id, id % 3 AS day FROM range(100000)"
+
+
+def on(service: Service) -> Settings:
+    return s3a(service) | {
+        "spark.jars": spark.jars("S3A", "TABLE_FORMATS"),
+        "spark.hadoop.fs.s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem",
+    }
+
+
+def test_parquet_with_the_default_committer_is_read_only_once(lake: Lake) -> None:
+    table = "s3a://events/table"
+    Job(lake.bed, on(lake.serve()), "parquet.py", table).finish()
+    assert [key for key in lake.keys("table") if key.startswith(("_", "."))] == ["_SUCCESS"]
+    query, expected = spark.parquet_summary(table)
+    settings = on(lake.serve(writable=False))
+    assert lake.read_twice(lambda: spark.query(lake.bed, settings, query)) == [[expected]] * 2
+
+
+def test_the_magic_committer_copies_nothing(lake: Lake, minio: str) -> None:
+    *_, expected, served = spark.query(
+        lake.bed,
+        on(lake.serve()) | MAGIC_COMMITTER,
+        f"CREATE TABLE t USING parquet PARTITIONED BY (day) LOCATION 's3a://events/t' AS {ROWS}",
+        f"SELECT {SUMMARY} FROM ({ROWS})",
+        f"SELECT {SUMMARY} FROM t",
+    )
+    query = f"SELECT {SUMMARY} FROM parquet.`s3a://lake/{lake.prefix}/t`"
+    assert [served] == spark.query(lake.bed, on(Service(minio)), query) == [expected]
+    assert json.loads(lake.get("t/_SUCCESS"))["committer"] == "magic"
+    assert not any("_temporary" in request for request in lake.requests())
+    assert [key for key in lake.keys("t") if "__magic" in key] == lake.uploads() == []
+
+
+@pytest.mark.parametrize("table_format", ["delta", "iceberg"])
+def test_a_table_with_absolute_paths_moves_between_store_and_gateway(
+    lake: Lake, minio: str, table_format: str
+) -> None:
+    home = f"s3://lake/{lake.prefix}/tables"
+    table, settings = f"delta.`{home}/t`", spark.DELTA
+    if table_format == "iceberg":
+        table, settings = "lake.db.t", spark.iceberg(home)
+    direct, summary = on(Service(minio)) | settings, f"SELECT {SUMMARY} FROM {table}"
+    create = f"CREATE TABLE {table} USING {table_format} PARTITIONED BY (day) AS {ROWS}"
+    spark.query(lake.bed, direct, create)
+
+    *_, expected, served = spark.query(
+        lake.bed,
+        on(lake.serve()) | settings,
+        f"INSERT INTO {table} SELECT id, 3 FROM range(100000, 101000)",
+        f"DELETE FROM {table} WHERE id % 7 = 0",
+        f"SELECT {SUMMARY} FROM range(101000) WHERE id % 7 != 0",
+        summary,
+    )
+    assert [served] == spark.query(lake.bed, direct, summary) == [expected]

@@ -1,0 +1,95 @@
+"""Trino with its own S3 client, unmodified, on the gateway (`make test-s3-trino`)."""
+
+import http.client
+import json
+import os
+from contextlib import closing
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from lake import Lake, duckdb_on
+from testbed import Service
+
+SUMMARY = "count(*), sum(orderkey * linenumber), max(comment)"
+CHECKSUM = "checksum(ROW(orderkey, linenumber, extendedprice, shipdate, comment))"
+SOURCE = "tpch.tiny.lineitem"
+
+
+class Trino:
+    """One node with the catalogs `hive` and `iceberg`, whose metastores are files in a bucket."""
+
+    def __init__(self, lake: Lake, service: Service) -> None:
+        home, directory = Path(os.environ["TRINO_HOME"]), lake.bed.directory("trino")
+        self._address = f"127.0.0.1:{lake.bed.reserve_port()}"
+        s3 = {
+            "fs.native-s3.enabled": "true",
+            "s3.endpoint": service.endpoint,
+            "s3.region": "us-east-1",
+            "s3.path-style-access": "true",
+            "s3.aws-access-key": service.key,
+            "s3.aws-secret-key": service.secret,
+            "hive.metastore.catalog.dir": "s3://events/warehouse",
+        }
+        files = {
+            "config": {
+                # Otherwise queries fail until the node has announced its catalogs to itself.
+                "catalog.management": "dynamic",
+                "node.environment": "test",
+                "node.bind-ip": "127.0.0.1",
+                "node.internal-address": "127.0.0.1",
+                "http-server.http.port": self._address.partition(":")[2],
+                "discovery.uri": f"http://{self._address}",
+            },
+            "catalog/tpch": {"connector.name": "tpch"},
+            "catalog/hive": s3 | {"connector.name": "hive", "hive.metastore": "file"},
+            "catalog/iceberg": s3
+            | {"connector.name": "iceberg", "iceberg.catalog.type": "TESTING_FILE_METASTORE"},
+        }
+        (directory / "etc/catalog").mkdir(parents=True)
+        for name, settings in files.items():
+            text = "".join(f"{key}={value}\n" for key, value in settings.items())
+            (directory / f"etc/{name}.properties").write_text(text)
+        # Loading all plugins would take minutes.
+        (directory / "plugin").mkdir()
+        for plugin in "hive", "iceberg", "tpch":
+            (directory / "plugin" / plugin).symlink_to(home / "plugin" / plugin)
+        java = ["env", f"--chdir={directory}", "java", "-Xmx2g", "-XX:TieredStopAtLevel=1"]
+        java += ["-Dconfig=etc/config.properties", f"-Djava.io.tmpdir={directory}"]
+        lake.bed.start(
+            [*java, "-cp", home / "lib/*", "io.trino.server.TrinoServer"], "SERVER STARTED"
+        )
+
+    def sql(self, query: str) -> list[list[object]]:
+        rows, request = [], ("POST", "/v1/statement", query.encode())
+        with closing(http.client.HTTPConnection(self._address)) as connection:
+            while True:
+                connection.request(*request, {"X-Trino-User": "test"})
+                page = json.load(connection.getresponse())
+                assert "error" not in page, json.dumps(page["error"], indent=1)
+                rows += page.get("data", [])
+                if "nextUri" not in page:
+                    return rows
+                request = "GET", urlsplit(page["nextUri"]).path, None
+
+
+def test_tables_are_written_and_read_only_once(lake: Lake, minio: str) -> None:
+    writer = Trino(lake, lake.serve())
+    writer.sql("CREATE SCHEMA hive.shop")
+    options = "format = 'PARQUET', partitioned_by = ARRAY['returnflag']"
+    columns = "orderkey, linenumber, extendedprice, shipdate, comment, returnflag"
+    writer.sql(f"CREATE TABLE hive.shop.h WITH ({options}) AS SELECT {columns} FROM {SOURCE}")
+    writer.sql(f"CREATE TABLE iceberg.shop.i AS SELECT {columns} FROM {SOURCE}")
+    writer.sql("DELETE FROM iceberg.shop.i WHERE linenumber = 2")
+    writer.sql(f"INSERT INTO iceberg.shop.i SELECT {columns} FROM {SOURCE} WHERE linenumber = 2")
+    expected = writer.sql(f"SELECT {CHECKSUM}, {SUMMARY} FROM {SOURCE}")
+
+    reader = Trino(lake, lake.serve(writable=False))
+    for table in "hive.shop.h", "iceberg.shop.i":
+        query = f"SELECT {CHECKSUM}, {SUMMARY} FROM {table}"
+        assert writer.sql(query) == expected
+        assert lake.read_twice(lambda query=query: reader.sql(query)) == [expected] * 2
+
+    with duckdb_on(Service(minio)) as connection:
+        files = f"s3://lake/{lake.prefix}/warehouse/shop/h/returnflag=*/*"
+        stored = connection.sql(f"SELECT {SUMMARY} FROM read_parquet('{files}')").fetchone()
+    assert list(stored) == expected[0][1:]
