@@ -1,8 +1,8 @@
 //! CacheCluster: a distributed cache on the nodes of a Kubernetes cluster.
 
 use crate::{
-    Access, CacheClusterStatus, Duration, NamespaceLimits, PodSettings, Quantity, SecretRef, Tier,
-    schema,
+    Access, CacheClusterStatus, Duration, Gateway, NamespaceLimits, PodSettings, Quantity,
+    SecretRef, Tier, schema,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::{CustomResource, KubeSchema};
@@ -121,6 +121,10 @@ pub struct CacheClusterSpec {
     /// Kerberos identity of masters and workers, for HDFS. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kerberos: Option<Kerberos>,
+    /// Serves the claims of this cluster as S3 buckets, with a gateway beside each worker; `{}` is enough.
+    /// Each namespace with a claim gets keys in the Secrets `NAME-s3` and `NAME-s3-read`. Defaults to none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Gateway>,
 }
 
 /// Kerberos identity of masters and workers.

@@ -1,6 +1,6 @@
 //! The status of a CacheCluster.
 
-use crate::{Medium, ObjectRef, Percent, Quantity};
+use crate::{GatewayStatus, Medium, ObjectRef, Percent, Quantity};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -15,7 +15,7 @@ pub struct CacheClusterStatus {
     pub observed_generation: Option<i64>,
     /// `Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained.
     /// `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the
-    /// cluster cannot be deleted because Datasets use it.
+    /// cluster cannot be deleted because Datasets use it. `GatewayReady`, with `spec.gateway`: a gateway serves S3 clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -26,6 +26,9 @@ pub struct CacheClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub workers: Vec<WorkerGroupStatus>,
+    /// State of the S3 gateway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewayStatus>,
     /// Capacity and usage of each medium, summed over all ready workers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["medium".into()]))]

@@ -100,6 +100,86 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              gateway:
+                description: >-
+                  Serves the claims of this cluster as S3 buckets, with a gateway beside each
+                  worker; `{}` is enough. Each namespace with a claim gets keys in the Secrets
+                  `NAME-s3` and `NAME-s3-read`. Defaults to none.
+                properties:
+                  resources:
+                    description: >-
+                      CPU and memory of each pod. Half of the memory limit is used for buffers and
+                      metadata. Defaults to requests of 100m CPU and 512Mi memory, and a limit of 1Gi
+                      memory.
+                    properties:
+                      limits:
+                        description: CPU and memory that the pod cannot exceed.
+                        properties:
+                          cpu:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: CPU cores, such as `2`, `"1.5"` or `500m`.
+                            maxLength: 16
+                            minimum: 1.0
+                            pattern: >-
+                              ^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$
+                            x-kubernetes-int-or-string: true
+                          memory:
+                            description: Memory in bytes, such as `512Mi` or `4Gi`.
+                            maxLength: 28
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                                8Ei
+                              rule: >-
+                                self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                                && quantity(self).compareTo(quantity('8Ei')) < 0
+                        type: object
+                      requests:
+                        description: CPU and memory that are reserved for the pod.
+                        properties:
+                          cpu:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: CPU cores, such as `2`, `"1.5"` or `500m`.
+                            maxLength: 16
+                            minimum: 1.0
+                            pattern: >-
+                              ^([1-9][0-9]*m|0*[1-9][0-9]*([.][0-9]{1,3})?|0+[.]([1-9][0-9]{0,2}|0[1-9][0-9]?|00[1-9]))$
+                            x-kubernetes-int-or-string: true
+                          memory:
+                            description: Memory in bytes, such as `512Mi` or `4Gi`.
+                            maxLength: 28
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                                8Ei
+                              rule: >-
+                                self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                                && quantity(self).compareTo(quantity('8Ei')) < 0
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: requests.memory must not exceed limits.memory
+                      rule: "!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || !isQuantity(self.requests.memory) || !isQuantity(self.limits.memory) || quantity(self.requests.memory).compareTo(quantity(self.limits.memory)) <= 0"
+                  tls:
+                    description: Serves HTTPS instead of HTTP. Defaults to HTTP, which does not encrypt data.
+                    properties:
+                      secretName:
+                        description: >-
+                          Secret in the namespace of the CacheCluster with `tls.crt` and `tls.key` for
+                          the host `NAME-s3.NAMESPACE.svc`. A renewed certificate needs no restart.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                type: object
               image:
                 description: >-
                   Container image of masters and workers, such as
@@ -919,7 +999,7 @@ spec:
             description: Most recently observed state of the CacheCluster.
             properties:
               conditions:
-                description: "`Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained. `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the cluster cannot be deleted because Datasets use it."
+                description: "`Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained. `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the cluster cannot be deleted because Datasets use it. `GatewayReady`, with `spec.gateway`: a gateway serves S3 clients."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1016,6 +1096,33 @@ spec:
                 x-kubernetes-list-map-keys:
                 - node
                 x-kubernetes-list-type: map
+              gateway:
+                description: State of the S3 gateway.
+                properties:
+                  endpoint:
+                    description: URL for S3 clients in the Kubernetes cluster.
+                    type: string
+                  namespaces:
+                    description: >-
+                      Namespaces in which the operator manages the Secrets `NAME-s3` and
+                      `NAME-s3-read`.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  ready:
+                    description: Number of ready gateways.
+                    minimum: 0.0
+                    type: integer
+                  replicas:
+                    description: "Desired number of gateways: one for each worker."
+                    minimum: 0.0
+                    type: integer
+                required:
+                - endpoint
+                - ready
+                - replicas
+                type: object
               masters:
                 description: State of the masters.
                 properties:

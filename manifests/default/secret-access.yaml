@@ -1,9 +1,10 @@
-# The operator reads only the Secrets that Datasets refer to and the encryption key of each CacheCluster, each by its name.
-# RBAC cannot express that without listing all names, so there are two options:
+# The operator reads only the Secrets that Datasets refer to, the encryption key of each CacheCluster and the keys of its
+# gateway, each by its name. RBAC cannot express that without listing all names, so there are two options:
 #
 # - As configured here, Datasets work in every namespace, and the operator's ServiceAccount can read all Secrets.
 # - To restrict it, remove the ClusterRoleBinding, and bind the ClusterRole by a RoleBinding in each namespace that has
-#   CacheClusters or Datasets. In other namespaces, Datasets have the condition Ready=False with reason SecretUnreadable.
+#   CacheClusters, Datasets, or claims that a gateway serves. In other namespaces, Datasets have the condition Ready=False
+#   with reason SecretUnreadable, and claims get no keys.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -11,8 +12,8 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  # create, patch: the key of a CacheCluster, and its rotation.
-  verbs: [list, watch, create, patch]
+  # create, patch: the key of a CacheCluster, and its rotation. With delete: the keys of gateways.
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [""]
   # For Datasets with auth.serviceAccountName, always with the audience of a cloud.
   resources: [serviceaccounts/token]
@@ -91,4 +92,40 @@ metadata:
   name: forebay-dataset-secrets
 spec:
   policyName: forebay-dataset-secrets
+  validationActions: [Deny]
+---
+# The author of a CacheCluster chooses the image of its gateways, which could send the key of spec.gateway.tls anywhere. So
+# the author must be allowed to read that Secret. Checked when its name or the image changes.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-gateway-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [forebay.io]
+      apiVersions: ["*"]
+      resources: [cacheclusters]
+      operations: [CREATE, UPDATE]
+  variables:
+  - name: secret
+    expression: "dyn(object.spec).?gateway.?tls.?secretName.orValue('')"
+  - name: isUnchanged
+    expression: >-
+      oldObject != null && dyn(oldObject.spec).?gateway.?tls.?secretName.orValue('') == variables.secret &&
+      oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
+  validations:
+  - expression: >-
+      variables.secret == '' || variables.isUnchanged ||
+      authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(variables.secret).check('get').allowed()
+    messageExpression: "'a gateway can only use a Secret that the author of the CacheCluster may read, and you may not read ' + variables.secret"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-gateway-secret
+spec:
+  policyName: forebay-gateway-secret
   validationActions: [Deny]

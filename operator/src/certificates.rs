@@ -1,5 +1,5 @@
-//! Issues certificates to masters, workers and FUSE hosts. Every replica of the operator does, whether or not it leads.
-//! With the same token, a worker asks whether it will get a successor.
+//! Issues certificates to masters, workers, gateways and FUSE hosts. Every replica of the operator does, whether or
+//! not it leads. With the same token, a worker asks whether it will get a successor.
 
 use crate::{
     admission::{Admission, patiently},
@@ -310,7 +310,7 @@ impl Issuer {
         Ok(Ok((bearer, pod)))
     }
 
-    /// Only masters, workers and FUSE hosts learn anything about their node.
+    /// Only pods of Forebay learn anything about their node.
     async fn succession_of(&self, token: String) -> Answer<Succession> {
         let (bearer, pod) = answer!(self.caller(token).await?);
         answer!(self.holder_of(&bearer, &pod).await?);

@@ -68,6 +68,11 @@ impl Error {
 }
 
 impl Error {
+    /// Whether the API server has refused an object because of this field.
+    pub(crate) fn rejects(&self, field: &str) -> bool {
+        self.reason() == Reason::Rejected && self.to_string().contains(field)
+    }
+
     /// Whether an object could not be created because its namespace is being deleted.
     pub(crate) fn is_namespace_ending(&self) -> bool {
         let Error::Api { source, .. } = self else {

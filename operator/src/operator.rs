@@ -247,7 +247,12 @@ impl Operator {
             client: client.clone(),
             metrics: Arc::clone(&self.metrics),
         };
-        let secrets = Secrets::new(client.clone(), queues.clone(), shutdown.clone());
+        let secrets = Secrets::new(
+            client.clone(),
+            queues.clone(),
+            informers.access.clone(),
+            shutdown.clone(),
+        );
         let dial = Arc::clone(&self.settings.dial);
         let dialer = Dialer::over(authority.transport.clone());
         let monitor = MasterMonitor::new(
@@ -255,6 +260,7 @@ impl Operator {
             dial,
             self.settings.clear_text,
             queues.clone(),
+            secrets.clone(),
             &informers,
             shutdown.clone(),
         );
@@ -275,6 +281,7 @@ impl Operator {
             is_ipv6: self.settings.pod_ip.is_some_and(|ip| ip.is_ipv6()),
             host_paths: host_paths.clone(),
             not_grown: Mutex::default(),
+            lacks_same_node: AtomicBool::new(false),
         });
         let warmup = Arc::new(WarmupController {
             informers: Arc::clone(&informers),

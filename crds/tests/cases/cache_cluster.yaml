@@ -193,3 +193,12 @@ spec: {masters: {replicas: 3, storage: {memory: true}}}
 ---
 refused: "spec.workers[0].scrub.bandwidth: must be at least 1Mi"
 spec: {workers: [{name: a, scrub: {bandwidth: 20Ki}, tiers: [{medium: MEM, quota: 1Gi}]}]}
+---
+accepted: a gateway needs no settings
+spec: {gateway: {}}
+---
+accepted: a gateway with a certificate
+spec: {gateway: {tls: {secretName: s3-certificate}, resources: {limits: {memory: 2Gi}}}}
+---
+refused: "spec.gateway.resources: requests.memory must not exceed limits.memory"
+spec: {gateway: {resources: {requests: {memory: 2Gi}, limits: {memory: 1Gi}}}}

@@ -40,6 +40,12 @@ fn fits<S: Serialize + DeserializeOwned>(kind: &str, file: &str, status: &S) {
 #[test]
 fn a_cluster() {
     let mut status = CacheClusterStatus {
+        gateway: Some(forebay_crds::GatewayStatus {
+            endpoint: "http://demo-s3.default.svc".to_owned(),
+            replicas: 2,
+            ready: 1,
+            namespaces: vec!["team-a".to_owned()],
+        }),
         drains: vec![forebay_crds::DrainStatus {
             node: "node-7".to_owned(),
             complete: false,

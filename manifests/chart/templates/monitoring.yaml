@@ -23,6 +23,7 @@ spec:
       values:
       - master
       - worker
+      - gateway
     matchLabels:
       app.kubernetes.io/managed-by: forebay-operator
 ---

@@ -354,6 +354,7 @@ rules:
   - watch
   - create
   - patch
+  - delete
 - apiGroups:
   - ""
   resources:
@@ -708,6 +709,35 @@ spec:
     name: anyAccounts
 ---
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-gateway-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - forebay.io
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cacheclusters
+  validations:
+  - expression: variables.secret == '' || variables.isUnchanged || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(variables.secret).check('get').allowed()
+    messageExpression: '''a gateway can only use a Secret that the author of the CacheCluster
+      may read, and you may not read '' + variables.secret'
+    reason: Forbidden
+  variables:
+  - expression: dyn(object.spec).?gateway.?tls.?secretName.orValue('')
+    name: secret
+  - expression: oldObject != null && dyn(oldObject.spec).?gateway.?tls.?secretName.orValue('')
+      == variables.secret && oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
+    name: isUnchanged
+---
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: forebay-dataset-options
@@ -722,6 +752,15 @@ metadata:
   name: forebay-dataset-secrets
 spec:
   policyName: forebay-dataset-secrets
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-gateway-secret
+spec:
+  policyName: forebay-gateway-secret
   validationActions:
   - Deny
 ---

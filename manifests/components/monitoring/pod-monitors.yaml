@@ -21,7 +21,7 @@ spec:
   - port: fuse-http
   - port: csi-http
 ---
-# Masters and workers of all CacheClusters, wherever they are.
+# Masters, workers and gateways of all CacheClusters, wherever they are.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -32,8 +32,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/managed-by: forebay-operator}
     matchExpressions:
-    - {key: app.kubernetes.io/component, operator: In, values: [master, worker]}
-  # The name of the CacheCluster, master or worker, the group of workers.
+    - {key: app.kubernetes.io/component, operator: In, values: [master, worker, gateway]}
+  # The name of the CacheCluster, the component, the group of workers.
   podTargetLabels: [app.kubernetes.io/instance, app.kubernetes.io/component, forebay.io/group]
   podMetricsEndpoints:
   - port: http

@@ -3,11 +3,12 @@
 use crate::{
     apply::Applier,
     clock,
+    controller::gateway_keys::KeyWriter,
     error::{Error, Result, has_code},
     event::Events,
     informers::{
         Informers,
-        secrets::{Contents, SecretState, Secrets, User},
+        secrets::{Secrets, User},
     },
     masters::{
         calls,
@@ -17,12 +18,16 @@ use crate::{
     metrics::Metrics,
     plan::{
         admission::host_path::HostPaths,
-        cluster::{self, Plan, master::DATA, observed::Observed, observed_pod::ObservedPod},
+        cluster::{
+            self, Plan, master::DATA, observed::Observed, observed_pod::ObservedPod, worker::WORKER,
+        },
         condition,
-        dataset::{self, volume},
+        dataset::{self, mount::Fault, volume},
+        gateway::{self, GATEWAY, buckets, keys, objects::TRAFFIC_DISTRIBUTION},
         name::{CLUSTER, COMPONENT, GROUP, Key, MANAGED_BY, MANAGER, Names, labels, owner, uid},
         object::Kind,
         reason::Reason,
+        secret::{Contents, SecretState},
     },
     status::StatusWriter,
 };
@@ -46,7 +51,10 @@ use parking_lot::Mutex;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::time::timeout;
@@ -54,7 +62,7 @@ use tokio::time::timeout;
 /// Timeout of calls to masters.
 const CALL: Duration = Duration::from_secs(8);
 /// Requeue interval while pods are missing. Kubernetes reports the reason later, in events, which the
-/// operator does not watch.
+/// operator does not watch. Also while Secrets are refused.
 const MISSING_INTERVAL: Duration = Duration::from_secs(10);
 /// Requeue interval while the quorum changes.
 const QUORUM_INTERVAL: Duration = Duration::from_secs(1);
@@ -82,6 +90,8 @@ pub(crate) struct ClusterController {
     pub(crate) host_paths: HostPaths,
     /// Why volumes could not be expanded, by the uid of the cluster.
     pub(crate) not_grown: Mutex<BTreeMap<String, String>>,
+    /// Whether the API server has refused `trafficDistribution: PreferSameNode`.
+    pub(crate) lacks_same_node: AtomicBool,
 }
 
 impl ClusterController {
@@ -91,8 +101,14 @@ impl ClusterController {
         let names = Names::of(&cluster);
         let user = User::Cluster(key.clone());
         let seal_key = cluster::seal_key(&cluster);
-        let seal = self.secrets.refer(&user, &[seal_key.clone()].into());
-        let seal = seal.get(&seal_key).cloned().unwrap_or(SecretState::Loading);
+        let tenants = match cluster.spec.gateway {
+            Some(_) => buckets::tenants(&self.informers.volumes_of(&names)),
+            None => BTreeSet::new(),
+        };
+        let watched = keys::watched(&cluster, &tenants).into_iter();
+        let watched = watched.map(|slot| slot.secret).chain([seal_key.clone()]);
+        let mut secrets = self.secrets.refer(&user, &watched.collect());
+        let seal = secrets.remove(&seal_key).unwrap_or(SecretState::Loading);
         let masters = self.masters(&cluster, &names, &seal);
         // Read before the view, which may be replaced in between.
         let is_observed = masters.is_observed();
@@ -112,6 +128,15 @@ impl ClusterController {
             },
             masters: seen.masters.as_deref(),
             workers: by_group(&seen.workers),
+            gateway: gateway::Observed {
+                tenants,
+                secrets,
+                clusters: self.cluster_uids(),
+                sets: by_group(&seen.gateways),
+                not_delivered: masters.gateway_fault(),
+                not_written: Vec::new(),
+                lacks_same_node: self.lacks_same_node.load(Ordering::Relaxed),
+            },
             refused: &refused,
             erasing: self.informers.is_erased(&names, &self.system),
             pods: seen.pods.iter().map(|pod| &**pod).collect(),
@@ -128,6 +153,13 @@ impl ClusterController {
         };
         let mut plan = cluster::plan(&observed);
         let mut done = self.carry_out(&cluster, &plan, &seal, &masters).await;
+        let lacks_same_node = done
+            .as_ref()
+            .is_err_and(|e| e.rejects(TRAFFIC_DISTRIBUTION));
+        if lacks_same_node && !observed.gateway.lacks_same_node {
+            self.lacks_same_node.store(true, Ordering::Relaxed);
+            return Ok(Some(Duration::ZERO));
+        }
         if let Err(error) = &done
             && error.is_refusal()
         {
@@ -139,7 +171,24 @@ impl ClusterController {
                 done = self.carry_out(&cluster, &plan, &seal, &masters).await;
             }
         }
-        if !plan.finalizer && done.is_ok() {
+        let writer = KeyWriter {
+            client: &self.client,
+            metrics: &self.metrics,
+            names: &names,
+        };
+        let (refusals, others): (Vec<_>, Vec<_>) = (writer.carry_out(&plan.keys.actions).await)
+            .into_iter()
+            .partition(Error::is_refusal);
+        let done = done.and(others.into_iter().next().map_or(Ok(()), Err));
+        if !refusals.is_empty() {
+            let fault = |error: &Error| Fault {
+                reason: error.reason(),
+                message: error.to_string(),
+            };
+            observed.gateway.not_written = refusals.iter().map(fault).collect();
+            plan = cluster::plan(&observed);
+        }
+        if !plan.finalizer && done.is_ok() && !plan.keys.is_loading {
             if let Some((reason, note)) = &plan.note {
                 self.events.emit(&*cluster, false, *reason, note).await;
             }
@@ -154,7 +203,7 @@ impl ClusterController {
         if is_observed && grace.is_none() || cluster.status.is_none() {
             self.write_status(&cluster, &mut plan).await?;
         }
-        let look = (!short.is_empty()).then_some(MISSING_INTERVAL);
+        let look = (!short.is_empty() || !refusals.is_empty()).then_some(MISSING_INTERVAL);
         let again = plan
             .requeue_after
             .into_iter()
@@ -270,6 +319,13 @@ impl ClusterController {
         users.collect()
     }
 
+    /// `None`: a CacheCluster cannot be read.
+    fn cluster_uids(&self) -> Option<BTreeSet<String>> {
+        let are_readable = self.informers.unreadable.of::<CacheCluster>().is_empty();
+        let clusters = self.informers.clusters.state();
+        are_readable.then(|| clusters.iter().map(|cluster| uid(&**cluster)).collect())
+    }
+
     fn sweep(&self) {
         self.monitor.sweep(|key, uid| {
             let cluster = Ref::new(&key.name).within(&key.namespace);
@@ -369,6 +425,7 @@ struct Related {
     datasets: BTreeSet<Key>,
     masters: Option<Arc<StatefulSet>>,
     workers: BTreeMap<String, Arc<DaemonSet>>,
+    gateways: BTreeMap<String, Arc<DaemonSet>>,
     pods: Vec<Arc<ObservedPod>>,
     claims: Vec<Arc<PersistentVolumeClaim>>,
 }
@@ -377,11 +434,13 @@ impl Related {
     fn new(informers: &Informers, cluster: &Names) -> Related {
         let set = Ref::new(&cluster.master()).within(&cluster.key.namespace);
         let masters = informers.stateful_sets.get(&set);
-        let workers = (informers.daemon_sets).state_filter(|set| cluster.owns(set.meta()));
-        let workers = workers.into_iter().map(|set| {
-            let group = set.labels().get(GROUP).cloned();
-            (group.unwrap_or_default(), set)
-        });
+        let sets = (informers.daemon_sets).state_filter(|set| cluster.owns(set.meta()));
+        let of = |component: &str| {
+            let label = |set: &DaemonSet, name| set.labels().get(name).cloned().unwrap_or_default();
+            let sets = sets.iter().filter(|set| label(set, COMPONENT) == component);
+            sets.map(|set| (label(set, GROUP), Arc::clone(set)))
+                .collect()
+        };
         // By the name that the StatefulSet gives them: it does not own all of them.
         let prefix = format!("{DATA}-{}-", cluster.master());
         let claims = informers.claims.state_filter(|claim| {
@@ -392,7 +451,8 @@ impl Related {
         Related {
             datasets: informers.dataset_keys(),
             masters: masters.filter(|set| cluster.owns(set.meta())),
-            workers: workers.collect(),
+            workers: of(WORKER),
+            gateways: of(GATEWAY),
             pods: informers.pods_of(cluster),
             claims,
         }
@@ -405,12 +465,13 @@ impl Related {
             let wanted = set.spec.as_ref().and_then(|spec| spec.replicas);
             status.is_some_and(|status| status.replicas < wanted.unwrap_or(0))
         });
-        let workers = self.workers.values().filter(|set| {
+        let daemons = self.workers.values().chain(self.gateways.values());
+        let daemons = daemons.filter(|set| {
             let status = set.status.as_ref();
             status.is_some_and(|s| s.current_number_scheduled < s.desired_number_scheduled)
         });
         let masters = masters.map(|set| set.meta());
-        masters.chain(workers.map(|set| set.meta())).collect()
+        masters.chain(daemons.map(|set| set.meta())).collect()
     }
 }
 

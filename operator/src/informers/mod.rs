@@ -66,7 +66,7 @@ pub(crate) struct Informers {
     pub(crate) claim_users: Store<ObservedPod>,
     /// The names of those that are cordoned or about to be removed.
     leaving_nodes: Store<Node>,
-    /// Notified of changes that may concern an access policy.
+    /// Notified of changes that may concern an access policy, the buckets of gateways, or locations.
     pub(crate) access: watch::Sender<()>,
     pub(crate) config_maps: Store<ConfigMap>,
     services: Store<PartialObjectMeta<Service>>,
@@ -166,6 +166,7 @@ impl Informers {
         let datasets = {
             let (queues, versions) = (queues.clone(), Versions::default());
             let (policies, claims, classes) = (policies.clone(), claims.clone(), classes.clone());
+            let access = access.clone();
             let changed = move |dataset: &Dataset| {
                 let key = Key::of(dataset);
                 queues.datasets.push(&key);
@@ -174,6 +175,7 @@ impl Informers {
                     queues.policies.push(&Key::of(&*policy));
                 }
                 if versions.changed(&key, &dataset.metadata) {
+                    access.send_replace(());
                     queues.clusters.push(&cluster_of(dataset));
                 }
                 // The next event is about its deletion or about its successor.
@@ -220,8 +222,17 @@ impl Informers {
             volumes: {
                 let (queue, notify) = (queues.claims.clone(), of_dataset(queues));
                 let access = access.clone();
+                let (clusters, cluster_queue) = (clusters.clone(), queues.clusters.clone());
                 let changed = move |volume: &PersistentVolume| {
                     access.send_replace(());
+                    // The namespace of its claim may get or lose its keys.
+                    let serves = |cluster: &CacheCluster| {
+                        cluster.spec.gateway.is_some()
+                            && cluster.metadata.uid.as_deref() == volume::cluster(volume)
+                    };
+                    for cluster in clusters.state_filter(serves) {
+                        cluster_queue.push(&Key::of(&*cluster));
+                    }
                     notify(volume.meta());
                     if let Some(claim) = volume::holder(volume) {
                         queue.push(&claim);
@@ -356,6 +367,11 @@ impl Informers {
             pod.metadata.namespace.as_ref() == Some(&cluster.key.namespace)
                 && pod.owner_references().iter().any(|o| sets.contains(&o.uid))
         })
+    }
+
+    /// The volumes that a cluster serves.
+    pub(crate) fn volumes_of(&self, cluster: &Names) -> Vec<Arc<PersistentVolume>> {
+        (self.volumes).state_filter(|volume| volume::cluster(volume) == Some(&cluster.uid))
     }
 
     /// The addresses of the workers of a cluster whose nodes are cordoned or about to be removed, by node.

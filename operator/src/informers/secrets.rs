@@ -8,6 +8,7 @@ use crate::{
     plan::{
         dataset,
         name::{Key, uid},
+        secret::{Contents, SecretState},
     },
 };
 use forebay_service::Shutdown;
@@ -23,35 +24,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use tokio::sync::watch;
 
 /// An object that refers to a Secret.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum User {
     Cluster(Key),
     Dataset(Key),
-}
-
-/// The last known state of a Secret.
-#[derive(Clone, Debug)]
-pub(crate) enum SecretState {
-    Loading,
-    Absent,
-    Unreadable(String),
-    Present(Arc<Contents>),
-}
-
-/// The contents of a Secret. Values are not part of its Debug output.
-pub(crate) struct Contents {
-    pub(crate) uid: String,
-    pub(crate) version: Option<String>,
-    pub(crate) annotations: BTreeMap<String, String>,
-    pub(crate) data: BTreeMap<String, Vec<u8>>,
-}
-
-impl std::fmt::Debug for Contents {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_set().entries(self.data.keys()).finish()
-    }
 }
 
 /// The Secrets that are watched.
@@ -63,6 +42,8 @@ pub(crate) struct Secrets {
 struct Shared {
     client: Client,
     queues: Queues,
+    /// Notified of changes of the Secrets of CacheClusters, which include the keys of gateways.
+    access: watch::Sender<()>,
     shutdown: Shutdown,
     watched: Mutex<BTreeMap<Key, WatchedSecret>>,
 }
@@ -74,11 +55,17 @@ struct WatchedSecret {
 }
 
 impl Secrets {
-    pub(crate) fn new(client: Client, queues: Queues, shutdown: Shutdown) -> Secrets {
+    pub(crate) fn new(
+        client: Client,
+        queues: Queues,
+        access: watch::Sender<()>,
+        shutdown: Shutdown,
+    ) -> Secrets {
         Secrets {
             shared: Arc::new(Shared {
                 client,
                 queues,
+                access,
                 shutdown,
                 watched: Mutex::default(),
             }),
@@ -108,6 +95,13 @@ impl Secrets {
             (key.clone(), secret.seen.clone())
         });
         referred.collect()
+    }
+
+    /// The state of a Secret. It is loading until an object refers to it.
+    pub(crate) fn get(&self, key: &Key) -> SecretState {
+        let watched = self.shared.watched.lock();
+        let seen = watched.get(key).map(|secret| secret.seen.clone());
+        seen.unwrap_or(SecretState::Loading)
     }
 
     fn watch(&self, key: Key) -> Shutdown {
@@ -146,7 +140,10 @@ impl Shared {
         secret.seen = seen;
         for user in &secret.users {
             match user {
-                User::Cluster(key) => self.queues.clusters.push(key),
+                User::Cluster(key) => {
+                    self.access.send_replace(());
+                    self.queues.clusters.push(key);
+                }
                 User::Dataset(key) => self.queues.datasets.push(key),
             }
         }
@@ -160,6 +157,7 @@ fn contents(secret: Secret) -> Contents {
     Contents {
         uid,
         version: secret.metadata.resource_version,
+        labels: secret.metadata.labels.unwrap_or_default(),
         annotations: secret.metadata.annotations.unwrap_or_default(),
         data: data.map(|(name, value)| (name, value.0)).collect(),
     }

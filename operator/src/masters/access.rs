@@ -1,33 +1,31 @@
-//! Keeps the access policy of a cluster up to date at its masters.
+//! Keeps the access policy of a cluster up to date at its masters, and after it the keys of its gateways.
 
 use crate::{
     clock,
     informers::Informers,
-    masters::group::MasterGroup,
-    plan::{
-        access::{self, Granted},
-        dataset::volume,
-    },
+    masters::{gateway::GatewayPublisher, group::MasterGroup},
+    plan::access::{self, Granted},
 };
 use forebay_client::Error as CallError;
 use forebay_proto::v1;
-use forebay_types::{AccessPolicy, Code};
+use forebay_types::AccessPolicy;
 use kube::runtime::reflector::ObjectRef;
 use std::{sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// The policy is sent again after this long, because masters may have been restored from a backup.
 const RESEND: Duration = Duration::from_secs(30);
 /// Pause between two rounds. Pods that start together get their tickets with one call.
 const PAUSE: Duration = Duration::from_millis(100);
 /// With many pods, the pause is this many times as long as planning took.
-const PAUSE_FACTOR: u32 = 20;
-const CALL: Duration = Duration::from_secs(5);
+pub(super) const PAUSE_FACTOR: u32 = 20;
+const PAUSE_MOST: Duration = Duration::from_secs(5);
 
 /// Runs until it is dropped. While `is_upgrading`, masters without a policy get none.
 pub(super) async fn publish(
     masters: Arc<MasterGroup>,
     informers: Arc<Informers>,
+    mut gateway: GatewayPublisher,
     is_upgrading: bool,
 ) {
     let mut changes = informers.access.subscribe();
@@ -45,9 +43,18 @@ pub(super) async fn publish(
         }
         changes.mark_unchanged();
         let now = clock::now();
-        let Some(policy) = plan(&masters, &informers, &mut granted) else {
+        let names = masters.names();
+        let cluster = ObjectRef::new(&names.key.name).within(&names.key.namespace);
+        let Some(cluster) = informers.clusters.get(&cluster) else {
             return;
         };
+        let volumes = informers.volumes_of(names);
+        let buckets = gateway.plan(&cluster, &volumes, &view, &informers);
+        let users = informers.claim_users.state();
+        let mut needed = access::needed(&informers.pods_of(names), &volumes, &users);
+        needed.extend(access::of_gateways(&buckets.tickets));
+        granted.update(needed, now);
+        let policy = granted.policy(access::limits(&cluster));
         let took = clock::now().duration_since(now).unsigned_abs();
         if sent.as_ref() != Some(&policy) || now >= resend_at {
             let outcome = send(&masters, &policy).await;
@@ -61,7 +68,9 @@ pub(super) async fn publish(
             has_warned = outcome.is_err();
             (sent, resend_at) = (outcome.ok().map(|()| policy), now + RESEND);
         }
-        sleep((took * PAUSE_FACTOR).clamp(PAUSE, CALL)).await;
+        // Even if the tickets were refused: a deleted key must end.
+        gateway.send(&masters, &view, buckets).await;
+        sleep((took * PAUSE_FACTOR).clamp(PAUSE, PAUSE_MOST)).await;
         if sent.is_some() {
             let due = granted
                 .next_expiry()
@@ -70,39 +79,19 @@ pub(super) async fn publish(
                 .duration_since(clock::now())
                 .try_into()
                 .unwrap_or_default();
-            // The next round starts in either case.
-            let _ = timeout(wait, changes.changed()).await;
+            tokio::select! {
+                () = sleep(wait) => {}
+                _ = changes.changed() => {}
+                () = masters.wait_for(|view| gateway.is_outdated(view)) => {}
+            }
         }
     }
 }
 
-/// `None`: the cluster was deleted.
-fn plan(
-    masters: &MasterGroup,
-    informers: &Informers,
-    granted: &mut Granted,
-) -> Option<AccessPolicy> {
-    let names = masters.names();
-    let cluster = informers
-        .clusters
-        .get(&ObjectRef::new(&names.key.name).within(&names.key.namespace))?;
-    let volumes = informers
-        .volumes
-        .state_filter(|v| volume::cluster(v) == Some(&names.uid));
-    let needed = access::needed(
-        &informers.pods_of(names),
-        &volumes,
-        &informers.claim_users.state(),
-    );
-    granted.update(needed, clock::now());
-    Some(granted.policy(access::limits(&cluster)))
-}
-
 async fn send(masters: &MasterGroup, policy: &AccessPolicy) -> Result<(), CallError> {
     let request = v1::AccessPolicy::from(policy);
-    let call = masters.call("set the access policy", |mut admin| async move {
+    let call = masters.set("set the access policy", |mut admin| async move {
         admin.set_access_policy(request).await
     });
-    let late = |_| CallError::new(Code::Timeout, "the leader does not respond");
-    timeout(CALL, call).await.map_err(late)?.map(drop)
+    call.await
 }

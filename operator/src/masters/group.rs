@@ -20,9 +20,12 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::timeout};
 use tonic::{Status, transport::Channel};
+
+const SET_LIMIT: Duration = Duration::from_secs(5);
 
 /// The masters of a cluster.
 pub(crate) struct MasterGroup {
@@ -31,12 +34,14 @@ pub(crate) struct MasterGroup {
     /// False until the masters have an access policy: without one, every node could read a new mount.
     may_mount: watch::Sender<bool>,
     settings: RwLock<Settings>,
-    view: RwLock<Arc<View>>,
+    view: watch::Sender<Arc<View>>,
     /// Changes by calls that the view may not show yet; locked while a view is replaced.
     changes: Mutex<BTreeMap<String, Change>>,
     leader: RwLock<Option<(Address, Channel)>>,
     /// Under stores that have failed, by the path of the mount.
     faults: RwLock<Arc<BTreeMap<String, Fault>>>,
+    /// Why the leader does not take the keys of gateways.
+    gateway_fault: Mutex<Option<Fault>>,
 }
 
 /// What the CacheCluster says of its masters.
@@ -55,7 +60,7 @@ impl MasterGroup {
             observed: AtomicBool::new(false),
             may_mount: watch::Sender::new(false),
             settings: RwLock::default(),
-            view: RwLock::new(Arc::new(View {
+            view: watch::Sender::new(Arc::new(View {
                 seen: now,
                 leaderless_since: Some(now),
                 ..View::default()
@@ -63,6 +68,7 @@ impl MasterGroup {
             changes: Mutex::default(),
             leader: RwLock::default(),
             faults: RwLock::default(),
+            gateway_fault: Mutex::default(),
         }
     }
 
@@ -101,7 +107,16 @@ impl MasterGroup {
 
     /// What they reported last.
     pub(crate) fn view(&self) -> Arc<View> {
-        self.view.read().clone()
+        self.view.borrow().clone()
+    }
+
+    /// Waits for a view with a leader of which `holds` is true.
+    pub(super) async fn wait_for(&self, holds: impl Fn(&View) -> bool) {
+        let mut views = self.view.subscribe();
+        // The sender is ours and does not end.
+        let _ = views
+            .wait_for(|view| view.quorum.is_some() && holds(view))
+            .await;
     }
 
     /// Replaces the view, in which changes since the request may be missing.
@@ -110,7 +125,7 @@ impl MasterGroup {
         changes.retain(|_, change| change.at >= view.seen);
         view.apply_changes(&*changes);
         let view = Arc::new(view);
-        *self.view.write() = Arc::clone(&view);
+        self.view.send_replace(Arc::clone(&view));
         view
     }
 
@@ -121,7 +136,7 @@ impl MasterGroup {
         changes.insert(path.to_owned(), Change { at, row });
         let mut view = View::clone(&self.view());
         view.apply_changes(changes.get_key_value(path));
-        *self.view.write() = Arc::new(view);
+        self.view.send_replace(Arc::new(view));
     }
 
     /// Calls the leader once. Callers report a failure before they retry.
@@ -139,6 +154,31 @@ impl MasterGroup {
         let admin = AdminClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
         let called = call(admin).await;
         called.map_err(|status| error_of(&address, what, &status))
+    }
+
+    /// Gives the leader a value, within a time limit.
+    pub(super) async fn set<T, F>(
+        &self,
+        what: &str,
+        call: impl FnOnce(AdminClient<Channel>) -> F,
+    ) -> Result<(), CallError>
+    where
+        F: Future<Output = Result<T, Status>>,
+    {
+        let late = |_| CallError::new(Code::Timeout, "the leader does not respond");
+        let called = timeout(SET_LIMIT, self.call(what, call)).await;
+        called.map_err(late)?.map(drop)
+    }
+
+    pub(crate) fn gateway_fault(&self) -> Option<Fault> {
+        self.gateway_fault.lock().clone()
+    }
+
+    /// Returns whether it differs from the last one.
+    pub(super) fn set_gateway_fault(&self, fault: Option<Fault>) -> bool {
+        let mut known = self.gateway_fault.lock();
+        let before = std::mem::replace(&mut *known, fault);
+        before != *known
     }
 
     pub(super) fn set_leader(&self, leader: Option<(Address, Channel)>) {

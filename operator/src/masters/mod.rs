@@ -3,6 +3,8 @@
 
 mod access;
 pub(crate) mod calls;
+mod gateway;
 pub(crate) mod group;
+mod locations;
 pub(crate) mod monitor;
 mod probe;

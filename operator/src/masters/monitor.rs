@@ -3,12 +3,13 @@
 
 use crate::{
     clock,
-    informers::{Informers, Queues},
+    informers::{Informers, Queues, secrets::Secrets},
     masters::{
         access,
         calls::remove_warmup,
+        gateway::GatewayPublisher,
         group::{MasterGroup, Settings},
-        probe,
+        locations, probe,
     },
     plan::{
         cluster::drain,
@@ -57,6 +58,7 @@ pub(crate) struct MasterMonitor {
     /// Processes of a version before 0.2.0 may be running, which know no access policy.
     pub(crate) is_upgrading: bool,
     queues: Queues,
+    secrets: Secrets,
     shutdown: Shutdown,
     informers: Weak<Informers>,
     monitored: Mutex<BTreeMap<String, Monitored>>,
@@ -74,6 +76,7 @@ impl MasterMonitor {
         dial: Dial,
         is_upgrading: bool,
         queues: Queues,
+        secrets: Secrets,
         informers: &Arc<Informers>,
         shutdown: Shutdown,
     ) -> MasterMonitor {
@@ -82,6 +85,7 @@ impl MasterMonitor {
             dial,
             is_upgrading,
             queues,
+            secrets,
             shutdown,
             informers: Arc::downgrade(informers),
             monitored: Mutex::default(),
@@ -115,9 +119,12 @@ impl MasterMonitor {
             let probing = probe::run(Arc::clone(masters), self.queues.datasets.clone());
             monitored.task.spawn(probing);
             if let Some(informers) = self.informers.upgrade() {
+                let locating = locations::publish(Arc::clone(masters), Arc::clone(&informers));
+                monitored.task.spawn(locating);
                 monitored.task.spawn(access::publish(
                     Arc::clone(masters),
                     informers,
+                    GatewayPublisher::new(self.secrets.clone(), self.queues.clusters.clone()),
                     self.is_upgrading,
                 ));
             }

@@ -5,7 +5,7 @@ use crate::plan::{
     dataset::volume,
 };
 use forebay_crds::{CacheCluster, Quantity};
-use forebay_types::{AccessPolicy, Limits, TenantLimits, Ticket};
+use forebay_types::{AccessPolicy, Limits, TenantLimits, Ticket, policy::GATEWAYS};
 use k8s_openapi::{
     api::core::v1::PersistentVolume,
     jiff::{SignedDuration, Timestamp},
@@ -45,6 +45,12 @@ pub fn needed(
         rights.extend(used.map(|ticket| (node.clone(), Right::Volume(ticket.clone()))));
     }
     rights
+}
+
+/// The rights that gateways need, wherever they run.
+pub fn of_gateways(tickets: &[Ticket]) -> impl Iterator<Item = (String, Right)> {
+    let rights = tickets.iter().cloned().map(Right::Volume);
+    rights.map(|right| (GATEWAYS.to_owned(), right))
 }
 
 pub fn limits(cluster: &CacheCluster) -> TenantLimits {

@@ -1,8 +1,9 @@
-//! Who gets which certificate: pods of masters, workers and FUSE hosts, and nobody else. What the API server says of
+//! Who gets which certificate: pods of masters, workers, gateways and FUSE hosts, and nobody else. What the API server says of
 //! a pod decides, not what the pod says.
 
 use crate::plan::{
     cluster::worker::WORKER,
+    gateway::GATEWAY,
     name::{COMPONENT, Key, Names},
 };
 use forebay_ca::Holder;
@@ -123,7 +124,7 @@ pub fn controller<'a>(meta: &'a ObjectMeta, kinds: &[&str]) -> Result<&'a OwnerR
     owner.ok_or_else(|| Refusal::Never("the pod belongs to no CacheCluster".to_owned()))
 }
 
-/// The master or worker in a pod, which the StatefulSet or DaemonSet `set` of a cluster controls.
+/// The master, worker or gateway in a pod, which the StatefulSet or DaemonSet `set` of a cluster controls.
 pub fn member(pod: &Pod, set: &ObjectMeta, cluster: &Names) -> Result<Holder, Refusal> {
     let foreign = || {
         Refusal::Never(format!(
@@ -151,6 +152,16 @@ pub fn member(pod: &Pod, set: &ObjectMeta, cluster: &Names) -> Result<Holder, Re
         });
     }
     let component = set.labels.as_ref().and_then(|labels| labels.get(COMPONENT));
+    if component.map(String::as_str) == Some(GATEWAY) {
+        return Ok(Holder {
+            principal: Principal::Gateway {
+                cluster: cluster.uid.clone(),
+                node: node_name(pod)?,
+            },
+            // It shows this certificate only as a client.
+            hosts: Vec::new(),
+        });
+    }
     if component.map(String::as_str) != Some(WORKER) {
         return Err(foreign());
     }
@@ -264,6 +275,15 @@ mod tests {
     }
 
     #[test]
+    fn a_gateway_cannot_pose_as_a_server() {
+        let gateways = set("demo-gateway-gpu", "gateway", "U");
+        let gateway = member(&pod("x", Some("10.0.0.7")), &gateways, &cluster()).unwrap();
+        let principal = gateway.principal.to_string();
+        assert_eq!(principal, "spiffe://forebay/U/gateway/n1");
+        assert!(gateway.hosts.is_empty());
+    }
+
+    #[test]
     fn pods_that_only_look_like_ours_get_nothing() {
         let never = |pod: &Pod, set: &ObjectMeta| {
             let refused = member(pod, set, &cluster());
@@ -275,6 +295,7 @@ mod tests {
             &pod("demo-master-x", None),
             &set("demo-master", "master", "U"),
         );
+        never(&known, &set("demo-gateway-gpu", "gateway", "another"));
         never(&known, &set("demo-other", "network", "U"));
         controller(&known.metadata, &["StatefulSet"]).unwrap_err();
     }

@@ -8,6 +8,8 @@ use k8s_openapi::{
 
 /// The object can be used.
 pub const READY: &str = "Ready";
+/// The gateway of a CacheCluster can be used.
+pub const GATEWAY_READY: &str = "GatewayReady";
 /// A change is being applied.
 pub const PROGRESSING: &str = "Progressing";
 /// The object can be used, but a part of it has failed.
@@ -57,7 +59,8 @@ impl Finding {
     /// Whether this is the desired status.
     pub fn is_good(&self) -> bool {
         // Failures of a run are reported by `Degraded`.
-        self.holds == (self.kind == READY) || matches!(self.kind, PROGRESSING | COMPLETE)
+        self.holds == matches!(self.kind, READY | GATEWAY_READY)
+            || matches!(self.kind, PROGRESSING | COMPLETE)
     }
 
     /// Whether it needs attention.

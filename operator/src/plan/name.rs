@@ -34,6 +34,8 @@ pub const MASTERS_MOST: u32 = 5;
 pub const MASTER_PORTS: [u16; 2] = [7000, 7001];
 /// The same of a worker.
 pub const WORKER_PORTS: [u16; 2] = [7100, 7101];
+/// Ports of a gateway for S3, and for `/metrics`, `/healthz` and `/readyz`.
+pub const GATEWAY_PORTS: [u16; 2] = [7400, 7401];
 
 /// Labels or annotations of an object.
 pub type Labels = BTreeMap<String, String>;
@@ -127,6 +129,21 @@ impl Names {
     /// DaemonSet and ConfigMap of a group of workers.
     pub fn worker(&self, group: &str) -> String {
         format!("{}-worker-{group}", self.key.name)
+    }
+
+    /// DaemonSet and ConfigMap of the gateways beside a group of workers.
+    pub fn gateway(&self, group: &str) -> String {
+        format!("{}-gateway-{group}", self.key.name)
+    }
+
+    /// The Service of the gateways, and the Secret with a namespace's key.
+    pub fn s3(&self) -> String {
+        format!("{}-s3", self.key.name)
+    }
+
+    /// The Secret with a namespace's key for reading.
+    pub fn s3_read(&self) -> String {
+        format!("{}-s3-read", self.key.name)
     }
 
     /// The Secret with the key for credentials.

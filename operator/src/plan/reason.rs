@@ -29,7 +29,7 @@ reasons! {
     Accepted AccessDenied ApiServerFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
     ClusterNotFound Copying CopyFailed DeleteFailed SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining FilesFailed
-    Forbidden GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
+    Forbidden GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MastersDown MastersStarting MastersUnavailable ModeNotSupported
     MountFailed Mounting NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady
@@ -48,6 +48,7 @@ impl Reason {
             self,
             Reason::MastersStarting
                 | Reason::WorkersStarting
+                | Reason::GatewaysStarting
                 | Reason::Mounting
                 | Reason::VolumePending
                 | Reason::VolumeReplaced

@@ -45,6 +45,10 @@ pub struct View {
     pub workers: Vec<Worker>,
     /// Whether the leader enforces tickets.
     pub has_access_policy: bool,
+    /// Whether the leader has got the keys of gateways since it leads.
+    pub has_gateway_access: bool,
+    /// The same for the pods of volumes.
+    pub has_volume_pods: bool,
     pub warmups: Warmups,
     /// By node.
     pub drains: Vec<DrainStatus>,
@@ -150,6 +154,8 @@ impl View {
         let usage = usage.filter_map(|(path, usage)| Some((path?, usage)));
         self.usage = Arc::new(usage.collect());
         self.has_access_policy = report.has_access_policy;
+        self.has_gateway_access = report.has_gateway_access;
+        self.has_volume_pods = report.has_volume_pods;
         self.usage_seen = self.seen;
         let rows = report.mounts.into_iter().filter_map(row);
         self.table = Arc::new(rows.collect());

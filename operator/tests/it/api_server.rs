@@ -175,7 +175,7 @@ impl ApiServer {
         self.kubectl(&["apply", "-f", file.to_str().unwrap()]);
     }
 
-    /// Why a user may not create an object, if that is so.
+    /// Why a user may not apply an object, if that is so.
     pub(crate) fn refusal(&self, user: &str, manifest: &str) -> Option<String> {
         let file = self.dir.path().join("manifest.yaml");
         std::fs::write(&file, manifest).unwrap();
@@ -184,7 +184,7 @@ impl ApiServer {
             .arg("--kubeconfig")
             .arg(self.dir.path().join("kubeconfig"));
         kubectl
-            .args(["--token", user, "create", "--dry-run=server", "-f"])
+            .args(["--token", user, "apply", "--dry-run=server", "-f"])
             .arg(file);
         let output = kubectl.output().unwrap();
         (!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned())

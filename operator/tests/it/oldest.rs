@@ -85,6 +85,33 @@ async fn the_chart_installs_on_the_version_that_it_and_the_manual_name() {
 
 #[tokio::test]
 #[ignore = "needs the oldest kube-apiserver: make story"]
+async fn a_gateway_gets_only_a_secret_that_its_author_may_read() {
+    let server = ApiServer::oldest().await;
+    server.kubectl(&["apply", "--server-side", "-k", "../manifests/default"]);
+    server.kubectl(&["wait", "--for=condition=Established", "crd", "--all"]);
+    let role = "--clusterrole=forebay-cluster-owner";
+    server.kubectl(&["create", "rolebinding", "alice", role, "--user=alice"]);
+    let cluster = |fields: &str| {
+        let head = "apiVersion: forebay.io/v1alpha1\nkind: CacheCluster\nmetadata: {name: c}";
+        let workers = "[{name: w, tiers: [{medium: MEM, quota: 1Gi}]}]";
+        format!("{head}\nspec: {{workers: {workers}, {fields}}}")
+    };
+    let is_refused = |fields: &str| {
+        let said = server.refusal("alice", &cluster(fields));
+        said.is_some_and(|said| said.contains("you may not read s"))
+    };
+    let tls = "gateway: {tls: {secretName: s}}";
+    // Nothing tells when a policy takes effect.
+    assert!((0..600).any(|_| is_refused(tls)));
+    assert_eq!(server.refusal("alice", &cluster("gateway: {}")), None);
+    server.apply(&cluster(tls));
+    let edited = cluster(&format!("{tls}, masters: {{replicas: 3}}"));
+    assert_eq!(server.refusal("alice", &edited), None);
+    assert!(is_refused(&format!("{tls}, image: other")));
+}
+
+#[tokio::test]
+#[ignore = "needs the oldest kube-apiserver: make story"]
 async fn quoted_options_are_checked_and_weaken_nothing() {
     let server = ApiServer::oldest().await;
     server.kubectl(&["apply", "--server-side", "-k", "../manifests/default"]);

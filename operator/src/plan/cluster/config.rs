@@ -1,18 +1,19 @@
-//! The configuration files of masters and workers.
+//! The configuration files of masters, workers and gateways.
 
 use crate::plan::{
     certificate,
     cluster::{
         Setup,
-        layout::{self, AUTHORITY, MASTER_VOLUME, SEAL_KEY, TOKEN, WORKER_RUN},
+        layout::{self, AUTHORITY, GATEWAY_HTTPS, GATEWAY_VOLUME, MASTER_VOLUME, SEAL_KEY, TOKEN},
         pod::MEMORY_LIMIT,
     },
-    name::{MASTER_PORTS, Names, WORKER_PORTS, hash},
+    name::{GATEWAY_PORTS, MASTER_PORTS, Names, WORKER_PORTS, hash},
 };
 use forebay_config::{
-    Eviction, IssuerConfig, MasterConfig, Peer, ScrubConfig, TierSpec, TlsConfig, WorkerConfig,
+    Eviction, GatewayConfig, IssuerConfig, MasterConfig, Peer, ScrubConfig, TierSpec, TlsConfig,
+    WorkerConfig,
 };
-use forebay_crds::{PodSettings, Quantity, Scrub, Tier, WorkerGroup};
+use forebay_crds::{Gateway, PodSettings, Quantity, Scrub, Tier, WorkerGroup};
 use forebay_types::{Address, ByteSize};
 use serde::Serialize;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -77,7 +78,7 @@ pub fn worker(names: &Names, group: &WorkerGroup, setup: &Setup<'_>) -> ConfigFi
         listen: Address::Tcp(all_interfaces(grpc, setup).to_string()),
         // Each pod has its own in its environment.
         advertise: None,
-        socket: Some(format!("{WORKER_RUN}/worker.sock").into()),
+        socket: Some(layout::worker_socket().into()),
         http: Some(all_interfaces(http, setup)),
         revision: None,
         takeover_seconds: None,
@@ -113,6 +114,28 @@ pub fn worker(names: &Names, group: &WorkerGroup, setup: &Setup<'_>) -> ConfigFi
     }
 }
 
+/// `gateway.toml` of a cluster.
+pub fn gateway(
+    names: &Names,
+    gateway: &Gateway,
+    pods: &PodSettings,
+    setup: &Setup<'_>,
+) -> ConfigFile {
+    let [s3, http] = GATEWAY_PORTS;
+    let text = toml(&GatewayConfig {
+        listen: all_interfaces(s3, setup),
+        master: names.addresses(),
+        worker_socket: Some(layout::worker_socket().into()),
+        key_file: None,
+        https: gateway.tls.as_ref().map(|_| GATEWAY_HTTPS.into()),
+        http: Some(all_interfaces(http, setup)),
+        memory: budget(pods),
+        tls: Some(tls(GATEWAY_VOLUME, setup.system)),
+    });
+    let hash = hash(&text);
+    ConfigFile { text, hash }
+}
+
 fn scrub(scrub: &Scrub) -> ScrubConfig {
     let default = ScrubConfig::default();
     let interval = scrub
@@ -129,7 +152,7 @@ fn scrub(scrub: &Scrub) -> ScrubConfig {
     }
 }
 
-/// Where the certificate is kept, on the volume at `volume`: it outlives the pod, which can start without an operator.
+/// Where the certificate is kept, on the volume at `volume`. If that outlives the pod, it can start without an operator.
 pub fn certificates(volume: &str) -> String {
     format!("{volume}/tls")
 }

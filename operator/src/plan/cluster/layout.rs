@@ -1,4 +1,4 @@
-//! Files and directories in the containers of masters and workers.
+//! Files and directories in the containers of masters, workers and gateways.
 
 use forebay_crds::{Medium, WorkerGroup};
 
@@ -10,10 +10,19 @@ pub const AUTHORITY: &str = "/etc/forebay/ca.crt";
 pub const TOKEN: &str = "/var/run/secrets/forebay";
 /// Mount path of the volume of a master.
 pub const MASTER_VOLUME: &str = "/var/lib/forebay";
-/// Directory of the worker's socket, which it shares with the FUSE host of its node.
+/// Directory of the worker's socket, which it shares with the FUSE host and the gateway of its node.
 pub const WORKER_RUN: &str = "/run/forebay";
 /// Mount path of the volume for identity and index of a worker all of whose tiers are memory.
 pub const WORKER_VOLUME: &str = "/var/lib/forebay/data";
+/// Mount path of the volume for the certificate that a gateway gets from the operator.
+pub const GATEWAY_VOLUME: &str = "/var/lib/forebay";
+/// Directory of the certificate that a gateway shows to S3 clients.
+pub const GATEWAY_HTTPS: &str = "/etc/forebay-https";
+
+/// The worker's socket.
+pub fn worker_socket() -> String {
+    format!("{WORKER_RUN}/worker.sock")
+}
 
 /// Mount path of a worker's tier.
 pub fn tier(index: usize) -> String {

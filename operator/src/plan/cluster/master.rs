@@ -57,6 +57,7 @@ pub fn objects(
     let daemon = Daemon {
         name: "master",
         setup,
+        protocol: "grpc",
         ports: MASTER_PORTS,
         settings: pods,
         memory_volumes: memory.unwrap_or(0),
@@ -75,6 +76,8 @@ pub fn objects(
         config_map: names.master(),
         config_hash: file.hash,
         grace_seconds: None,
+        lifecycle: None,
+        has_seal_key: true,
         kerberos: cluster.spec.kerberos.as_ref(),
     };
     let config_map = ConfigMap {

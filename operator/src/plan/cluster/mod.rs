@@ -24,6 +24,7 @@ use crate::plan::{
     },
     condition::{DEGRADED, DELETION_BLOCKED, Finding, PROGRESSING, READY},
     dataset::{self, claim::VolumeAction, mount::Row},
+    gateway::{self, keys},
     name::{FINALIZER, Key, Names, dataset_of, uid},
     object::{Kind, Object},
     reason::Reason,
@@ -60,6 +61,8 @@ pub struct Plan {
     pub apply: Option<Vec<Object>>,
     /// Objects that are neither changed nor deleted.
     pub keep: BTreeSet<(Kind, String)>,
+    /// Changes of the Secrets with the keys of the gateway.
+    pub keys: keys::Plan,
     /// Volumes of masters to delete.
     pub volumes: Vec<VolumeAction>,
     /// Claims to expand, with their new size.
@@ -93,19 +96,26 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     let have = observed.masters.and_then(|set| set.spec.as_ref()?.replicas);
     let have = have.and_then(|replicas| u32::try_from(replicas).ok());
     let membership = membership::plan(wanted, have, observed.view.quorum.as_ref());
+    let keys = keys::plan(cluster, &observed.gateway, false);
     let (mut findings, status) = status::status(&Facts {
         observed,
         membership: &membership,
+        gateway: gateway::status::state(observed, &keys),
     });
     let requeue_after = (deleting && observed.users.is_empty()).then_some(unreadable::LOOK);
     findings.extend(blocked.filter(|_| deleting));
     let apply = observed
         .seal
         .map(|seal| objects(observed, &membership, seal));
+    let mut keep: BTreeSet<_> = refused(observed).flat_map(worker::names).collect();
+    if cluster.spec.gateway.is_some() {
+        keep.extend(refused(observed).flat_map(gateway::objects::names));
+    }
     Plan {
         finalizer: true,
         apply,
-        keep: refused(observed).flat_map(worker::names).collect(),
+        keep,
+        keys,
         grow: grow(observed),
         step: membership.step,
         unmount: orphans(observed),
@@ -146,6 +156,7 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
     );
     Plan {
         apply: Some(erasers.into_iter().map(Object::from).collect()),
+        keys: keys::plan(cluster, &observed.gateway, true),
         volumes: claims
             .map(|claim| VolumeAction::DeleteClaim(Key::of(*claim), uid(*claim)))
             .collect(),
@@ -174,7 +185,8 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
     let image = cluster.spec.image.as_deref().unwrap_or(observed.image);
     let size = template_size(observed.masters);
     let size = size.unwrap_or_else(|| cluster.spec.masters.storage.size.to_string());
-    let network = network::policy(&Names::of(cluster), observed.system);
+    let (names, gateway) = (Names::of(cluster), cluster.spec.gateway.as_ref());
+    let network = network::policy(&names, observed.system, gateway.is_some());
     let setup = Setup {
         image,
         operator_image: observed.image,
@@ -186,11 +198,19 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
     let masters = master::objects(cluster, &setup, membership.replicas, &size);
     let groups = cluster.spec.workers.iter();
     let groups = groups.filter(|group| observed.host_paths.refused(group).is_none());
-    let workers = groups.flat_map(|group| worker::objects(cluster, group, &setup));
-    std::iter::once(Object::from(network))
-        .chain(masters)
-        .chain(workers)
-        .collect()
+    let workers = (groups.clone()).flat_map(|group| worker::objects(cluster, group, &setup));
+    let mut objects = vec![Object::from(network)];
+    objects.extend(masters.into_iter().chain(workers));
+    // Last, so that masters and workers do not wait for an object of the gateway that is refused.
+    if let Some(gateway) = gateway {
+        let seen = &observed.gateway;
+        objects.push(network::gateway_policy(&names, &seen.tenants).into());
+        objects.push(gateway::objects::service(&names, gateway, seen.lacks_same_node).into());
+        objects.extend(
+            groups.flat_map(|group| gateway::objects::of_group(cluster, gateway, group, &setup)),
+        );
+    }
+    objects
 }
 
 /// The size in the claim template of the StatefulSet, which is immutable.

@@ -1,8 +1,9 @@
-//! Who may connect to the masters and workers of a CacheCluster.
+//! Who may connect to the masters, workers and gateways of a CacheCluster.
 
 use crate::plan::{
     cluster::{master::MASTER, worker::WORKER},
-    name::{CLUSTER, COMPONENT, MASTER_PORTS, Names, WORKER_PORTS, labels},
+    gateway::GATEWAY,
+    name::{CLUSTER, COMPONENT, GATEWAY_PORTS, MASTER_PORTS, Names, WORKER_PORTS, labels},
 };
 use k8s_openapi::{
     api::networking::v1::{
@@ -14,69 +15,112 @@ use k8s_openapi::{
         util::intstr::IntOrString,
     },
 };
+use std::collections::BTreeSet;
 
-/// The NetworkPolicy of a cluster, besides its pods. gRPC is allowed from its own pods, and from
+/// Label with the name of a namespace.
+const NAMESPACE: &str = "kubernetes.io/metadata.name";
+
+/// The NetworkPolicy of masters and workers. gRPC is allowed from the cluster's own pods, and from
 /// the operator and the FUSE hosts in `system`, the operator's namespace; metrics from all pods.
 /// Other policies can only add to this: a connection is allowed if any policy allows it.
-pub fn policy(names: &Names, system: &str) -> NetworkPolicy {
+pub fn policy(names: &Names, system: &str, has_gateway: bool) -> NetworkPolicy {
     let [master, master_http] = MASTER_PORTS;
     let [worker, worker_http] = WORKER_PORTS;
-    let own = components((CLUSTER, &names.uid), [MASTER, WORKER]);
+    let own = |parts: &[&str]| components((CLUSTER, &names.uid), parts);
+    let clients: &[&str] = if has_gateway {
+        &[MASTER, WORKER, GATEWAY]
+    } else {
+        &[MASTER, WORKER]
+    };
     let own_peer = NetworkPolicyPeer {
-        pod_selector: Some(own.clone()),
+        pod_selector: Some(own(clients)),
         ..NetworkPolicyPeer::default()
     };
     let system = LabelSelector {
-        match_labels: Some(labels([("kubernetes.io/metadata.name", system)])),
+        match_labels: Some(labels([(NAMESPACE, system)])),
         ..LabelSelector::default()
     };
     let system_peer = NetworkPolicyPeer {
-        namespace_selector: Some(system),
         pod_selector: Some(components(
             ("app.kubernetes.io/name", "forebay"),
-            ["operator", "node"],
+            &["operator", "node"],
         )),
-        ..NetworkPolicyPeer::default()
+        ..pods_of(system)
     };
-    let any_peer = NetworkPolicyPeer {
-        namespace_selector: Some(LabelSelector::default()),
-        ..NetworkPolicyPeer::default()
-    };
-    let name = format!("{}-network", names.key.name);
+    let any_peer = pods_of(LabelSelector::default());
+    let rules = vec![
+        rule(vec![own_peer, system_peer], &[master, worker]),
+        rule(vec![any_peer], &[master_http, worker_http]),
+    ];
+    ingress(names, "network", own(&[MASTER, WORKER]), rules)
+}
+
+/// The NetworkPolicy of gateways. S3 is allowed from the namespaces of `tenants`, metrics from all pods.
+pub fn gateway_policy(names: &Names, tenants: &BTreeSet<String>) -> NetworkPolicy {
+    let [s3, http] = GATEWAY_PORTS;
+    let mut rules = vec![rule(vec![pods_of(LabelSelector::default())], &[http])];
+    // The API server refuses an empty set of values.
+    if !tenants.is_empty() {
+        let namespaces = LabelSelector {
+            match_expressions: Some(vec![one_of(NAMESPACE, tenants.iter().cloned().collect())]),
+            ..LabelSelector::default()
+        };
+        rules.push(rule(vec![pods_of(namespaces)], &[s3]));
+    }
+    let gateways = components((CLUSTER, &names.uid), &[GATEWAY]);
+    ingress(names, "s3", gateways, rules)
+}
+
+fn ingress(
+    names: &Names,
+    suffix: &str,
+    pods: LabelSelector,
+    rules: Vec<NetworkPolicyIngressRule>,
+) -> NetworkPolicy {
+    let name = format!("{}-{suffix}", names.key.name);
     NetworkPolicy {
         metadata: names.metadata(&name, &names.labels("network")),
         spec: Some(NetworkPolicySpec {
-            pod_selector: Some(own),
+            pod_selector: Some(pods),
             policy_types: Some(vec!["Ingress".to_owned()]),
-            ingress: Some(vec![
-                rule(vec![own_peer, system_peer], [master, worker]),
-                rule(vec![any_peer], [master_http, worker_http]),
-            ]),
+            ingress: Some(rules),
             ..NetworkPolicySpec::default()
         }),
     }
 }
 
-/// Selects pods with a label that are one of two components.
-fn components(label: (&str, &str), components: [&str; 2]) -> LabelSelector {
-    LabelSelector {
-        match_labels: Some(labels([label])),
-        match_expressions: Some(vec![LabelSelectorRequirement {
-            key: COMPONENT.to_owned(),
-            operator: "In".to_owned(),
-            values: Some(components.map(str::to_owned).into()),
-        }]),
+fn pods_of(namespaces: LabelSelector) -> NetworkPolicyPeer {
+    NetworkPolicyPeer {
+        namespace_selector: Some(namespaces),
+        ..NetworkPolicyPeer::default()
     }
 }
 
-fn rule(from: Vec<NetworkPolicyPeer>, ports: [u16; 2]) -> NetworkPolicyIngressRule {
-    let ports = ports.map(|port| NetworkPolicyPort {
+/// Selects pods with a label that are one of these components.
+fn components(label: (&str, &str), components: &[&str]) -> LabelSelector {
+    let components = components.iter().map(|&name| name.to_owned());
+    LabelSelector {
+        match_labels: Some(labels([label])),
+        match_expressions: Some(vec![one_of(COMPONENT, components.collect())]),
+    }
+}
+
+fn one_of(label: &str, values: Vec<String>) -> LabelSelectorRequirement {
+    LabelSelectorRequirement {
+        key: label.to_owned(),
+        operator: "In".to_owned(),
+        values: Some(values),
+    }
+}
+
+fn rule(from: Vec<NetworkPolicyPeer>, ports: &[u16]) -> NetworkPolicyIngressRule {
+    let ports = ports.iter().map(|&port| NetworkPolicyPort {
         port: Some(IntOrString::Int(port.into())),
         protocol: Some("TCP".to_owned()),
         ..NetworkPolicyPort::default()
     });
     NetworkPolicyIngressRule {
         from: Some(from),
-        ports: Some(ports.into()),
+        ports: Some(ports.collect()),
     }
 }

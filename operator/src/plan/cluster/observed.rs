@@ -1,8 +1,8 @@
 //! What a plan of a CacheCluster is based on.
 
 use crate::plan::{
-    admission::host_path::HostPaths, cluster::observed_pod::ObservedPod, name::Key, reason::Reason,
-    unreadable::Unreadable, view::View,
+    admission::host_path::HostPaths, cluster::observed_pod::ObservedPod, gateway, name::Key,
+    reason::Reason, unreadable::Unreadable, view::View,
 };
 use forebay_crds::{CacheCluster, ObjectRef};
 use k8s_openapi::api::{
@@ -24,6 +24,7 @@ pub struct Observed<'a> {
     pub masters: Option<&'a StatefulSet>,
     /// By the name of the group.
     pub workers: BTreeMap<String, &'a DaemonSet>,
+    pub gateway: gateway::Observed<'a>,
     /// Why pods are not created, by the name of their StatefulSet or DaemonSet.
     pub refused: &'a BTreeMap<String, String>,
     /// Whether the cache directories are being erased.

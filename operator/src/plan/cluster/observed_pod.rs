@@ -90,7 +90,7 @@ impl Resource for ObservedPod {
 }
 
 impl ObservedPod {
-    /// `master` or `worker`.
+    /// `master`, `worker` or `gateway`.
     pub fn component(&self) -> &str {
         self.labels().get(COMPONENT).map_or("", String::as_str)
     }
@@ -140,7 +140,7 @@ impl ObservedPod {
         })
     }
 
-    /// Drops everything but name, node and claims.
+    /// Drops everything but name, node, address and claims.
     pub fn shrink_to_claims(&mut self) {
         let (name, namespace) = (self.metadata.name.take(), self.metadata.namespace.take());
         self.metadata = ObjectMeta {
@@ -152,6 +152,7 @@ impl ObservedPod {
         let phase = std::mem::take(&mut self.status.phase);
         self.status = ObservedPodStatus {
             phase,
+            pod_ip: self.status.pod_ip.take(),
             ..ObservedPodStatus::default()
         };
     }
@@ -164,6 +165,19 @@ impl ObservedPod {
         self.metadata.annotations = None;
         self.status.conditions.retain(|c| c.type_ == "PodScheduled");
     }
+}
+
+/// The first problem of pods that are not ready, and how many others have one.
+pub fn trouble(pods: &[&ObservedPod]) -> Option<(Reason, String)> {
+    let mut troubled = pods.iter().filter_map(|pod| Some((pod, pod.trouble()?)));
+    let (pod, (reason, why)) = troubled.next()?;
+    let more = troubled.count();
+    let more = if more > 0 {
+        format!(" ({more} more)")
+    } else {
+        String::new()
+    };
+    Some((reason, format!("pod {}: {why}{more}", pod.name_any())))
 }
 
 fn target_node(affinity: Affinity) -> Option<String> {

@@ -1,4 +1,4 @@
-//! What pods of masters and workers have in common.
+//! What pods of masters, workers and gateways have in common.
 
 use crate::plan::{
     certificate::AUDIENCE,
@@ -10,11 +10,11 @@ use k8s_openapi::{
     api::core::v1::{
         Affinity, Capabilities, ConfigMapProjection, Container, ContainerPort,
         EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, HostPathVolumeSource, KeyToPath,
-        LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimSpec, PodSecurityContext,
-        PodSpec, PodTemplateSpec, Probe, ProjectedVolumeSource, ResourceRequirements,
-        SELinuxOptions, SeccompProfile, SecretProjection, SecretVolumeSource, SecurityContext,
-        ServiceAccountTokenProjection, Toleration, Volume, VolumeMount, VolumeProjection,
-        VolumeResourceRequirements,
+        Lifecycle, LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimSpec,
+        PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ProjectedVolumeSource,
+        ResourceRequirements, SELinuxOptions, SeccompProfile, SecretProjection, SecretVolumeSource,
+        SecurityContext, ServiceAccountTokenProjection, Toleration, Volume, VolumeMount,
+        VolumeProjection, VolumeResourceRequirements,
     },
     apimachinery::pkg::{api::resource, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
@@ -32,10 +32,12 @@ pub const MEMORY_LIMIT: u64 = 1 << 30;
 
 /// The daemon in a pod.
 pub struct Daemon<'a> {
-    /// `master` or `worker`: command and container.
+    /// `master`, `worker` or `gateway`: command and container.
     pub name: &'static str,
     pub setup: &'a Setup<'a>,
-    /// Ports of gRPC and of HTTP, which serves `/metrics`, `/healthz` and `/readyz`.
+    /// Name of its first port.
+    pub protocol: &'static str,
+    /// Ports of that protocol and of HTTP, which serves `/metrics`, `/healthz` and `/readyz`.
     pub ports: [u16; 2],
     pub settings: &'a PodSettings,
     /// Bytes of memory that the pod's volumes take.
@@ -56,6 +58,9 @@ pub struct Daemon<'a> {
     pub config_hash: String,
     /// How long it may take to stop while it is alive. `None`: the default of Kubernetes.
     pub grace_seconds: Option<i64>,
+    pub lifecycle: Option<Lifecycle>,
+    /// Whether it gets the key that decrypts credentials.
+    pub has_seal_key: bool,
     pub kerberos: Option<&'a Kerberos>,
 }
 
@@ -68,7 +73,7 @@ impl Daemon<'_> {
     /// The pod template.
     pub fn template(self, names: &Names, labels: &Labels) -> PodTemplateSpec {
         let name = self.name;
-        let [grpc, http] = self.ports;
+        let [main, http] = self.ports;
         let probe = |path: &str, seconds: i32, failures: i32| {
             Some(Probe {
                 http_get: Some(HTTPGetAction {
@@ -99,7 +104,8 @@ impl Daemon<'_> {
             ..mount("token", TOKEN)
         });
         mounts.extend(self.mounts);
-        let mut volumes = vec![configuration(self.config_map, &file, names.seal()), token()];
+        let seal = self.has_seal_key.then(|| names.seal());
+        let mut volumes = vec![configuration(self.config_map, &file, seal), token()];
         volumes.extend(self.volumes);
         let mut own_env = self.env;
         // For commands that people run in the pod.
@@ -113,7 +119,8 @@ impl Daemon<'_> {
                 read_only: Some(true),
                 ..mount("kerberos", KERBEROS)
             });
-            volumes.push(identity(kerberos));
+            let (secret, keys) = (&kerberos.secret_ref.name, ["keytab", "krb5.conf"]);
+            volumes.push(secret_files("kerberos", secret, keys));
             own_env.extend(kerberos_variables());
         }
         let settings = self.settings;
@@ -139,7 +146,7 @@ impl Daemon<'_> {
                 format!("/etc/forebay/{file}"),
             ]),
             env: Some(env),
-            ports: Some(vec![port("grpc", grpc), port("http", http)]),
+            ports: Some(vec![port(self.protocol, main), port("http", http)]),
             // Conditions quote the last line of the log.
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             resources: Some(resources(
@@ -156,13 +163,14 @@ impl Daemon<'_> {
                 ..probe
             }),
             readiness_probe: probe("/readyz", 2, 2),
+            lifecycle: self.lifecycle,
             volume_mounts: Some(mounts),
             ..Container::default()
         };
-        let annotations = [
-            (CONFIG_HASH, self.config_hash),
-            (SEAL, self.setup.seal.to_owned()),
-        ];
+        let seal = self
+            .has_seal_key
+            .then(|| (SEAL, self.setup.seal.to_owned()));
+        let annotations = std::iter::once((CONFIG_HASH, self.config_hash)).chain(seal);
         let annotations = annotations.map(|(name, value)| (name.to_owned(), value));
         let annotations = metadata.annotations.into_iter().chain(annotations);
         let labels = metadata.labels.into_iter().chain(labels.clone());
@@ -212,7 +220,7 @@ impl Daemon<'_> {
     }
 }
 
-/// The container that gives the host paths of a daemon to its user, if it has any.
+/// The container that gives the writable host paths of a daemon to its user, if it has any.
 fn chown(daemon: &Container, volumes: &[Volume], image: &str) -> Option<Container> {
     let is_host_path = |mount: &VolumeMount| {
         volumes
@@ -220,7 +228,7 @@ fn chown(daemon: &Container, volumes: &[Volume], image: &str) -> Option<Containe
             .any(|v| v.name == mount.name && v.host_path.is_some())
     };
     let mut mounts = daemon.volume_mounts.clone()?;
-    mounts.retain(is_host_path);
+    mounts.retain(|mount| is_host_path(mount) && mount.read_only != Some(true));
     let command = ["/usr/bin/forebay", "chown", "--user", &NOBODY.to_string()].map(str::to_owned);
     let command = command
         .into_iter()
@@ -248,7 +256,7 @@ pub(super) fn empty_dir(name: String, source: EmptyDirVolumeSource) -> Volume {
 }
 
 /// A volume of `bytes` on tmpfs.
-pub(super) fn in_memory(name: String, bytes: u64) -> Volume {
+pub fn in_memory(name: String, bytes: u64) -> Volume {
     let source = EmptyDirVolumeSource {
         medium: Some("Memory".to_owned()),
         size_limit: Some(k8s_openapi::apimachinery::pkg::api::resource::Quantity(
@@ -266,13 +274,13 @@ fn item(key: &str, path: &str, mode: Option<i32>) -> KeyToPath {
     }
 }
 
-/// The volume with the Kerberos identity.
-fn identity(kerberos: &Kerberos) -> Volume {
-    let items = ["keytab", "krb5.conf"].map(|file| item(file, file, Some(0o440)));
+/// A volume with these keys of a Secret, and no others.
+pub fn secret_files(name: &str, secret: &str, keys: [&str; 2]) -> Volume {
+    let items = keys.map(|file| item(file, file, Some(0o440)));
     Volume {
-        name: "kerberos".to_owned(),
+        name: name.to_owned(),
         secret: Some(SecretVolumeSource {
-            secret_name: Some(kerberos.secret_ref.name.clone()),
+            secret_name: Some(secret.to_owned()),
             items: Some(items.into()),
             ..SecretVolumeSource::default()
         }),
@@ -323,8 +331,8 @@ pub fn files(name: &str, text: String, setup: &Setup<'_>) -> BTreeMap<String, St
     .into()
 }
 
-/// The volume with the configuration file, the certificate of the authority, and the key.
-fn configuration(config_map: String, file: &str, secret: String) -> Volume {
+/// The volume with the configuration file, the certificate of the authority, and the key in `seal`.
+fn configuration(config_map: String, file: &str, seal: Option<String>) -> Volume {
     let file = VolumeProjection {
         config_map: Some(ConfigMapProjection {
             name: config_map,
@@ -334,19 +342,19 @@ fn configuration(config_map: String, file: &str, secret: String) -> Volume {
         ..VolumeProjection::default()
     };
     // Owned by the pod's group.
-    let key = VolumeProjection {
+    let key = seal.map(|secret| VolumeProjection {
         secret: Some(SecretProjection {
             name: secret,
             items: Some(vec![item("key", "seal/key", Some(0o440))]),
             ..SecretProjection::default()
         }),
         ..VolumeProjection::default()
-    };
+    });
     Volume {
         name: "config".to_owned(),
         projected: Some(ProjectedVolumeSource {
             default_mode: Some(0o444),
-            sources: Some(vec![file, key]),
+            sources: Some(std::iter::once(file).chain(key).collect()),
         }),
         ..Volume::default()
     }

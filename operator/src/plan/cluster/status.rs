@@ -2,10 +2,15 @@
 
 use crate::plan::{
     cluster::{
-        drain, master::MASTER, membership::Membership, observed::Observed,
-        observed_pod::ObservedPod, worker::WORKER,
+        drain,
+        master::MASTER,
+        membership::Membership,
+        observed::Observed,
+        observed_pod::{ObservedPod, trouble},
+        worker::WORKER,
     },
     condition::{DEGRADED, Finding, PROGRESSING, READY},
+    gateway,
     name::Names,
     reason::Reason,
     view::{self, Worker},
@@ -24,6 +29,7 @@ const NAMED: usize = 5;
 pub struct Facts<'a> {
     pub observed: &'a Observed<'a>,
     pub membership: &'a Membership,
+    pub gateway: gateway::status::State,
 }
 
 /// A group of workers.
@@ -68,6 +74,7 @@ pub fn status(facts: &Facts<'_>) -> (Vec<Finding>, CacheClusterStatus) {
         observed_generation: cluster.metadata.generation,
         masters: Some(masters),
         workers: workers.collect(),
+        gateway: facts.gateway.status.clone(),
         tiers: tiers(alive.values().copied()),
         drains: view
             .drains
@@ -81,7 +88,8 @@ pub fn status(facts: &Facts<'_>) -> (Vec<Finding>, CacheClusterStatus) {
     status.summary = Some(CacheClusterSummary::of(&status));
     let ready = ready(facts, &groups);
     let degraded = degraded(facts, &groups, &status, &ready);
-    let findings = vec![ready, progressing(facts), degraded];
+    let mut findings = vec![ready, progressing(facts), degraded];
+    findings.extend(facts.gateway.ready.clone());
     (findings, status)
 }
 
@@ -310,6 +318,7 @@ fn degraded(
     if let Some((reason, message)) = &observed.not_applied {
         found.push((*reason, message.clone()));
     }
+    found.extend(facts.gateway.faults.iter().cloned());
     match found.first() {
         None => Finding::no(DEGRADED, Reason::Healthy, ""),
         Some((reason, _)) => {
@@ -325,19 +334,6 @@ fn refused(facts: &Facts<'_>, set: &str) -> Option<(Reason, String)> {
     Some((Reason::PodsRefused, why.clone()))
 }
 
-/// The first problem of pods that are not ready, and how many others have one.
-fn trouble(pods: &[&ObservedPod]) -> Option<(Reason, String)> {
-    let mut troubled = pods.iter().filter_map(|pod| Some((pod, pod.trouble()?)));
-    let (pod, (reason, why)) = troubled.next()?;
-    let more = troubled.count();
-    let more = if more > 0 {
-        format!(" ({more} more)")
-    } else {
-        String::new()
-    };
-    Some((reason, format!("pod {}: {why}{more}", pod.name_any())))
-}
-
 fn progressing(facts: &Facts<'_>) -> Finding {
     if let Some(waits) = &facts.membership.waits {
         return Finding::yes(PROGRESSING, Reason::ChangingMasters, waits.clone());
@@ -346,7 +342,10 @@ fn progressing(facts: &Facts<'_>) -> Finding {
     let rolling = observed.masters.is_none_or(is_rolling_set)
         || observed.cluster.spec.workers.iter().any(|group| {
             let set = observed.workers.get(&group.name);
+            let gateways = observed.gateway.sets.get(&group.name);
+            let has_gateway = observed.cluster.spec.gateway.is_some();
             set.is_none_or(|set| is_rolling(set))
+                || (has_gateway && gateways.is_none_or(|set| is_rolling(set)))
         });
     if rolling {
         Finding::yes(

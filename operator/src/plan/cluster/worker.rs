@@ -64,6 +64,7 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
     let daemon = Daemon {
         name: "worker",
         setup,
+        protocol: "grpc",
         ports: WORKER_PORTS,
         settings: &group.pods,
         memory_volumes: memory_volumes.sum(),
@@ -79,10 +80,12 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         mounts,
         volumes,
         certificates: config::certificates(&layout::worker_volume(group)),
-        affinity: one_per_node(&names, group),
+        affinity: one_per_node(&names, WORKER, group),
         config_map: name.clone(),
         config_hash: file.hash,
         grace_seconds: Some(GRACE_SECONDS),
+        lifecycle: None,
+        has_seal_key: true,
         kerberos: cluster.spec.kerberos.as_ref(),
     };
     let config_map = ConfigMap {
@@ -115,7 +118,7 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
     [config_map.into(), set.into()]
 }
 
-fn update_strategy(group: &WorkerGroup) -> DaemonSetUpdateStrategy {
+pub fn update_strategy(group: &WorkerGroup) -> DaemonSetUpdateStrategy {
     let given = group.update_strategy.clone().unwrap_or_default();
     if given.kind == Some(UpdateStrategyType::OnDelete) {
         return DaemonSetUpdateStrategy {
@@ -135,8 +138,8 @@ fn update_strategy(group: &WorkerGroup) -> DaemonSetUpdateStrategy {
     }
 }
 
-/// A node has one worker of a cluster: two would share its socket.
-fn one_per_node(names: &Names, group: &WorkerGroup) -> Affinity {
+/// A node has one worker and one gateway of a cluster: two workers would share its socket.
+pub fn one_per_node(names: &Names, component: &str, group: &WorkerGroup) -> Affinity {
     let requirement = |key: &str, operator: &str, value: &str| LabelSelectorRequirement {
         key: key.to_owned(),
         operator: operator.to_owned(),
@@ -145,7 +148,7 @@ fn one_per_node(names: &Names, group: &WorkerGroup) -> Affinity {
     let other_groups = LabelSelector {
         match_expressions: Some(vec![
             requirement(CLUSTER, "In", &names.uid),
-            requirement(COMPONENT, "In", WORKER),
+            requirement(COMPONENT, "In", component),
             requirement(GROUP, "NotIn", &group.name),
         ]),
         ..LabelSelector::default()
@@ -180,10 +183,16 @@ fn volumes(names: &Names, group: &WorkerGroup) -> (Vec<Volume>, Vec<VolumeMount>
         ));
         mounts.push(mount("data", WORKER_VOLUME));
     }
-    let run = format!("/run/forebay/{}", names.uid);
-    volumes.push(host_directory("run", run));
-    mounts.push(mount("run", WORKER_RUN));
+    let (socket, socket_mount) = socket_volume(names);
+    volumes.push(socket);
+    mounts.push(socket_mount);
     (volumes, mounts)
+}
+
+/// The directory of the node with the worker's socket.
+pub fn socket_volume(names: &Names) -> (Volume, VolumeMount) {
+    let run = format!("/run/forebay/{}", names.uid);
+    (host_directory("run", run), mount("run", WORKER_RUN))
 }
 
 fn tier_volume(names: &Names, name: String, tier: &Tier) -> Volume {

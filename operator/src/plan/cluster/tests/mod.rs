@@ -1,3 +1,5 @@
+mod gateway;
+
 use super::*;
 use crate::plan::{
     admission::host_path::HostPaths,
@@ -56,6 +58,8 @@ struct Case {
     view: View,
     masters: Option<StatefulSet>,
     daemons: BTreeMap<String, DaemonSet>,
+    gateways: BTreeMap<String, DaemonSet>,
+    gateway: super::gateway::Observed<'static>,
     refused: BTreeMap<String, String>,
     erasing: bool,
     namespace_ends: bool,
@@ -114,6 +118,8 @@ impl Default for Case {
                 ("memory".to_owned(), daemon(0)),
             ]
             .into(),
+            gateways: BTreeMap::new(),
+            gateway: super::gateway::Observed::default(),
             refused: BTreeMap::new(),
             erasing: false,
             namespace_ends: false,
@@ -139,6 +145,10 @@ impl Case {
             authority: "CA",
             masters: self.masters.as_ref(),
             workers: self.daemons.iter().map(|(k, v)| (k.clone(), v)).collect(),
+            gateway: super::gateway::Observed {
+                sets: self.gateways.iter().map(|(k, v)| (k.clone(), v)).collect(),
+                ..self.gateway.clone()
+            },
             erasing: self.erasing,
             pods: self.pods.iter().collect(),
             claims: self.claims.iter().collect(),
