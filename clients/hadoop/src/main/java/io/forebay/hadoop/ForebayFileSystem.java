@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.EnumSet;
 import java.util.List;
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.BlockLocation;
 import org.apache.hadoop.fs.BufferedFSInputStream;
 import org.apache.hadoop.fs.CommonPathCapabilities;
 import org.apache.hadoop.fs.CreateFlag;
@@ -109,6 +110,19 @@ public final class ForebayFileSystem extends FileSystem {
     Entry entry = entry(path);
     mount.catchUp();
     return entry.read("list", () -> list(entry));
+  }
+
+  /** The variant with a path and {@code listLocatedStatus} call this one. */
+  @Override
+  public BlockLocation[] getFileBlockLocations(FileStatus file, long start, long length)
+      throws IOException {
+    // It checks the arguments, and has no block beyond the end of the file.
+    BlockLocation[] local = super.getFileBlockLocations(file, start, length);
+    if (local == null || local.length == 0) {
+      return local;
+    }
+    Locations locations = Locations.of(entry(file.getPath()));
+    return locations == null ? local : locations.blocks(file.getLen(), start, length);
   }
 
   @Override

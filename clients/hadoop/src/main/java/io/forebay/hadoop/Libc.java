@@ -3,12 +3,11 @@ package io.forebay.hadoop;
 import com.sun.jna.LastErrorException;
 import com.sun.jna.Native;
 import com.sun.jna.NativeLong;
-import com.sun.jna.Pointer;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 
-/** The system calls that Java lacks. Each returns 0 or its errno. */
+/** The system calls that Java lacks. Those that return a number return 0 or their errno. */
 final class Libc {
   static final int ENOENT = 2;
   static final int EACCES = 13;
@@ -19,9 +18,13 @@ final class Libc {
   static final int ENODATA = 61;
   static final int EOPNOTSUPP = 95;
 
+  private static final int ERANGE = 34;
   private static final int AT_FDCWD = -100;
   private static final int RENAME_NOREPLACE = 1;
   private static final int W_OK = 2;
+
+  /** Buffers for an extended attribute: one for most values, and the largest that Linux allows. */
+  private static final int[] ATTRIBUTE_SIZES = {1 << 10, 64 << 10};
 
   private static boolean loaded;
 
@@ -53,6 +56,22 @@ final class Libc {
     return errno(() -> getxattr(bytes(path), bytes(name), null, new NativeLong(0)));
   }
 
+  /** The text of an extended attribute, or null if it cannot be read. */
+  static String attribute(Path path, String name) {
+    for (int size : ATTRIBUTE_SIZES) {
+      byte[] value = new byte[size];
+      try {
+        int length = getxattr(bytes(path), bytes(name), value, new NativeLong(size)).intValue();
+        return new String(value, 0, length, StandardCharsets.UTF_8);
+      } catch (LastErrorException e) {
+        if (e.getErrorCode() != ERANGE) {
+          break;
+        }
+      }
+    }
+    return null;
+  }
+
   static int probeWriting(Path path) {
     return errno(() -> access(bytes(path), W_OK));
   }
@@ -78,7 +97,7 @@ final class Libc {
       throws LastErrorException;
 
   private static native NativeLong getxattr(
-      byte[] path, byte[] name, Pointer value, NativeLong size) throws LastErrorException;
+      byte[] path, byte[] name, byte[] value, NativeLong size) throws LastErrorException;
 
   private static native int access(byte[] path, int mode) throws LastErrorException;
 
