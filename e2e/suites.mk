@@ -2,7 +2,7 @@
 
 .PHONY: test-all sample story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
 	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate releases upgrades fixtures \
-	ipv6 old-kernel
+	ipv6 old-kernel spark-locality
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
 SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
@@ -23,7 +23,7 @@ test-all: GROUP_3 := 'fsx OPS=1000000'
 test-all: GROUP_8 := outages
 test-all:
 	@MAKE="$(MAKE)" scripts/steps $(TEST_STEPS) manifests story $(foreach n,$(GROUPS),$(GROUP_$(n))) scenarios upgrades \
-		ipv6 old-kernel test-cargo-install test-python-training
+		spark-locality ipv6 old-kernel test-cargo-install test-python-training
 
 # What CI adds to `make test story`: a group and a part of the scenarios, chosen by the commit, or by SAMPLE=1 to 9.
 SAMPLE ?= $(shell echo $$(( 0x$$(git rev-parse --short=7 HEAD) % $(words $(GROUPS)) + 1 )))
@@ -52,6 +52,10 @@ NODES ?= 2
 E2E ?=
 scenarios: test-build kubernetes
 	$(SCENARIOS) $(E2E)
+
+# Spark's executors on two nodes of such a cluster run their tasks where the files are cached.
+spark-locality: test-build kubernetes hadoop-jar
+	FOREBAY_JAR=$(HADOOP_JAR) $(SCENARIOS) --only spark
 
 # The story, and writing, on such a cluster without IPv4.
 ipv6: test-build kubernetes

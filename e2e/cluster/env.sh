@@ -32,7 +32,8 @@ ETCD=${ETCD:-etcd}                         # Debian's 3.4 works; or a newer bina
 ETCDPORT=${ETCDPORT:-12379}
 APIPORT=${APIPORT:-6443}
 case ${KUBERNETES:-newest} in              # which of the two versions of build.sh runs
-  newest) KUBE=$BIN KUBE_FEATURES="--feature-gates=MutatingAdmissionPolicy=true --runtime-config=admissionregistration.k8s.io/v1beta1=true" ;;
+  # With WatchList, watches without a resourceVersion need a newer etcd than Debian's.
+  newest) KUBE=$BIN KUBE_FEATURES="--feature-gates=MutatingAdmissionPolicy=true,WatchList=false --runtime-config=admissionregistration.k8s.io/v1beta1=true" ;;
   oldest) KUBE=$BIN/oldest/bin KUBE_FEATURES= ;;
   *) echo "KUBERNETES is '$KUBERNETES': use newest or oldest" >&2; exit 2 ;;
 esac

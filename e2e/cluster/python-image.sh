@@ -1,6 +1,7 @@
 #!/bin/bash
 # python-image.sh NAME:TAG OUT.tar: stands in for the public image of that name, without a daemon: this machine's python3
-# with its standard library; unless it is slim, also a shell, and either pip and git, or Java and Spark.
+# with its standard library; unless it is slim, also a shell, and either pip and git, or boto3, or Java and Spark.
+# spark-forebay also has the jar that FOREBAY_JAR names.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 out=$2
@@ -13,17 +14,23 @@ cp -r "$lib" "$t/lib"
 rm -rf "$t"/lib/{test,idlelib,lib2to3,tkinter,site-packages,dist-packages,config-*}
 find "$t/lib" -name __pycache__ -prune -exec rm -rf {} +
 files=("$t/lib=$lib") programs=("$python") linked=("$t"/lib/lib-dynload/*.so) links="$python:/usr/bin/python3"
+entry='["python3"]' site=$(python3 -c 'import site, sys; print(site.getsitepackages([sys.base_prefix])[0])')
 if [[ $1 != *-slim ]]; then
   files+=("$(command -v busybox)=/bin/busybox")
   links+=" /bin/busybox:/usr/bin/env $(busybox --list | sed 's#.*#/bin/busybox:/bin/&#')"
 fi
 case $1 in
   *-slim) ;;
+  *boto3*) files+=("$BIN/boto3/.=$site") ;;
   *spark*)
     java=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")
-    "$java/bin/jlink" --add-modules java.se,jdk.unsupported,jdk.incubator.vector,jdk.security.auth,jdk.management --output "$t/java" >/dev/null
+    "$java/bin/jlink" --add-modules java.se,jdk.unsupported,jdk.incubator.vector,jdk.security.auth,jdk.management,jdk.crypto.ec --output "$t/java" >/dev/null
     echo 'spark:x:185:0::/tmp:/bin/sh' >"$t/passwd"
     files+=("$t/java=/opt/java" "$BIN/python/pyspark=/opt/spark" "$t/passwd=/etc/passwd")
+    files+=("$K/spark-entrypoint.sh=/opt/entrypoint.sh") entry='["/opt/entrypoint.sh"]'
+    if [[ $1 == */spark-forebay:* ]]; then
+      files+=("${FOREBAY_JAR:?run make spark-locality}=/opt/spark/jars/forebay-hadoop.jar")
+    fi
     programs+=(/bin/bash)
     # Compression libraries that Spark unpacks need those of the C library that nothing else names.
     libc=$(dirname "$(ldd /bin/bash | awk '/libc\.so/ {print $3}')")
@@ -35,11 +42,11 @@ case $1 in
     mkdir -p "$t/lib/ensurepip/_bundled"
     cp "$BIN"/python/pip-*.whl "$t/lib/ensurepip/_bundled"
     python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/site"
-    files+=("$t/site/.=$(python3 -c 'import site, sys; print(site.getsitepackages([sys.base_prefix])[0])')")
+    files+=("$t/site/.=$site")
     programs+=(/usr/bin/git)
     links+=" /usr/bin/git:/usr/bin/git-upload-pack"
     ;;
 esac
 libraries=$( (ldd "${programs[@]}" "${linked[@]}" 2>/dev/null || true) | sed -nE 's#^.*[[:space:]](/[^ ]+) \(0x.*#\1#p' | sort -u)
 for file in "${programs[@]}" $libraries; do files+=("$file=$file"); done
-DIRS=/usr/bin LINKS=$links bash "$K/image.sh" "$1" "$out" '["python3"]' "${files[@]}"
+DIRS=/usr/bin LINKS=$links bash "$K/image.sh" "$1" "$out" "$entry" "${files[@]}"

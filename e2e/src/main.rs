@@ -9,7 +9,9 @@ use forebay_testkit::{
     kubernetes::{Kubectl, MANIFESTS, ThrowAway, Trial},
 };
 use parking_lot::Mutex;
-use scenarios::{FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_RELEASE, SCENARIOS, Scenario};
+use scenarios::{
+    FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_RELEASE, ON_REQUEST, SCENARIOS, Scenario,
+};
 use std::{path::PathBuf, process::ExitCode, thread, time::Instant};
 
 /// How many scenarios run at the same time, of those that share the cluster. They wait more than they compute.
@@ -29,7 +31,7 @@ struct Args {
     #[arg(long)]
     existing: bool,
     /// Only these scenarios
-    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(SCENARIOS.iter().map(|scenario| scenario.name)))]
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(SCENARIOS.iter().chain(ON_REQUEST).map(|scenario| scenario.name)))]
     only: Vec<String>,
     /// Only every Nth scenario, starting with the Kth
     #[arg(long, value_name = "K/N", value_parser = parse_part, conflicts_with_all = ["only", "upgrade_from", "release"])]
@@ -104,13 +106,14 @@ fn run() -> anyhow::Result<()> {
         begun.elapsed().as_secs_f64()
     );
 
-    let wanted = |name: &str| args.only.is_empty() || args.only.iter().any(|only| only == name);
+    let is_named = |scenario: &&Scenario| args.only.iter().any(|only| only == scenario.name);
     let (part, parts) = args.part.unwrap_or((1, 1));
     let (together, alone): (Vec<_>, Vec<_>) = scenarios
         .iter()
         .skip(part - 1)
         .step_by(parts)
-        .filter(|scenario| wanted(scenario.name))
+        .filter(|scenario| args.only.is_empty() || is_named(scenario))
+        .chain(ON_REQUEST.iter().filter(is_named))
         .partition(|scenario| scenario.shares);
     let runs = Runs::new(&trial);
     runs.side_by_side(together);

@@ -12,6 +12,7 @@ mod examples;
 mod faults;
 mod first_release;
 mod fresh;
+mod gateway;
 mod intruders;
 mod limits;
 mod locality;
@@ -26,6 +27,7 @@ mod provisioning;
 mod reinstall;
 mod rollback;
 mod secrets;
+mod spark;
 mod stolen_node;
 mod story;
 mod taints;
@@ -75,6 +77,14 @@ pub(crate) const FROM_FIRST_RELEASE: Scenario = Scenario {
     shares: false,
     run: first_release::run,
 };
+
+/// Those that take too long for every run, and run only if they are named.
+pub(crate) const ON_REQUEST: &[Scenario] = &[Scenario {
+    name: "spark",
+    claim: "nine of ten tasks of Spark's second scan run on the node that caches their file",
+    shares: false,
+    run: spark::run,
+}];
 
 /// All others. Those that share the cluster run first, then the others one by one, each group in this order.
 pub(crate) const SCENARIOS: &[Scenario] = &[
@@ -185,6 +195,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "the examples of a notebook, a clone and Spark run; fsGroup and reclaimPolicy are honored",
         shares: false,
         run: volumes::run,
+    },
+    Scenario {
+        name: "gateway",
+        claim: "a pod with only envFrom uses S3; keys reach their own namespace, and end with their Secret",
+        shares: false,
+        run: gateway::run,
     },
     Scenario {
         name: "write-back",

@@ -52,7 +52,7 @@ pub(super) fn create_class(trial: &Trial) -> anyhow::Result<()> {
 }
 
 /// Waits for the first pod of a Job, and returns its log.
-fn finish(trial: &Trial, job: &str) -> anyhow::Result<String> {
+pub(super) fn finish(trial: &Trial, job: &str) -> anyhow::Result<String> {
     let counts = [
         "get",
         "job",

@@ -181,7 +181,7 @@ impl ThrowAway {
         run(&self.dir, self.nodes, &line).map(drop)
     }
 
-    /// Makes a stand-in for an image of Python or Spark from this machine's programs, on all nodes.
+    /// Makes a stand-in for an image of Python, boto3 or Spark from this machine's programs, on all nodes.
     pub fn python(&self, name: &str) -> anyhow::Result<()> {
         let image = tempfile::Builder::new().suffix(".tar").tempfile()?;
         let tar = image.path().display();

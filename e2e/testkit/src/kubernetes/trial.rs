@@ -224,6 +224,11 @@ spec:
 
     /// Bytes that the workers of a cluster have had from the store since they started.
     pub fn fetched(&self, cluster: &str) -> anyhow::Result<u64> {
+        self.worker_total(cluster, "forebay_worker_from_ufs_bytes_total")
+    }
+
+    /// The sum of a counter without labels over the workers of a cluster.
+    pub fn worker_total(&self, cluster: &str, metric: &str) -> anyhow::Result<u64> {
         let label =
             format!("app.kubernetes.io/instance={cluster},app.kubernetes.io/component=worker");
         let names = "jsonpath={.items[*].metadata.name}";
@@ -236,9 +241,9 @@ spec:
             let metrics = self.kubectl.run(&["get", "--raw", &path])?;
             let value = metrics
                 .lines()
-                .find_map(|line| line.strip_prefix("forebay_worker_from_ufs_bytes_total "));
+                .find_map(|line| line.strip_prefix(metric)?.strip_prefix(' '));
             let value = value.and_then(|value| value.parse::<u64>().ok());
-            sum += value.with_context(|| format!("no from_ufs_bytes in the metrics of {pod}"))?;
+            sum += value.with_context(|| format!("no {metric} in the metrics of {pod}"))?;
         }
         Ok(sum)
     }
