@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.IOException;
+import java.lang.reflect.Method;
 import java.util.Arrays;
 import java.util.stream.Collectors;
 import org.apache.hadoop.fs.BlockLocation;
@@ -17,13 +18,21 @@ import org.junit.jupiter.api.Test;
 class LocationsTest {
   private static final String TEXT = "100\n1 0 1\na 10.0.0.1 fd00::1\nb\n";
 
-  private static String blocks(String text, long size, long start, long length) {
-    BlockLocation[] blocks = Locations.parse(text).blocks(size, start, length);
+  /** By reflection, because the tests are compiled without the jar. */
+  private static Object parse(String text) throws Exception {
+    Class<?> type = Class.forName("io.forebay.hadoop.Locations");
+    return type.getDeclaredMethod("parse", String.class).invoke(null, text);
+  }
+
+  private static String blocks(String text, long size, long start, long length) throws Exception {
+    Object parsed = parse(text);
+    Method call = parsed.getClass().getDeclaredMethod("blocks", long.class, long.class, long.class);
+    BlockLocation[] blocks = (BlockLocation[]) call.invoke(parsed, size, start, length);
     return Arrays.stream(blocks).map(BlockLocation::toString).collect(Collectors.joining(" "));
   }
 
   @Test
-  void eachExtentInTheRangeIsABlock() {
+  void eachExtentInTheRangeIsABlock() throws Exception {
     String second = "100,100,10.0.0.1,[fd00::1],a";
     assertEquals("0,100,b " + second + " 200,50,b", blocks(TEXT, 250, 0, 250));
     assertEquals(second, blocks(TEXT, 250, 100, 100));
@@ -32,20 +41,20 @@ class LocationsTest {
   }
 
   @Test
-  void theRestOfAHugeFileHasNoHosts() {
+  void theRestOfAHugeFileHasNoHosts() throws Exception {
     assertEquals("200,100,b 300,700", blocks(TEXT, 1000, 299, 2));
     assertEquals("300,700", blocks(TEXT, 1000, 900, 1));
   }
 
   @Test
-  void theNameOfTheNodeDisplacesNoAddressInSpark() {
+  void theNameOfTheNodeDisplacesNoAddressInSpark() throws Exception {
     assertEquals("0,1,1,2,3", blocks("100\n0\nnode 1 2 3", 1, 0, 1));
   }
 
   @Test
-  void otherTextGivesNoLocations() {
+  void otherTextGivesNoLocations() throws Exception {
     for (String text : new String[] {"", "100", "0\n0\na", "100\n1\na", "100\n-1\na", "x\n0\na"}) {
-      assertNull(Locations.parse(text), text);
+      assertNull(parse(text), text);
     }
   }
 
