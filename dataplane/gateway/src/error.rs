@@ -16,7 +16,16 @@ pub(crate) fn custom(
     error
 }
 
+/// A message without the address of the master that has passed it on.
+fn for_client(message: String) -> String {
+    match message.split_once(": ") {
+        Some((call, rest)) if call.contains(" at ") && !call.contains('\'') => rest.to_owned(),
+        _ => message,
+    }
+}
+
 pub(crate) fn from(Error { code, message }: Error) -> S3Error {
+    let message = for_client(message);
     let (code, remedy) = match code {
         Code::NotFound => (S3ErrorCode::NoSuchKey, ""),
         Code::NotDirectory | Code::IsDirectory | Code::AlreadyExists => (

@@ -34,6 +34,8 @@ use wire::{server::Server, tls::Certificates};
 
 /// How long running requests may take after [`Gateway::drain`] was called.
 const DRAIN: Duration = Duration::from_secs(20);
+/// Connections that wait to be accepted. The executors of a job connect at once, and one that is dropped waits a second.
+const BACKLOG: i32 = 4_096;
 /// Bytes of the least `memory`.
 const MIN_MEMORY: u64 = 16 << 20;
 
@@ -74,6 +76,7 @@ impl Gateway {
             let listener = listen::tcp(&config.listen.to_string())
                 .await
                 .map_err(cannot_listen)?;
+            rustix::net::listen(&listener, BACKLOG).map_err(|errno| cannot_listen(errno.into()))?;
             let address = listener.local_addr().map_err(cannot_listen)?;
 
             let master = Master::new(dialer, &config.master);

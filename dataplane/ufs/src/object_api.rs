@@ -105,10 +105,8 @@ pub trait ObjectApi: Send + Sync {
     /// The incomplete uploads whose keys start with `prefix`. [`forebay_types::Code::TooLarge`] beyond 10,000.
     async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>>;
 
-    /// Removes a directory if it is empty, in a store where it does not end with its last object.
-    async fn prune(&self, _prefix: &[u8]) -> Result<()> {
-        Ok(())
-    }
+    /// Removes a directory that was found empty, with its marker. An upload into it may be under way.
+    async fn prune(&self, prefix: &[u8]) -> Result<()>;
 }
 
 pub(crate) fn too_many_uploads() -> crate::Error {

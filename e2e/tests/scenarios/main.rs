@@ -15,6 +15,7 @@ mod editing;
 mod first_touch;
 mod fsx;
 mod full_disk;
+mod gateway;
 mod installed;
 mod killed;
 mod links;

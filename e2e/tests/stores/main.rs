@@ -23,6 +23,7 @@ mod server;
 async fn suite(uri: &str, options: &[(&str, &str)], put: Put, keys: Keys) -> Arc<dyn UnderStore> {
     let store = reads(uri, options, put, keys).await;
     conformance::writes(&*store).await;
+    conformance::objects(&*store).await;
     store
 }
 

@@ -25,6 +25,7 @@ use s3s::{
     validation::NameValidation,
 };
 use std::{
+    hash::{BuildHasher as _, RandomState},
     sync::{Arc, OnceLock},
     time::Instant,
 };
@@ -114,6 +115,25 @@ impl Exchange {
     }
 }
 
+/// Gives a refusal the ID that clients quote, and logs it with that.
+fn with_id(mut response: Response<Body>) -> Response<Body> {
+    let document = response
+        .body()
+        .bytes()
+        .filter(|_| response.status().as_u16() >= 400);
+    let Some(document) = document else {
+        return response;
+    };
+    let (id, document) = (
+        RandomState::new().hash_one(0),
+        String::from_utf8_lossy(&document),
+    );
+    let document = document.replace("</Error>", &format!("<RequestId>{id}</RequestId></Error>"));
+    tracing::debug!(document, "refused a request");
+    response.headers_mut().insert("x-amz-request-id", id.into());
+    response.map(|_| document.into())
+}
+
 fn unsigned() -> S3Error {
     s3_error!(
         AccessDenied,
@@ -192,6 +212,7 @@ impl Front {
             *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
             response
         });
+        let response = with_id(response);
         let labels = RequestLabels {
             operation: exchange.caller.get().map_or("Other", |caller| caller.1),
             status: response.status().as_u16(),

@@ -18,7 +18,7 @@ use crate::{
         too_many_uploads,
     },
     retry::{Attempts, Failure},
-    writer::{Precondition, Upload},
+    writer::{Precondition, StoreWriter as _, Upload},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -284,5 +284,9 @@ impl ObjectApi for ObjectStore {
             upload.key = upload.key.slice(self.bucket.base.len()..);
         }
         Ok(uploads)
+    }
+
+    async fn prune(&self, prefix: &[u8]) -> Result<()> {
+        self.remove_directory(prefix).await
     }
 }

@@ -2,6 +2,7 @@
 
 mod formats;
 mod fuzz;
+mod gateway;
 mod limits;
 mod tickets;
 
@@ -67,6 +68,11 @@ impl Scene {
 
     /// Gives a node a ticket; returns its connection.
     fn grant(&mut self, name: &str, path: &str, writable: bool) -> Master {
+        self.add_ticket(name, path, writable);
+        self.connect(node(name))
+    }
+
+    fn add_ticket(&mut self, name: &str, path: &str, writable: bool) {
         let ticket = v1::Ticket {
             volume: path.to_owned(),
             path: path.to_owned(),
@@ -80,7 +86,6 @@ impl Scene {
                 .tickets
                 .push(ticket);
         });
-        self.connect(node(name))
     }
 
     fn start_worker(&mut self, node: &str) -> Address {

@@ -1,6 +1,9 @@
 //! Lists keys.
 
-use super::walk::{Directories, Query, walk};
+use super::{
+    marker::has_marker,
+    walk::{Directories, Query, walk},
+};
 use crate::{
     error::{Result, blocking},
     namespace::tree::Namespace,
@@ -28,6 +31,10 @@ impl Directories for Namespace {
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>> {
         Ok(self.meta().lookup(dir, name)?)
+    }
+
+    fn has_marker(&self, dir: &Attr) -> Result<bool> {
+        has_marker(self.meta(), dir)
     }
 }
 

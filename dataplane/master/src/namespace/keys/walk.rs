@@ -23,6 +23,9 @@ pub(super) trait Directories: Sync {
     ) -> impl Future<Output = Result<Vec<(Name, Attr)>>> + Send;
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>>;
+
+    /// Whether a directory is listed although it has entries.
+    fn has_marker(&self, dir: &Attr) -> Result<bool>;
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -134,7 +137,7 @@ impl Query<'_> {
 }
 
 /// One more than `query.limit` keys below the directory `top`, whose own key is `top.0`, or all that there are. `shows_top`:
-/// that key is listed while the directory is empty.
+/// that key may be listed, too.
 pub(super) async fn walk(
     tree: &impl Directories,
     top: (Vec<u8>, Attr),
@@ -189,25 +192,19 @@ pub(super) async fn walk(
             let rest = lower.strip_prefix(&key[..]).unwrap_or_default();
             let is_shown = rest.is_empty() && (shows_top || !levels.is_empty());
             let mut level = Level::seek(tree, attr.ino, key, rest)?;
-            match level.next(tree, batch).await? {
-                Some(first) => level.put_back(first),
-                None if is_shown => found.push((level.key.clone(), Some(attr))),
+            let first = level.next(tree, batch).await?;
+            if is_shown && (first.is_none() || tree.has_marker(&attr)?) {
+                found.push((level.key.clone(), Some(attr)));
+            }
+            match first {
+                Some(first) if is_directory(&first.1) => level.waiting.push(first),
+                Some(first) => level.read.push_front(first),
                 None => {}
             }
             levels.push(level);
         }
     }
     Ok(found)
-}
-
-impl Level {
-    fn put_back(&mut self, entry: Entry) {
-        if is_directory(&entry.1) {
-            self.waiting.push(entry);
-        } else {
-            self.read.push_front(entry);
-        }
-    }
 }
 
 #[cfg(test)]
@@ -247,6 +244,10 @@ mod tests {
         fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>> {
             Ok(self.dirs[dir.0 as usize].get(name).copied())
         }
+
+        fn has_marker(&self, dir: &Attr) -> Result<bool> {
+            Ok(dir.ino.0.is_multiple_of(3))
+        }
     }
 
     impl Tree {
@@ -280,7 +281,7 @@ mod tests {
         }
 
         fn keys(&self, dir: usize, key: &str, keys: &mut BTreeSet<String>) {
-            if self.dirs[dir].is_empty() && dir > 0 {
+            if (self.dirs[dir].is_empty() || dir.is_multiple_of(3)) && dir > 0 {
                 keys.insert(key.to_owned());
             }
             for (name, attr) in &self.dirs[dir] {

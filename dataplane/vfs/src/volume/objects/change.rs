@@ -26,7 +26,7 @@ pub struct NewObject {
 /// A file or part on its way to the under store. Nothing is stored if it is dropped before [`ObjectDraft::commit`].
 pub struct ObjectDraft {
     objects: Objects,
-    path: Bytes,
+    path: String,
     prepared: PrepareResponse,
     what: local_put::What,
     spool: Spool,
@@ -94,6 +94,21 @@ impl Objects {
         .await
     }
 
+    /// A condition may have failed because of an object that the tree lacks. The caller will want to read that next.
+    async fn after_condition<T>(&self, path: &str, outcome: Result<T>) -> Result<T> {
+        if outcome
+            .as_ref()
+            .is_err_and(|error| error.code == Code::Stale)
+        {
+            let any = KeyCondition {
+                is_absent: false,
+                etag: "*".to_owned(),
+            };
+            self.prepare(path, any, "").await?;
+        }
+        outcome
+    }
+
     async fn charge(&self, prepared: &PrepareResponse, size: u64) -> Result<()> {
         let (at, growth) = growth(prepared, size);
         self.volume.quotas.charge_key(at, size, growth).await
@@ -109,7 +124,7 @@ impl Objects {
         Ok(ObjectDraft {
             spool: Spool::create(&self.volume.context, MountId(prepared.mount)).await?,
             objects: self.clone(),
-            path: bytes(path),
+            path: path.to_owned(),
             prepared,
             what,
             size,
@@ -125,7 +140,7 @@ impl Objects {
         created.await.map(drop)
     }
 
-    /// Removes a file, or with a final `/` a directory unless it has entries. Directories below `top` that existed only for
+    /// Removes a file, or with a final `/` a directory as soon as it is empty. Directories below `top` that existed only for
     /// it end, too. Succeeds if there is no such thing.
     pub async fn remove(&self, path: &str, top: &str) -> Result<()> {
         let (path, top) = (bytes(path), bytes(top));
@@ -162,10 +177,10 @@ impl Objects {
             parts,
             condition: Some(condition),
         };
-        self.call("complete an upload", request, |mut keys, it| async move {
+        let completed = self.call("complete an upload", request, |mut keys, it| async move {
             keys.complete_upload(it).await
-        })
-        .await
+        });
+        self.after_condition(path, completed.await).await
     }
 
     pub async fn abort_upload(&self, path: &str, upload: &str) -> Result<()> {
@@ -251,7 +266,8 @@ impl ObjectDraft {
             key: key.clone(),
             what: Some(self.what.clone()),
         };
-        let content = worker.put(file.clone(), to).await?;
+        let content = worker.put(file.clone(), to).await;
+        let content = self.objects.after_condition(&self.path, content).await?;
         let local_put::What::Object(object) = self.what else {
             return Ok(KeyEntry {
                 size: content.size,
@@ -261,7 +277,7 @@ impl ObjectDraft {
             });
         };
         let request = v1::PublishKeyRequest {
-            path: self.path,
+            path: self.path.into(),
             key,
             ino,
             content: Some(content.into()),

@@ -2,6 +2,10 @@
 //!
 //! Panics with what is wrong: for tests only.
 
+mod object_api;
+
+pub use object_api::objects;
+
 use crate::{
     directory::rename_directory,
     error::Result,
@@ -35,6 +39,7 @@ pub enum Keys {
 pub async fn run(store: Arc<dyn UnderStore>, put: Put, keys: Keys) {
     reads(store.clone(), put, keys).await;
     writes(&*store).await;
+    objects(&*store).await;
 }
 
 /// Runs the checks of reads on `store`, which is empty. `put` writes to it.
