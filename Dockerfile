@@ -1,17 +1,25 @@
 # The image of every part: masters, workers, the pods of the nodes, the operator.
 #   docker buildx build -t forebay:dev .
 #   docker buildx build --platform linux/amd64,linux/arm64 -t registry.example/forebay:0.2.0 --push .
-# The first stage compiles every dependency once. It builds for the platform that it runs on: give
+# The stage `build` compiles every dependency once. It builds for the platform that it runs on: give
 # buildx a machine of each, for under emulation it takes hours. The end-to-end tests make the same image without a daemon,
 # from binaries that are built already (e2e/cluster/program-image.sh).
 # Before a release, update both digests: docker buildx imagetools inspect IMAGE:TAG
-FROM rust:1.95.0-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1 AS build
-ARG TARGETARCH
+FROM rust:1.95.0-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1 AS tools
 # That of the base image: rust-toolchain.toml asks for rustfmt and clippy besides.
 ENV RUSTUP_TOOLCHAIN=1.95.0
 WORKDIR /src
 COPY scripts/install-deps scripts/
 RUN scripts/install-deps
+
+# For other images to copy (docs/hadoop.md).
+FROM tools AS jar
+RUN scripts/install-deps hadoop
+COPY clients/hadoop clients/hadoop
+RUN --mount=type=cache,target=/root/.m2 mvn --quiet --batch-mode --file clients/hadoop -Dforebay.build=/out package
+
+FROM tools AS build
+ARG TARGETARCH
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/target,id=forebay-target-$TARGETARCH,sharing=locked \
@@ -27,5 +35,6 @@ RUN library=$(ls /usr/lib/*/libgssapi_krb5.so.2) \
 # glibc, libstdc++ and the certificates of authorities; no shell, nothing to write to. Whoever needs root says so in the manifest.
 FROM gcr.io/distroless/cc-debian12:nonroot@sha256:9dac0a79194e45a7da0158a9c6da57b217585af0786db3845d1f0ec1a0dd182f
 COPY --from=build /out/ /usr/
+COPY --from=jar /out/forebay-hadoop.jar /usr/share/forebay/
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/forebay"]

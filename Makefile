@@ -67,8 +67,9 @@ package: build
 
 # The image of all parts as an archive, without Docker or a registry (docs/install.md).
 IMAGE ?= forebay:dev
-image: build
-	WORKUSER=65532:65532 e2e/cluster/program-image.sh library/$(IMAGE) $(CACHE)/forebay.tar \
+image: build hadoop-jar
+	WORKUSER=65532:65532 EXTRA=$(HADOOP_JAR)=/usr/share/forebay/forebay-hadoop.jar \
+		e2e/cluster/program-image.sh library/$(IMAGE) $(CACHE)/forebay.tar \
 		$(BIN)/forebay /usr/bin $(BIN)/forebay-operator $(BIN)/forebay-csi
 	@echo "$(IMAGE): $(CACHE)/forebay.tar"
 
@@ -117,6 +118,7 @@ manifests: deps test-tools
 include e2e/suites.mk e2e/bench/benchmarks.mk
 include clients/hadoop/hadoop.mk
 include clients/python/python.mk
+include clients/s3/s3.mk
 
 ## Checks
 

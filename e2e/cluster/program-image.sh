@@ -1,11 +1,12 @@
 #!/bin/bash
 # program-image.sh NAME:TAG OUT.tar BINARY [DIR [BINARY...]]: an image of built programs, without a daemon: they go into DIR
 # (/bin), stripped, with the loader and the libraries that they name. The first one is what it runs. WORKUSER as for image.sh.
+# EXTRA=FILE=PATH adds a file.
 set -euo pipefail
 K=$(cd "$(dirname "$0")" && pwd)
 name=$1 out=$2 first=$3 dir=${4:-/bin}; shift 3; shift || true
 t=$(mktemp -d); trap 'rm -rf "$t"' EXIT
-files=()
+files=(${EXTRA:+"$EXTRA"})
 for b in "$first" "$@"; do
   p=$(basename "$b")
   objcopy --strip-debug "$b" "$t/$p" 2>/dev/null || cp "$b" "$t/$p"
