@@ -43,4 +43,4 @@ pub use table::{
     usage::Usage,
     warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
 };
-pub use view::{DirEntry, DirState, Mount, Placed, locks::Locks};
+pub use view::{DirEntry, DirState, Mount, Placed, listing::Listed, locks::Locks};

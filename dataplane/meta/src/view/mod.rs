@@ -4,6 +4,7 @@
 //! snapshot, or the live store where each mixture of old and new rows was a valid state: the attributes of an
 //! inode do not change with its edge, and numbers are never reused.
 
+pub(crate) mod listing;
 pub(crate) mod locks;
 mod renames;
 mod warmups;
@@ -94,9 +95,6 @@ impl DirState {
         })
     }
 }
-
-/// Entries that are read, and in memory, at once.
-const PORTION: usize = 131_072;
 
 impl Meta {
     /// `None` before the first leader term.
@@ -206,39 +204,6 @@ impl Meta {
             entries.push(DirEntry { name, attr, file });
         }
         Ok(Some(entries))
-    }
-
-    /// Up to `limit` entries after a name, in the order of names, as of one moment.
-    pub fn read_dir(
-        &self,
-        dir: Ino,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Vec<(Name, Attr)>> {
-        let now = self.kv.snapshot();
-        let dir = inner_at(&*now, dir)?;
-        let mut list: Vec<(Name, Attr)> = Vec::new();
-        while list.len() < limit {
-            let after = list.last().map_or(after, |(name, _)| Some(name));
-            let portion = PORTION.min(limit - list.len());
-            let edges = edge::scan(&*now, dir, after, portion)?;
-            let complete = edges.len() < portion;
-            let inos: Vec<_> = edges.iter().map(|(_, edge)| edge.ino).collect();
-            let attrs = inode::read_many(&*now, &inos, |ino, row| self.shown(ino, &row))?;
-            list.reserve_exact(attrs.len());
-            for ((name, edge), attr) in edges.into_iter().zip(attrs) {
-                if attr.is_none() && edge.origin == Origin::Link {
-                    // The mount is gone, and partly reaped.
-                    return Ok(Vec::new());
-                }
-                let missing = || Error::Damaged(format!("inode {} is missing", edge.ino));
-                list.push((name, attr.ok_or_else(missing)?));
-            }
-            if complete {
-                break;
-            }
-        }
-        Ok(list)
     }
 
     /// Whether a directory has at most `names` names.

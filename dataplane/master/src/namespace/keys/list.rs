@@ -2,14 +2,14 @@
 
 use super::{
     marker::has_marker,
-    walk::{Directories, Query, walk},
+    walk::{Directories, Entry, Query, walk},
 };
 use crate::{
     error::{Result, blocking},
     namespace::tree::Namespace,
 };
 use forebay_client::object::{EMPTY_ETAG, etag};
-use forebay_meta::Meta;
+use forebay_meta::{Listed, Meta};
 use forebay_proto::v1::{KeyEntry, ListKeysRequest, ListKeysResponse};
 use forebay_types::{Attr, Code, FileKind, Ino, Name};
 
@@ -24,9 +24,9 @@ impl Directories for Namespace {
         }
     }
 
-    async fn read(&self, dir: Ino, after: Option<Name>, limit: usize) -> Result<Vec<(Name, Attr)>> {
+    async fn read(&self, dir: Ino, after: Option<Name>, limit: usize) -> Result<Vec<Entry>> {
         let meta = self.meta().clone();
-        Ok(blocking(move || meta.read_dir(dir, after.as_ref(), limit)).await??)
+        Ok(blocking(move || meta.read_contents(dir, after.as_ref(), limit)).await??)
     }
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>> {
@@ -55,13 +55,11 @@ pub(crate) async fn list(
     let mut found = walk(namespace, top, shows_top, query).await?;
     let is_truncated = found.len() > query.limit;
     found.truncate(query.limit);
-    let meta = namespace.meta().clone();
-    let entries = move || {
-        let entries = found.into_iter().map(|(key, attr)| entry(&meta, key, attr));
-        entries.collect::<Result<_>>()
-    };
+    let entries = found
+        .into_iter()
+        .map(|(key, listed)| entry(namespace.meta(), key, listed));
     Ok(ListKeysResponse {
-        entries: blocking(entries).await??,
+        entries: entries.collect::<Result<_>>()?,
         is_truncated,
     })
 }
@@ -88,16 +86,18 @@ async fn start(namespace: &Namespace, asked: &ListKeysRequest) -> Result<Option<
     Ok((dir.kind == FileKind::Directory).then_some((key, dir)))
 }
 
-fn entry(meta: &Meta, key: Vec<u8>, attr: Option<Attr>) -> Result<KeyEntry> {
+fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> {
     let key = key.into();
-    let Some(attr) = attr else {
+    let Some(Listed { attr, mut content }) = listed else {
         return Ok(KeyEntry {
             key,
             is_prefix: true,
             ..KeyEntry::default()
         });
     };
-    let content = meta.file_ref(attr.ino)?.map(|file| file.fingerprint);
+    if content.is_none() {
+        content = meta.file_ref(attr.ino)?.map(|file| file.fingerprint);
+    }
     Ok(KeyEntry {
         key,
         is_prefix: false,

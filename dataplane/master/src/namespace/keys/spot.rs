@@ -41,7 +41,7 @@ impl Spot {
         for above in &names {
             match namespace.lookup(dir, above).await?.0 {
                 Some(attr) if attr.kind == FileKind::Directory => {
-                    (dir, found) = (attr.ino, found + 1)
+                    (dir, found) = (attr.ino, found + 1);
                 }
                 Some(_) => {
                     return Err(Error::new(

@@ -4,6 +4,7 @@
 //! names. A walk reads only the directories that its page needs, from the position at which it starts.
 
 use crate::error::Result;
+use forebay_meta::Listed;
 use forebay_types::{Attr, FileKind, Ino, Name};
 use std::collections::VecDeque;
 
@@ -20,7 +21,7 @@ pub(super) trait Directories: Sync {
         dir: Ino,
         after: Option<Name>,
         limit: usize,
-    ) -> impl Future<Output = Result<Vec<(Name, Attr)>>> + Send;
+    ) -> impl Future<Output = Result<Vec<Entry>>> + Send;
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>>;
 
@@ -37,9 +38,9 @@ pub(super) struct Query<'a> {
 }
 
 /// A key with its file or empty directory, or a common prefix without.
-pub(super) type Found = (Vec<u8>, Option<Attr>);
+pub(super) type Found = (Vec<u8>, Option<Listed>);
 
-type Entry = (Name, Attr);
+pub(super) type Entry = (Name, Listed);
 
 /// A directory that is being read.
 struct Level {
@@ -54,8 +55,13 @@ struct Level {
 
 struct Position(Option<Name>);
 
-fn is_directory(attr: &Attr) -> bool {
-    attr.kind == FileKind::Directory
+fn is_directory(listed: &Listed) -> bool {
+    listed.attr.kind == FileKind::Directory
+}
+
+fn unread(attr: Attr) -> Listed {
+    let content = None;
+    Listed { attr, content }
 }
 
 impl Level {
@@ -72,9 +78,9 @@ impl Level {
             let Ok(name) = Name::new(first[..length].to_vec()) else {
                 continue;
             };
-            match tree.find(dir, &name)? {
-                Some(attr) if is_directory(&attr) => waiting.push((name.clone(), attr)),
-                Some(attr) if length == lower.len() => read.push_back((name.clone(), attr)),
+            match tree.find(dir, &name)?.map(unread) {
+                Some(listed) if is_directory(&listed) => waiting.push((name.clone(), listed)),
+                Some(listed) if length == lower.len() => read.push_back((name.clone(), listed)),
                 _ => {}
             }
             after = Some(name);
@@ -149,10 +155,11 @@ pub(super) async fn walk(
         lower = lower.max([query.after, b"\0"].concat());
     }
     let (mut found, mut levels) = (Vec::new(), Vec::<Level>::new());
+    let top = (top.0, unread(top.1));
     let mut next = Some(top.clone());
     while found.len() <= query.limit {
         let batch = (query.limit + 1 - found.len()).max(MIN_BATCH);
-        let (key, attr) = match (next.take(), levels.last_mut()) {
+        let (key, listed) = match (next.take(), levels.last_mut()) {
             (Some(next), _) => next,
             (None, None) => break,
             (None, Some(level)) => match level.next(tree, batch).await? {
@@ -162,13 +169,13 @@ pub(super) async fn walk(
                 }
                 // Keys are text.
                 Some((name, _)) if str::from_utf8(name.as_bytes()).is_err() => continue,
-                Some((name, attr)) => {
-                    let end: &[u8] = if is_directory(&attr) { b"/" } else { b"" };
-                    ([&level.key, name.as_bytes(), end].concat(), attr)
+                Some((name, listed)) => {
+                    let end: &[u8] = if is_directory(&listed) { b"/" } else { b"" };
+                    ([&level.key, name.as_bytes(), end].concat(), listed)
                 }
             },
         };
-        let is_above = is_directory(&attr) && lower.starts_with(&key);
+        let is_above = is_directory(&listed) && lower.starts_with(&key);
         if key < lower && !is_above {
             continue;
         }
@@ -180,21 +187,21 @@ pub(super) async fn walk(
             if common > query.after {
                 found.push((common.to_vec(), None));
             }
-            if length < key.len() || !is_directory(&attr) {
+            if length < key.len() || !is_directory(&listed) {
                 // Other entries may have it, too.
                 let Some(beyond) = beyond(common) else { break };
                 (lower, next) = (beyond, Some(top.clone()));
                 levels.clear();
             }
-        } else if !is_directory(&attr) {
-            found.push((key, Some(attr)));
-        } else if tree.open(attr.ino).await? {
+        } else if !is_directory(&listed) {
+            found.push((key, Some(listed)));
+        } else if tree.open(listed.attr.ino).await? {
             let rest = lower.strip_prefix(&key[..]).unwrap_or_default();
             let is_shown = rest.is_empty() && (shows_top || !levels.is_empty());
-            let mut level = Level::seek(tree, attr.ino, key, rest)?;
+            let mut level = Level::seek(tree, listed.attr.ino, key, rest)?;
             let first = level.next(tree, batch).await?;
-            if is_shown && (first.is_none() || tree.has_marker(&attr)?) {
-                found.push((level.key.clone(), Some(attr)));
+            if is_shown && (first.is_none() || tree.has_marker(&listed.attr)?) {
+                found.push((level.key.clone(), Some(listed)));
             }
             match first {
                 Some(first) if is_directory(&first.1) => level.waiting.push(first),
@@ -236,7 +243,9 @@ mod tests {
                 Bound::Unbounded,
             );
             let entries = self.dirs[dir.0 as usize].range(range).take(limit);
-            let entries: Vec<_> = entries.map(|(name, attr)| (name.clone(), *attr)).collect();
+            let entries: Vec<_> = entries
+                .map(|(name, attr)| (name.clone(), unread(*attr)))
+                .collect();
             self.names_read.fetch_add(entries.len(), Ordering::Relaxed);
             Ok(entries)
         }
@@ -268,7 +277,7 @@ mod tests {
                     let new = Attr::new(Ino(dirs.len() as u64), kind, 0);
                     dirs.push(BTreeMap::new());
                     let attr = *dirs[dir].entry(name).or_insert(new);
-                    if !is_directory(&attr) {
+                    if attr.kind == FileKind::File {
                         break;
                     }
                     dir = attr.ino.0 as usize;
@@ -285,7 +294,7 @@ mod tests {
                 keys.insert(key.to_owned());
             }
             for (name, attr) in &self.dirs[dir] {
-                if is_directory(attr) {
+                if attr.kind == FileKind::Directory {
                     self.keys(attr.ino.0 as usize, &format!("{key}{name}/"), keys);
                 } else {
                     keys.insert(format!("{key}{name}"));

@@ -1,0 +1,82 @@
+//! Reads large parts of directories, past the inode cache.
+
+use super::inner_at;
+use crate::{
+    Error, Meta, Result,
+    table::{
+        edge::{self, Origin},
+        inode::{self, InodeRow},
+    },
+};
+use forebay_types::{Attr, Fingerprint, Ino, Name};
+
+/// Entries that are read, and in memory, at once.
+const PORTION: usize = 131_072;
+
+#[derive(Clone, Debug)]
+pub struct Listed {
+    pub attr: Attr,
+    pub content: Option<Fingerprint>,
+}
+
+impl Meta {
+    /// Up to `limit` entries after a name, in the order of names, as of one moment.
+    pub fn read_dir(
+        &self,
+        dir: Ino,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Attr)>> {
+        self.read_rows((dir, after), limit, |ino, row| self.shown(ino, row))
+    }
+
+    /// The same with the fingerprints of files, unless a background rename may be changing them: then use
+    /// [`Meta::file_ref`].
+    pub fn read_contents(
+        &self,
+        dir: Ino,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Listed)>> {
+        let is_settled = self.renames_now().is_none();
+        self.read_rows((dir, after), limit, |ino, row| {
+            let file = row.as_file().filter(|_| is_settled);
+            Listed {
+                attr: self.shown(ino, row),
+                content: file.map(inode::File::fingerprint),
+            }
+        })
+    }
+
+    fn read_rows<T: Clone>(
+        &self,
+        (dir, after): (Ino, Option<&Name>),
+        limit: usize,
+        show: impl Fn(Ino, &InodeRow) -> T,
+    ) -> Result<Vec<(Name, T)>> {
+        let now = self.kv.snapshot();
+        let dir = inner_at(&*now, dir)?;
+        let mut list: Vec<(Name, T)> = Vec::new();
+        while list.len() < limit {
+            let after = list.last().map_or(after, |(name, _)| Some(name));
+            let portion = PORTION.min(limit - list.len());
+            let edges = edge::scan(&*now, dir, after, portion)?;
+            let complete = edges.len() < portion;
+            let inos: Vec<_> = edges.iter().map(|(_, edge)| edge.ino).collect();
+            let attrs = inode::read_many(&*now, &inos, |ino, row| show(ino, &row))?;
+            list.reserve_exact(attrs.len());
+            for ((name, edge), attr) in edges.into_iter().zip(attrs) {
+                if attr.is_none() && edge.origin == Origin::Link {
+                    // The mount is gone, and partly reaped.
+                    return Ok(Vec::new());
+                }
+                let missing = || Error::Damaged(format!("inode {} is missing", edge.ino));
+                list.push((name, attr.ok_or_else(missing)?));
+            }
+            if complete {
+                break;
+            }
+        }
+        Ok(list)
+    }
+}
