@@ -56,6 +56,7 @@ FILES = {
     "MasterConfig": "forebay master",
     "WorkerConfig": "forebay worker",
     "FuseConfig": "forebay fuse",
+    "GatewayConfig": "forebay gateway",
     "NodeConfig": "forebay node",
     "KeeperConfig": "forebay keeper",
     "CsiConfig": "forebay-csi",

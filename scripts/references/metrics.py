@@ -75,6 +75,12 @@ SECTIONS = [
         "forebay node",
         ["dataplane/fuse/src/metrics.rs"],
     ),
+    Section(
+        "S3 gateway",
+        "Served by `forebay gateway`, and by `forebay local --s3`.",
+        None,
+        ["dataplane/gateway/src/metrics.rs"],
+    ),
     Section("CSI driver", "Served by `forebay-csi`.", "forebay-csi", ["csi/src/metrics.rs"]),
     Section(
         "Operator", "Served by `forebay-operator`.", "forebay-operator", ["operator/src/metrics.rs"]

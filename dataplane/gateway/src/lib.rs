@@ -88,7 +88,7 @@ impl Gateway {
             let directory = Arc::<Directory>::default();
             match &key {
                 Some(key) => {
-                    follow::mounts(directory.clone(), master, key.clone(), shutdown).await?
+                    follow::mounts(directory.clone(), master, key.clone(), shutdown).await?;
                 }
                 None => shutdown.spawn(follow::operator(directory.clone(), master)),
             }

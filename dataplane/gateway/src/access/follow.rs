@@ -41,7 +41,7 @@ pub(crate) async fn operator(directory: Arc<Directory>, master: Master) {
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot update the keys; the last ones stay valid")
+                tracing::warn!(%error, "cannot update the keys; the last ones stay valid");
             }
         }
         sleep(INTERVAL).await;

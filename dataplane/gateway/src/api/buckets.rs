@@ -140,7 +140,7 @@ async fn directories(api: &Api, prefix: &str, after: &str, limit: usize) -> S3Re
         names.extend(directories.map(|entry| String::from_utf8_lossy(&entry.key).into_owned()));
         match page.entries.last() {
             Some(last) if page.is_truncated && names.len() <= limit => {
-                request.after = last.key.clone()
+                request.after = last.key.clone();
             }
             _ => return Ok(names),
         }

@@ -14,7 +14,7 @@ use s3s::{
 };
 
 /// The conditions of a read.
-#[derive(Default)]
+#[expect(clippy::struct_field_names, reason = "those of the headers")]
 pub(super) struct Conditions {
     pub(super) if_match: Option<ETagCondition>,
     pub(super) if_none_match: Option<ETagCondition>,

@@ -34,7 +34,8 @@ pub(super) fn of_request(request: &HeaderMap) -> S3Result<Headers> {
             let codings = value
                 .split(',')
                 .filter(|coding| coding.trim() != "aws-chunked");
-            value = codings.collect::<Vec<_>>().join(",").trim().to_owned();
+            let codings = codings.collect::<Vec<_>>().join(",");
+            codings.trim().clone_into(&mut value);
             if value.is_empty() {
                 continue;
             }
@@ -102,7 +103,7 @@ mod tests {
             )
         });
         let mut headers = of_request(&request.into_iter().collect()).unwrap();
-        assert_eq!(Vec::from_iter(headers.values()), ["gzip", "1"]);
+        assert_eq!(headers.values().collect::<Vec<_>>(), ["gzip", "1"]);
         headers.insert("content-length".to_owned(), "0".to_owned());
         let response = of_response(Some(&headers), [None, None, Some("br"), None, None, None]);
         assert_eq!(

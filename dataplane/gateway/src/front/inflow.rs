@@ -123,6 +123,6 @@ impl<B: hyper::body::Body + Unpin> hyper::body::Body for WithSize<B> {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.1.clone()
+        self.1
     }
 }

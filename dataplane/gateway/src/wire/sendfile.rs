@@ -119,7 +119,7 @@ mod tests {
         let (file, files) = (Arc::new(file), Arc::<Files>::default());
         let (ours, mut theirs) = UnixStream::pair().unwrap();
         let [first, second] = [2..5, 7..9].map(|range| files.placeholder(file.clone(), range));
-        assert!(is_placeholder(&first[1..]) && !is_placeholder(&first.to_vec()));
+        assert!(is_placeholder(&first[1..]) && !is_placeholder(&Bytes::copy_from_slice(&first)));
         assert!(files.send(&ours, &second).is_err());
         assert_eq!(files.send(&ours, &first).unwrap(), 3);
         let mut received = [0; 3];

@@ -3,7 +3,7 @@
 use ring::{digest, hmac};
 use std::{
     collections::BTreeMap,
-    fmt::Write as _,
+    fmt::{Display, Write as _},
     io::{BufRead as _, BufReader, Read as _, Write as _},
     net::TcpStream,
     time::Duration,
@@ -149,7 +149,7 @@ impl<'a> Request<'a> {
     }
 
     /// Takes the place of the one that the request would have.
-    pub(crate) fn header(mut self, name: &str, value: impl ToString) -> Self {
+    pub(crate) fn header(mut self, name: &str, value: impl Display) -> Self {
         self.headers.insert(name.to_owned(), value.to_string());
         self
     }
@@ -180,7 +180,7 @@ impl<'a> Request<'a> {
             .map(|(name, value)| format!("{name}:{value}"))
             .collect();
         let (names, query) = (
-            Vec::from_iter(headers.keys().cloned()).join(";"),
+            headers.keys().cloned().collect::<Vec<_>>().join(";"),
             query.join("&"),
         );
         let (method, path, payload) = (self.method, &self.path, &headers["x-amz-content-sha256"]);

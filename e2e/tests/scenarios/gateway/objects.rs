@@ -198,7 +198,7 @@ fn listings_are_the_sorted_keys_of_the_store() {
             ];
             assert_eq!(
                 gateway.list("box", &query),
-                Vec::from_iter(expected.cloned()),
+                expected.cloned().collect::<Vec<_>>(),
                 "{query:?}"
             );
         }
