@@ -20,7 +20,7 @@ python-env:
 		cp clients/python/requirements.txt $(PYTHON_ENV)/installed; }
 	@$(PYTHON_ENV)/bin/python $(INSTALL_PACKAGE)
 
-# ruff and mypy, then the package, its installation, pandas, pyarrow and DuckDB on real mounts. TEST=name selects tests.
+# ruff and mypy, then the package, its installation, pandas, pyarrow and DuckDB on mounts and gateways. TEST=name selects tests.
 test-python: lint-scripts test-build python-env
 	FOREBAY_BIN=$(TEST_BIN)/forebay FOREBAY_WHEELS=$(PYTHON_ENV)/wheels \
 	$(PYTHON_ENV)/bin/python $(PYTEST) clients/python/tests --ignore clients/python/tests/training
@@ -36,6 +36,6 @@ test-python-training: test-build
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_pytorch.py
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_tensorflow.py
 
-# The sampler against no hints, and fsspec against `open`. About 90 s.
+# The sampler against no hints, and fsspec against `open`. About three minutes.
 bench-python: build python-env
-	FOREBAY_BIN=$(BIN)/forebay $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
+	PYTHONPATH=clients/tests FOREBAY_BIN=$(BIN)/forebay $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py

@@ -1,5 +1,6 @@
 """Prints the speed of `PrefetchSampler` and of fsspec beside their targets (docs/python.md)."""
 
+import os
 import random
 import statistics
 import tempfile
@@ -7,7 +8,7 @@ import time
 from pathlib import Path
 
 import fsspec
-from servers import mount, serve_bucket
+from servers import gateway, mount, serve_bucket
 
 from forebay import PrefetchSampler
 
@@ -32,14 +33,14 @@ def files_per_second(read, paths):
     return FILES / seconds
 
 
-def cold_rates(fs, point):
+def cold_rates(fs, read, prefix):
     """Each run reads files of its own, in the same random order. Listing them is not timed."""
     order = random.Random(1).sample(range(FILES), FILES)
     rates = {"no hints": [], "PrefetchSampler": []}
     for run, name in enumerate([*rates] * COLD_ROUNDS):
-        paths = [str(point.parent / file) for file in fs.find(f"data/{run}")]
+        paths = [f"{prefix}{file}" for file in fs.find(f"data/{run}")]
         sampler = order if name == "no hints" else PrefetchSampler(order, paths)
-        rates[name].append(files_per_second(read_with(open), (paths[index] for index in sampler)))
+        rates[name].append(files_per_second(read, (paths[index] for index in sampler)))
     return rates
 
 
@@ -72,6 +73,10 @@ def report(title, rates, target, is_subject):
         print(f"{name:<26}{median:>9.0f}{min(runs):>9.0f}{max(runs):>9.0f}{ratio:>8.2f}{verdict}")
 
 
+def is_sampler(name):
+    return name == "PrefetchSampler"
+
+
 def main():
     with tempfile.TemporaryDirectory() as temporary, serve_bucket() as bucket:
         for run in range(2 * COLD_ROUNDS):
@@ -83,10 +88,16 @@ def main():
             fs = fsspec.filesystem("forebay", root=temporary)
             print(f"One reader, {FILES} shuffled files of {SIZE} bytes; medians of the runs")
             title = f"cold, store at {STORE_DELAY_MS} ms"
-            report(title, cold_rates(fs, point), 10, lambda name: name == "PrefetchSampler")
+            report(title, cold_rates(fs, read_with(open), f"{temporary}/"), 10, is_sampler)
             requests = bucket.requests()
             report("cached", cached_rates(fs, point), 0.8, lambda name: "url" in name)
             assert bucket.requests() == requests, "cached files were read from the store"
+        with gateway(bucket, {"data": ""}) as served:
+            os.environ.update(served.variables)
+            fs = fsspec.filesystem("forebay")
+            report(
+                "cold, on the gateway", cold_rates(fs, fs.cat_file, "forebay://"), 10, is_sampler
+            )
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 import hashlib
 import importlib.resources
 import os
+import re
 import uuid
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -11,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 import boto3
 import duckdb
 from botocore.config import Config
-from testbed import Gateway, Service, Testbed
+from testbed import REPOSITORY, Gateway, Service, Testbed
 
 T = TypeVar("T")
 # boto3 has no types.
@@ -51,13 +52,15 @@ def client(service: Service, attempts: int = 1) -> S3:
     )
 
 
-def duckdb_with(extension: str) -> duckdb.DuckDBPyConnection:
-    """Loads the extension from its Python package, not from the network."""
-    connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+def extension_file(extension: str) -> str:
+    """Returns the file of a DuckDB extension in its Python package, so no network is needed."""
     package = importlib.resources.files(f"duckdb_extension_{extension}")
-    connection.load_extension(
-        f"{package}/extensions/v{duckdb.__version__}/{extension}.duckdb_extension"
-    )
+    return f"{package}/extensions/v{duckdb.__version__}/{extension}.duckdb_extension"
+
+
+def duckdb_with(extension: str) -> duckdb.DuckDBPyConnection:
+    connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+    connection.load_extension(extension_file(extension))
     return connection
 
 
@@ -84,6 +87,12 @@ def s3a(service: Service, bucket: str = "") -> dict[str, str]:
             "org.apache.hadoop.fs.s3a.SimpleAWSCredentialsProvider"
         ),
     }
+
+
+def recipes(language: str) -> list[str]:
+    """Returns the blocks of code in docs/engines.md."""
+    page = (REPOSITORY / "docs/engines.md").read_text()
+    return re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
 
 
 def digest(content: bytes) -> str:

@@ -206,6 +206,16 @@ def test_deleting_leaves_no_directories(lake: Lake, s3: S3) -> None:
         get(s3, keys[0])
 
 
+def test_deleting_what_is_listed_also_removes_markers(lake: Lake, s3: S3) -> None:
+    """S3A creates and deletes its temporary directories in this way."""
+    for key in "d/a/", "d/a/b/", "d/a/b/file":
+        s3.put_object(Bucket="events", Key=key)
+    listed = s3.list_objects_v2(Bucket="events", Prefix="d/")["Contents"]
+    s3.delete_objects(Bucket="events", Delete={"Objects": [{"Key": one["Key"]} for one in listed]})
+    assert lake.keys("d") == []
+    assert s3.list_objects_v2(Bucket="events", Prefix="d/")["KeyCount"] == 0
+
+
 def test_presigned_urls(lake: Lake, s3: S3) -> None:
     place = {"Bucket": "events", "Key": "d/a +ä"}
     assert send("PUT", s3.generate_presigned_url("put_object", place), b"1")[0] == 200

@@ -170,3 +170,8 @@ def test_eight_delta_writers_on_two_gateways_lose_no_commit(lake: Lake, minio: s
         assert sorted(scan(uri, delta(service))["id"].to_pylist()) == [*range(WRITERS * COMMITS)]
     log = [key for key in lake.keys("delta/_delta_log") if key.endswith(".json")]
     assert log == [f"{version:020}.json" for version in range(1 + WRITERS * COMMITS)]
+    history = deltalake.DeltaTable(
+        "s3://events/delta", storage_options=delta(gateways[0])
+    ).history()
+    retries = [commit.get("operationMetrics", {}).get("num_retries") for commit in history]
+    assert any(retries), "the writers never competed"

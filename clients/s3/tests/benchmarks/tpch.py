@@ -6,20 +6,23 @@ import math
 import os
 import statistics
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 import spark
 from lake import MAGIC_COMMITTER, client, duckdb_on, duckdb_with, isolate, s3a
 from spark import Job, Rows, Settings
 from testbed import Proxy, Service, Testbed, testbed
 
+T = TypeVar("T")
+
 STORE_DELAY_MS = 20
 TABLES = "customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"
 LOCAL, STORE, MINIO = "local directory", f"store at {STORE_DELAY_MS} ms", "MinIO without delay"
 GATEWAY, MOUNT = "Forebay's gateway", "Forebay's mount"
 COLD, WARM = "first pass, Forebay's cache is empty", "later passes"
-DUCKDB_WARM_PASSES = 3
+DUCKDB_WARM_PASSES = 2
 OUTPUT = "SELECT id, id % 8 AS day FROM range(0, 200000, 1, 2)"
 OUTPUT_ROUNDS = 3
 
@@ -95,17 +98,20 @@ class Tpch:
         }
 
     def one_pass(self, table: str | None, *sources: str) -> list[Step]:
-        """Each query runs on all sources before the next, and they take turns to be the first."""
-        return [
-            Step(sources[(number + turn) % len(sources)], query, table, is_query=True)
-            for number, query in enumerate(self.queries)
-            for turn in range(len(sources))
-        ]
+        turns = in_turns(self.queries, sources)
+        return [Step(source, query, table, is_query=True) for query, source in turns]
+
+
+def in_turns(items: Iterable[T], sources: Sequence[str]) -> Iterator[tuple[T, str]]:
+    """Pairs each item with all sources, which take turns to be the first."""
+    for number, item in enumerate(items):
+        for turn in range(len(sources)):
+            yield item, sources[(number + turn) % len(sources)]
 
 
 def run_duckdb(tpch: Tpch) -> None:
     sources = LOCAL, STORE, GATEWAY, MOUNT
-    steps = tpch.one_pass(None, LOCAL) + tpch.one_pass(COLD, *sources)
+    steps = tpch.one_pass(COLD, *sources)
     for _ in range(DUCKDB_WARM_PASSES):
         steps += tpch.one_pass(WARM, *sources)
     for step in steps:
@@ -143,8 +149,7 @@ def run_spark(tpch: Tpch) -> None:
         view = "CREATE OR REPLACE TEMPORARY VIEW {1} USING parquet OPTIONS (path '{0}/{1}')"
         return [
             Step(name, view.format(url(tpch.sources[name]), one), table)
-            for name in names
-            for one in TABLES
+            for one, name in in_turns(TABLES, names)
         ]
 
     # The pass that does not count is for Java's compiler.
@@ -161,13 +166,12 @@ def run_spark(tpch: Tpch) -> None:
         if committer == "magic":
             sql = [f"SET {key}={value}" for key, value in MAGIC_COMMITTER.items()]
             writes += [Step(name, one) for name in names for one in sql if "spark.sql" in one]
-        for turn in range(OUTPUT_ROUNDS):
-            for name in names[:: -1 if turn % 2 else 1]:
-                table = f"t{len(writes)}"
-                sql = f"CREATE TABLE {table} USING parquet PARTITIONED BY (day)"
-                sql += f" LOCATION '{url(output[name])}/{table}' AS {OUTPUT}"
-                check = f"SELECT count(*), sum(id * day) FROM {table}"
-                writes += [Step(name, sql, f"{committer} committer"), Step(name, check, None, True)]
+        for _, name in in_turns(range(OUTPUT_ROUNDS), names):
+            table = f"t{len(writes)}"
+            create = f"CREATE TABLE {table} USING parquet PARTITIONED BY (day)"
+            create += f" LOCATION '{url(output[name])}/{table}' AS {OUTPUT}"
+            check = Step(name, f"SELECT count(*), sum(id * day) FROM {table}", is_query=True)
+            writes += [Step(name, create, f"{committer} committer"), check]
 
     submit(tpch.bed, settings, steps + writes)
     targets = {MOUNT: (LOCAL, 0.95), GATEWAY: (MINIO, 1.0)}

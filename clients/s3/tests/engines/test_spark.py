@@ -1,10 +1,14 @@
 """Spark with S3A, unmodified, on the gateway (`make test-s3-spark`)."""
 
 import json
+import os
+import subprocess
+from pathlib import Path
 
+import pandas as pd
 import pytest
 import spark
-from lake import MAGIC_COMMITTER, Lake, s3a
+from lake import MAGIC_COMMITTER, Lake, recipes, s3a
 from spark import Job, Settings
 from testbed import Service
 
@@ -26,6 +30,15 @@ def test_parquet_with_the_default_committer_is_read_only_once(lake: Lake) -> Non
     query, expected = spark.parquet_summary(table)
     settings = on(lake.serve(writable=False))
     assert lake.read_twice(lambda: spark.query(lake.bed, settings, query)) == [[expected]] * 2
+
+
+def test_the_recipe(lake: Lake, tmp_path: Path) -> None:
+    lake.put("2026/a.parquet", pd.DataFrame({"id": range(42)}).to_parquet())
+    (recipe,) = (recipe for recipe in recipes("sh") if recipe.startswith("spark-sql"))
+    variables = {"SPARK_DIST_CLASSPATH": f"{os.environ['S3A']}/*", "SPARK_LOCAL_IP": "127.0.0.1"}
+    environment = lake.bed.environment | lake.serve().variables | variables
+    output = subprocess.check_output(["sh", "-c", recipe], env=environment, cwd=tmp_path)
+    assert output.split()[-1] == b"42"
 
 
 def test_the_magic_committer_copies_nothing(lake: Lake, minio: str) -> None:

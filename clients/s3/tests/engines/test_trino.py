@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from lake import Lake, duckdb_on
+from lake import Lake, duckdb_on, recipes
 from testbed import Service
 
 SUMMARY = "count(*), sum(orderkey * linenumber), max(comment)"
@@ -21,15 +21,9 @@ class Trino:
     def __init__(self, lake: Lake, service: Service) -> None:
         home, directory = Path(os.environ["TRINO_HOME"]), lake.bed.directory("trino")
         self._address = f"127.0.0.1:{lake.bed.reserve_port()}"
-        s3 = {
-            "fs.native-s3.enabled": "true",
-            "s3.endpoint": service.endpoint,
-            "s3.region": "us-east-1",
-            "s3.path-style-access": "true",
-            "s3.aws-access-key": service.key,
-            "s3.aws-secret-key": service.secret,
-            "hive.metastore.catalog.dir": "s3://events/warehouse",
-        }
+        (recipe,) = recipes("properties")
+        s3 = dict(line.split("=") for line in recipe.splitlines())
+        s3["hive.metastore.catalog.dir"] = "s3://events/warehouse"
         files = {
             "config": {
                 # Otherwise queries fail until the node has announced its catalogs to itself.
@@ -56,7 +50,9 @@ class Trino:
         java = ["env", f"--chdir={directory}", "java", "-Xmx2g", "-XX:TieredStopAtLevel=1"]
         java += ["-Dconfig=etc/config.properties", f"-Djava.io.tmpdir={directory}"]
         lake.bed.start(
-            [*java, "-cp", home / "lib/*", "io.trino.server.TrinoServer"], "SERVER STARTED"
+            [*java, "-cp", home / "lib/*", "io.trino.server.TrinoServer"],
+            "SERVER STARTED",
+            **service.variables,
         )
 
     def sql(self, query: str) -> list[list[object]]:
@@ -90,6 +86,6 @@ def test_tables_are_written_and_read_only_once(lake: Lake, minio: str) -> None:
         assert lake.read_twice(lambda query=query: reader.sql(query)) == [expected] * 2
 
     with duckdb_on(Service(minio)) as connection:
-        files = f"s3://lake/{lake.prefix}/warehouse/shop/h/returnflag=*/*"
+        files = f"s3://lake/{lake.prefix}/warehouse/shop/h/returnflag=*/[0-9]*"
         stored = connection.sql(f"SELECT {SUMMARY} FROM read_parquet('{files}')").fetchone()
     assert list(stored) == expected[0][1:]
