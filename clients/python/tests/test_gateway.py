@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import fsspec
@@ -190,12 +190,15 @@ def test_https_needs_a_trusted_certificate(monkeypatch: MonkeyPatch, tmp_path: P
         assert new_fs(tmp_path).cat_file("out/file") == b"1"
 
 
-class Scripted(HTTPServer):
+class Scripted(ThreadingHTTPServer):
     """Answers with the given bytes, and closes each connection without saying so."""
+
+    request_queue_size = 32
 
     def __init__(self) -> None:
         self.responses = [response(200, "<LocationConstraint/>")]
         self.requests: list[tuple[str, str]] = []
+        self.together = threading.Barrier(1)
         super().__init__(("127.0.0.1", 0), ScriptedHandler)
 
 
@@ -207,6 +210,7 @@ class ScriptedHandler(BaseHTTPRequestHandler):
         self.parse_request()
         self.rfile.read(int(self.headers.get("content-length", 0)))
         self.server.requests.append((self.command, self.headers["amz-sdk-invocation-id"]))
+        self.server.together.wait()
         self.wfile.write(self.server.responses.pop(0))
 
 
@@ -240,6 +244,17 @@ def test_short_responses_and_overload_are_retried(scripted: Scripted, tmp_path: 
     fs.pipe_file("out/file", b"1")
     assert scripted.requests[-3:] == [scripted.requests[-1]] * 3
     assert scripted.responses == []
+
+
+def test_many_closed_connections_cost_one_retry(scripted: Scripted, tmp_path: Path) -> None:
+    fs = new_fs(tmp_path)
+    scripted.responses += [response(200, "1")] * 17
+    assert fs.isdir("out")
+    scripted.together = threading.Barrier(16)
+    with ThreadPoolExecutor(16) as threads:
+        assert list(threads.map(fs.cat_file, ["out/file"] * 16)) == [b"1"] * 16
+    scripted.together = threading.Barrier(1)
+    assert fs.cat_file("out/file") == b"1"
 
 
 def test_an_outage_does_not_look_like_missing_files(scripted: Scripted, tmp_path: Path) -> None:

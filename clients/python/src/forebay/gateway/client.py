@@ -9,6 +9,7 @@ import time
 import uuid
 import weakref
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree
@@ -98,6 +99,8 @@ class Client:
             try:
                 response = self._exchange(method, target, signed, body)
             except (OSError, http.client.HTTPException) as error:
+                # The other idle connections are as old, and each would use up an attempt.
+                _close(self._idle)
                 text = f"no response from the gateway {self._endpoint}: {error!r}"
                 failure = OSError(errno.EIO, text, f"forebay://{name}")
                 if isinstance(error, ssl.SSLCertVerificationError | TimeoutError):
@@ -178,5 +181,6 @@ def _reason(response: Response) -> tuple[str, str]:
 
 
 def _close(idle: list[tuple[int, http.client.HTTPConnection]]) -> None:
-    for _, connection in idle:
-        connection.close()
+    with suppress(IndexError):
+        while True:
+            idle.pop()[1].close()
