@@ -9,6 +9,7 @@ use crate::{
 use forebay_testkit::{
     http::{get, metric},
     port,
+    process::Forebay,
     s3::{Effect, Fault, Op},
 };
 use rustix::{
@@ -194,6 +195,22 @@ fn a_reader_keeps_its_number_when_the_store_gets_another_file() {
     let reader = File::open(&path).unwrap();
     let number = reader.metadata().unwrap().ino();
     store.put("log", b"12");
+    // The reader asks before anybody has looked the new file up.
+    let master = format!(
+        "unix:{}",
+        store
+            .world
+            .dir
+            .path()
+            .join("state/run/master.sock")
+            .display()
+    );
+    let sync = Forebay::new("fs")
+        .unwrap()
+        .args(["sync", "/", "--master", &master]);
+    sync.output().unwrap();
+    rustix::fs::fgetxattr(&reader, "user.forebay.current", &mut [0; 8]).unwrap();
+    assert_eq!(reader.metadata().unwrap().ino(), number);
     eventually("the new file shows", PATIENCE, || ino(&path) != number);
     assert_eq!(reader.metadata().unwrap().ino(), number);
 }

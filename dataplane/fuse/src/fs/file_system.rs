@@ -396,9 +396,12 @@ impl<B: Backing> Fs<B> {
             },
             valid: attr.valid.min(known.valid),
         };
+        // The kernel may ask before it has looked the successor up.
+        let reads_another =
+            || attr.value.serial == attr.value.ino && self.inodes().get(node).is_some();
         if attr.value.ino != known.value
             && let Some(writing) = &self.writing
-            && writing.serials.has_passed_on(attr.value.serial, node)
+            && (writing.serials.has_passed_on(attr.value.serial, node) || reads_another())
         {
             // The file was replaced, and the number belongs to its successor.
             let is_first = known.value == attr.value.serial;
