@@ -283,6 +283,7 @@ fn an_old_host_saves_the_open_files_of_a_killed_new_one_with_one_copy() {
 }
 
 #[test]
+#[ignore = "needs the releases: make upgrades"]
 fn a_new_host_applies_the_writes_that_an_old_one_has_queued() {
     let mut cluster = Cluster::upgraded(New, New, Old);
     let node = &cluster.node;
