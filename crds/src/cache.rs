@@ -78,7 +78,7 @@ pub struct CacheRule {
     pub ttl: Option<Duration>,
 }
 
-fn globs(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn globs(_: &mut SchemaGenerator) -> Schema {
     let glob = schema::text(
         MAX_GLOB as u32,
         r"!self.startsWith('/') && self.matches(r'^([^\[{}\\]|\\.|\[[^\]]+\]|\{[^{}]*\})+$')",

@@ -125,6 +125,10 @@ pub struct CacheClusterSpec {
     /// Each namespace with a claim gets keys in the Secrets `NAME-s3` and `NAME-s3-read`. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
+    /// What the stores charge, for `kubectl forebay usage`. Defaults to the list prices of Amazon S3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub prices: Vec<crate::Price>,
 }
 
 /// Kerberos identity of masters and workers.
@@ -133,7 +137,7 @@ pub struct CacheClusterSpec {
 #[schemars(inline)]
 pub struct Kerberos {
     /// Secret in the namespace of the CacheCluster with the keys `keytab` and `krb5.conf`. All Datasets
-    /// of the cluster read HDFS as the first principal of the keytab.
+    /// of the cluster use HDFS as the first principal of the keytab.
     pub secret_ref: SecretRef,
 }
 

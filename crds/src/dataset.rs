@@ -1,6 +1,6 @@
 //! Dataset: remote data as a directory.
 
-use crate::{Access, Auth, Cache, Mount, Percent, Quantity};
+use crate::{Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity};
 use forebay_ufs_spec::{
     COPIES, DIR_MODE, FILE_MODE, LOCKS, LOCKS_CLUSTER, WRITE, WRITE_BACK, WRITE_THROUGH,
 };
@@ -86,6 +86,8 @@ use serde::{Deserialize, Serialize};
     .message("write.mode must be through with cache.media [MEM]: in mode back, fsync promises a disk"))]
 #[x_kube(validation = Rule::new("!has(self.isolated) || !self.isolated || !has(self.cache) || !has(self.cache.replicas)")
     .message("cache.replicas must not be set in an isolated Dataset, whose files stay on their nodes"))]
+#[x_kube(validation = Rule::new("has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.move))")
+    .message("move changes the stores of its mount: set write, such as {mode: through}"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.
@@ -240,6 +242,15 @@ pub struct DatasetStatus {
     /// Files that were written in mode `back`, and that the under store does not have yet. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dirty: Option<DirtyStatus>,
+    /// The mounts that have `events`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<EventsStatus>,
+    /// Certificate in PEM that a store must trust to post to a URL in `events`.
+    #[serde(rename = "webhookCA", default, skip_serializing_if = "Option::is_none")]
+    pub webhook_ca: Option<String>,
+    /// The mounts that have `move`.
+    #[serde(rename = "move", default, skip_serializing_if = "Vec::is_empty")]
+    pub moving: Vec<MoveStatus>,
     /// Summary for `kubectl get`. Its format may change: programs should read the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<DatasetSummary>,

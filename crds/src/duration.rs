@@ -82,6 +82,47 @@ impl JsonSchema for Duration {
     }
 }
 
+/// A [`Duration`] that may be zero.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Delay(Duration);
+
+impl Delay {
+    /// The delay as a number.
+    pub fn length(&self) -> std::time::Duration {
+        self.0.length
+    }
+}
+
+impl TryFrom<String> for Delay {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Delay, String> {
+        match forebay_types::duration::parse(&text) {
+            Some(length) if length.is_zero() => Ok(Delay(Duration { text, length })),
+            _ => text.parse().map(Delay),
+        }
+    }
+}
+
+impl JsonSchema for Delay {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "Delay".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        schema::text(
+            LONGEST,
+            &format!("self != '' && self.matches('^({PATTERN})$')"),
+            "must be a duration such as 0s, 30m, 24h or 90d",
+        )
+    }
+}
+
 /// How long cached metadata is used before it is compared with the under store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]

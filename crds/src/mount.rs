@@ -1,7 +1,7 @@
 //! Under stores in the directory tree of a Dataset.
 
-use crate::{Auth, OptionValue, SyncPolicy, mount_option};
-use forebay_ufs_spec::{ANONYMOUS, store_of};
+use crate::{Auth, Events, Move, OptionValue, Secondary, Store, SyncPolicy, mount_option};
+use forebay_types::mount_option::EVENTS;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,12 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(transform = mount_option::add_rules)]
+#[x_kube(validation = Rule::new("!has(self.auth) || !has(self.secretRef)").message("can have only one of auth and secretRef"))]
+#[x_kube(validation = Rule::new("!has(self.events) || (has(self.events.sqs) ? self.uri.startsWith('s3://') : has(self.events.pubsub) ? self.uri.startsWith('gs://') : !has(self.events.azureQueue) || self.uri.startsWith('az://'))")
+    .message("events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"))]
+#[x_kube(validation = Rule::new("!has(self.move) || has(self.secondary)").message("move requires secondary: set or remove both"))]
+#[x_kube(validation = Rule::new("!has(self.move) || !has(self.secondary) || !has(self.secondary.readOnly) || !self.secondary.readOnly || (self.move.to == 'primary' && !has(self.move.deleteSourceAfter))")
+    .message("with secondary.readOnly, move.to must be primary, and move.deleteSourceAfter must not be set"))]
 pub struct Mount {
     /// Absolute path at which the under store appears in the Dataset, such as `/models/llama`. A
     /// mount can be inside another one and hides the files at its path. Defaults to `/`.
@@ -39,69 +45,52 @@ pub struct Mount {
     /// How long cached names, sizes and contents are used before they are compared with the store
     /// again, such as `500ms`, `30s`, `5m` or `12h`. `always` compares on every access, `never`
     /// only when `forebay fs sync` is run. Defaults to `auto`: one minute, and up to an hour in
-    /// directories of more than 1,000 files that do not change.
+    /// directories of more than 1,000 files that do not change. While `events` arrive, it is one hour.
     #[serde(default)]
     pub sync: SyncPolicy,
+    /// Source of notifications with which changes in the store of `uri` show at once. Queues are read with the credentials
+    /// of that store. Defaults to none: changes show after `sync`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<Events>,
+    /// A second store. Pods see the files of both, and write to that of `uri`. Making the former `uri` the secondary store
+    /// keeps cached data and open files. Its removal waits until it has no file that the other store lacks. Defaults to none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secondary: Option<Secondary>,
+    /// Moves files between the two stores in the background, under unchanged paths. Needs `secondary`, and `write` in the
+    /// Dataset. Defaults to moving nothing.
+    #[serde(rename = "move", default, skip_serializing_if = "Option::is_none")]
+    pub moving: Option<Move>,
 }
 
 impl Mount {
-    /// How it authenticates, given the default of its Dataset. No field is set if the store takes no
-    /// credentials, or the options say that it is public.
-    pub fn auth(&self, default: Option<&Auth>) -> Auth {
-        if self.is_anonymous() || !self.takes_credentials() {
-            return Auth::default();
-        }
-        if self.secret_ref.is_some() {
-            return Auth {
-                secret_ref: self.secret_ref.clone(),
-                ..Auth::default()
-            };
-        }
-        self.auth.as_ref().or(default).cloned().unwrap_or_default()
-    }
-
-    /// The rules that the definition cannot express, given the default `auth` of its Dataset. An admission policy has
-    /// them, too, but a cluster may lack it. Without them, a mount could use the identity of the nodes.
-    pub fn check(&self, default: Option<&Auth>) -> Result<(), String> {
-        for name in mount_option::untyped_options() {
-            if self
-                .options
-                .get(&name)
-                .is_some_and(|value| value.as_boolean().is_none())
-            {
-                return Err(format!("the option {name} must be true or false"));
-            }
-        }
-        let has_own = self.auth.is_some() || self.secret_ref.is_some();
-        match (self.is_anonymous(), has_own) {
-            (true, true) => Err(
-                "a mount can have only one of auth, secretRef and the option anonymous: true"
-                    .to_owned(),
-            ),
-            (false, false) if default.is_none() && self.takes_credentials() => {
-                Err("each bucket requires auth, in its mount or for the whole Dataset".to_owned())
-            }
-            _ => Ok(()),
+    /// The store of `uri`.
+    pub fn primary(&self) -> Store<'_> {
+        Store {
+            uri: &self.uri,
+            options: &self.options,
+            auth: self.auth.as_ref(),
+            secret_ref: self.secret_ref.as_ref(),
         }
     }
 
-    fn is_anonymous(&self) -> bool {
-        self.options
-            .get(ANONYMOUS.key)
-            .and_then(OptionValue::as_boolean)
-            == Some(true)
+    /// That one, and the secondary store if it has one.
+    pub fn stores(&self) -> impl Iterator<Item = Store<'_>> {
+        std::iter::once(self.primary()).chain(self.secondary.as_ref().map(Secondary::store))
     }
 
-    fn takes_credentials(&self) -> bool {
-        store_of(&self.uri).is_some_and(|store| !store.credentials.is_empty())
+    /// Name of the Secret with the token of its webhook.
+    pub fn webhook_secret(&self) -> Option<&str> {
+        Some(&self.events.as_ref()?.webhook.as_ref()?.secret_ref.name)
     }
 
-    /// The options by the names and in the form that masters use: `path_style` is `true`.
+    /// `options`, `events`, `secondary` and `move` as the options that masters know.
     pub fn store_options(&self) -> BTreeMap<String, String> {
-        let options = self.options.iter();
+        let mut options = self.primary().options();
+        let events = self.events.as_ref().and_then(Events::option);
+        options.extend(events.map(|source| (EVENTS.to_owned(), source)));
+        options.extend(self.secondary.iter().flat_map(Secondary::mount_options));
+        options.extend(self.moving.iter().flat_map(Move::mount_options));
         options
-            .map(|(name, value)| mount_option::of_store(name, value))
-            .collect()
     }
 }
 

@@ -3,7 +3,7 @@
 //! The options are a closed list: anything else, such as a credential, is refused before it is stored.
 //!
 //! A definition has no type "boolean or string", and its rules cannot see a field without a type. So the checks that
-//! involve such an option are in `manifests/default/dataset-policy.yaml`, and again in [`crate::Mount::check`].
+//! involve such an option are in `manifests/default/dataset-policy.yaml`, and again in [`crate::Store::check`].
 
 use crate::schema;
 use forebay_ufs_spec::{
@@ -116,7 +116,7 @@ fn message(text: String) -> Message {
     Message::Message(text)
 }
 
-/// Adds the rules of a mount: its options are those of its store, and it authenticates in one way.
+/// Adds the rules that `options` are those of the store of `uri`.
 pub(crate) fn add_rules(mount: &mut Schema) {
     let mut add = |rule| validate(mount, rule).expect("a rule is JSON");
     for store in stores() {
@@ -135,8 +135,6 @@ pub(crate) fn add_rules(mount: &mut Schema) {
             names.join(", ")
         ))));
     }
-    add(Rule::new("!has(self.auth) || !has(self.secretRef)")
-        .message("can have only one of auth and secretRef"));
 }
 
 /// The schema of the URI of a mount.
@@ -206,7 +204,9 @@ fn values(option: &StoreOption) -> Schema {
         }
         // As `defaultMode` of volumes.
         ValueType::Mode => json_schema!({"type": "integer", "minimum": 0, "maximum": 0o777}),
-        ValueType::Quotas | ValueType::Caching(_) => json_schema!({"type": "string"}),
+        ValueType::Quotas | ValueType::Events | ValueType::Form(_) => {
+            json_schema!({"type": "string"})
+        }
         ValueType::OneOf(words) => json_schema!({"type": "string", "enum": words}),
     }
 }
@@ -234,7 +234,7 @@ pub(crate) fn uri_description() -> String {
     format!(
         "URI of the under store: {}. The prefix is not URL-decoded. After a change, pods read the \
          previous store until the new one is mounted; the cached files of the previous store are \
-         then dropped.",
+         then dropped, unless it becomes `secondary`.",
         one_of(forms.iter().map(String::as_str))
     )
 }

@@ -300,6 +300,154 @@ spec:
                       x-kubernetes-validations:
                       - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
                         rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
+                    events:
+                      description: "Source of notifications with which changes in the store of `uri` show at once. Queues are read with the credentials of that store. Defaults to none: changes show after `sync`."
+                      properties:
+                        azureQueue:
+                          description: Storage queue to which Event Grid delivers the events of an Azure container.
+                          properties:
+                            url:
+                              description: >-
+                                URL of a queue that nothing else reads, such as
+                                `https://ACCOUNT.queue.core.windows.net/lake`.
+                              maxLength: 512
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the URL of a queue, such as https://host/name, without user and query
+                                rule: self.matches('^https?://[^/@?# ]+(/[A-Za-z0-9._~+:%-]+)+/?$')
+                          required:
+                          - url
+                          type: object
+                        feed:
+                          description: Clusters that share the store exchange their own changes through a log in it.
+                          properties:
+                            prefix:
+                              description: >-
+                                Directory of the log below `uri`, the same in every cluster. Pods do not see
+                                it. Defaults to `_forebay/changes`.
+                              maxLength: 512
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a path of letters, digits, '.', '_' and '-', such as _forebay/changes
+                                rule: self.matches('^/?([A-Za-z0-9._-]+/?)+$') && !self.matches('(^|/)[.][.]?(/|$)')
+                          type: object
+                        pubsub:
+                          description: >-
+                            Pub/Sub subscription that receives the notifications of a bucket of Google
+                            Cloud Storage.
+                          properties:
+                            subscription:
+                              description: "Full name of a pull subscription that nothing else reads: `projects/PROJECT/subscriptions/NAME`."
+                              maxLength: 512
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be projects/PROJECT/subscriptions/NAME
+                                rule: >-
+                                  self.matches('^(https?://[^/@?#
+                                  ]+/v1/)?projects/[A-Za-z0-9.:-]+/subscriptions/[A-Za-z0-9._~+%-]+$')
+                          required:
+                          - subscription
+                          type: object
+                        sqs:
+                          description: SQS queue that receives the notifications of an S3 bucket.
+                          properties:
+                            queueUrl:
+                              description: >-
+                                URL of a queue that nothing else reads, such as
+                                `https://sqs.eu-central-1.amazonaws.com/123456789012/lake`.
+                              maxLength: 512
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the URL of a queue, such as https://host/name, without user and query
+                                rule: self.matches('^https?://[^/@?# ]+(/[A-Za-z0-9._~+:%-]+)+/?$')
+                          required:
+                          - queueUrl
+                          type: object
+                        webhook:
+                          description: >-
+                            The store posts its events to the URL in `status.events`. For MinIO, Ceph and
+                            HDFS.
+                          properties:
+                            secretRef:
+                              description: "Secret in the namespace of the Dataset. Its key `token` has the bearer token that senders must show: 16 to 1,024 characters."
+                              properties:
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                          required:
+                          - secretRef
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: requires exactly one of sqs, pubsub, azureQueue, webhook and feed
+                        rule: "[has(self.sqs), has(self.pubsub), has(self.azureQueue), has(self.webhook), has(self.feed)].exists_one(x, x)"
+                    move:
+                      description: >-
+                        Moves files between the two stores in the background, under unchanged paths.
+                        Needs `secondary`, and `write` in the Dataset. Defaults to moving nothing.
+                      properties:
+                        bandwidth:
+                          description: >-
+                            Maximum bytes per second that all workers together copy, such as `200Mi`.
+                            Defaults to no limit.
+                          maxLength: 28
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than
+                              8Ei
+                            rule: >-
+                              self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
+                              && quantity(self).compareTo(quantity('8Ei')) < 0
+                        deleteSourceAfter:
+                          description: >-
+                            Deletes the source of a file this long after its copy was verified, such as
+                            `24h` or `0s`. Defaults to never.
+                          maxLength: 40
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a duration such as 0s, 30m, 24h or 90d
+                            rule: >-
+                              self != '' &&
+                              self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$')
+                        include:
+                          description: "Glob patterns relative to the path of the mount, such as `logs/**`: at most 8. Defaults to all files."
+                          items:
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "must be a pattern such as train/** or *.{jpg,png}: not empty, without a leading /, with every [ and { closed"
+                              rule: "!self.startsWith('/') && self.matches(r'^([^\\[{}\\\\]|\\\\.|\\[[^\\]]+\\]|\\{[^{}]*\\})+$')"
+                          maxItems: 8
+                          type: array
+                        olderThan:
+                          description: >-
+                            Only files that were last changed this long ago, such as `90d`. Defaults to any
+                            age.
+                          maxLength: 40
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a duration such as 0s, 30m, 24h or 90d
+                            rule: >-
+                              self != '' &&
+                              self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$')
+                        to:
+                          description: "`primary` migrates files to `uri`. `secondary` moves them to the secondary store, such as a cheaper tier."
+                          enum:
+                          - primary
+                          - secondary
+                          type: string
+                      required:
+                      - to
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "include cannot have ';' in a pattern: use ? in its place"
+                        rule: "!has(self.include) || self.include.all(glob, !glob.contains(';'))"
                     options:
                       description: "Options of the store, such as `{region: eu-central-1, connections: 64}`. Credentials are not accepted here."
                       properties:
@@ -541,6 +689,315 @@ spec:
                       x-kubernetes-validations:
                       - message: must be an absolute path without . and .., such as / or /models/llama
                         rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/[.][.]?(/|$)'))
+                    secondary:
+                      description: >-
+                        A second store. Pods see the files of both, and write to that of `uri`. Making
+                        the former `uri` the secondary store keeps cached data and open files. Its
+                        removal waits until it has no file that the other store lacks. Defaults to none.
+                      properties:
+                        auth:
+                          description: How to authenticate to this store. Defaults to `auth` of the Dataset.
+                          properties:
+                            anonymous:
+                              description: "`true` sends unsigned requests, for public buckets."
+                              type: boolean
+                            secretRef:
+                              description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                              properties:
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            serviceAccountName:
+                              description: "ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens."
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[a-z0-9][-.a-z0-9]*$
+                              type: string
+                          type: object
+                          x-kubernetes-validations:
+                          - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
+                            rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
+                        options:
+                          description: >-
+                            Options of this store. It inherits none from the mount. Owners and permissions
+                            are those of the mount.
+                          properties:
+                            account:
+                              description: Storage account. Only for az.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            acl:
+                              description: >-
+                                Canned ACL of uploads and copies, such as `bucket-owner-full-control`. Only for
+                                s3 and gs.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            anonymous:
+                              description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs and az."
+                              x-kubernetes-preserve-unknown-fields: true
+                            clientId:
+                              description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            connectTimeout:
+                              description: >-
+                                Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs and
+                                az.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a duration such as 500ms, 10s or 2m
+                                rule: >-
+                                  self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                            connections:
+                              anyOf:
+                              - {}
+                              - {}
+                              description: Maximum number of concurrent requests per process and mount. Defaults to `128`.
+                              maximum: 10000.0
+                              minimum: 1.0
+                              pattern: ^[0-9]{1,7}$
+                              x-kubernetes-int-or-string: true
+                            dirMode:
+                              description: Permissions of all directories. Defaults to `0755`.
+                              maximum: 511.0
+                              minimum: 0.0
+                              type: integer
+                            encryptionScope:
+                              description: Encryption scope of uploads. Only for az.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            endpoint:
+                              description: >-
+                                URL of the service without the bucket, such as `https://host:port`. Only for
+                                s3, gs and az.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be http://host:port or https://host:port, without user and query
+                                rule: self.matches('^https?://[^@?#]+$')
+                            fileMode:
+                              description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                              maximum: 511.0
+                              minimum: 0.0
+                              type: integer
+                            gid:
+                              description: Number of the group of all files and directories.
+                              format: int64
+                              maximum: 4294967295.0
+                              minimum: 0.0
+                              type: integer
+                            identityProvider:
+                              description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a cloud resource
+                                rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                            idleTimeout:
+                              description: >-
+                                Maximum pause within a response before the rest is requested again. Defaults to
+                                `10s`.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a duration such as 500ms, 10s or 2m
+                                rule: >-
+                                  self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                            kmsKeyName:
+                              description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a cloud resource
+                                rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                            listParallel:
+                              anyOf:
+                              - {}
+                              - {}
+                              description: >-
+                                Maximum number of concurrent requests to list a large directory; `1` lists it
+                                sequentially. Defaults to `16`. Only for s3, gs and hdfs.
+                              maximum: 256.0
+                              minimum: 1.0
+                              pattern: ^[0-9]{1,7}$
+                              x-kubernetes-int-or-string: true
+                            listing:
+                              description: "`false` for a bucket whose objects may be read but not listed: files open by path, and directories cannot be read. Defaults to `true`. Only for s3, gs and az."
+                              type: boolean
+                            pathStyle:
+                              description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
+                              x-kubernetes-preserve-unknown-fields: true
+                            region:
+                              description: Region of the bucket. Only for s3.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            requestTimeout:
+                              description: Maximum time to wait for a response. Defaults to `15s`.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a duration such as 500ms, 10s or 2m
+                                rule: >-
+                                  self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                            requesterPays:
+                              description: "`true` pays for requests to a bucket whose owner has enabled Requester Pays. Defaults to `false`. Only for s3."
+                              type: boolean
+                            retries:
+                              anyOf:
+                              - {}
+                              - {}
+                              description: >-
+                                Maximum number of retries of a request after transient failures. Defaults to
+                                `6`.
+                              maximum: 100.0
+                              minimum: 0.0
+                              pattern: ^[0-9]{1,7}$
+                              x-kubernetes-int-or-string: true
+                            retryBudget:
+                              anyOf:
+                              - {}
+                              - {}
+                              description: >-
+                                Number of retries that a mount can make in a row; ten successful requests
+                                restore one. Defaults to `100`.
+                              maximum: 1000000.0
+                              minimum: 0.0
+                              pattern: ^[0-9]{1,7}$
+                              x-kubernetes-int-or-string: true
+                            roleArn:
+                              description: "With a ServiceAccount: ARN of the IAM role that trusts it. Only for s3."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a cloud resource
+                                rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                            sse:
+                              description: Server-side encryption that uploads and copies ask for. Only for s3.
+                              enum:
+                              - AES256
+                              - aws:kms
+                              - aws:kms:dsse
+                              type: string
+                            sseKmsKeyId:
+                              description: >-
+                                ID, ARN or alias of the KMS key for uploads and copies; implies `sse=aws:kms`.
+                                Only for s3.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a cloud resource
+                                rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                            storageClass:
+                              description: >-
+                                Storage class of new objects, such as `STANDARD_IA` or `NEARLINE`; in Azure the
+                                access tier, such as `Cool`. Only for s3, gs and az.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            syncTimeout:
+                              description: >-
+                                Maximum time to compare cached metadata with the store; after that, cached
+                                metadata is served, or an error if `sync` is `always`. Defaults to `5s`.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a duration such as 500ms, 10s or 2m
+                                rule: >-
+                                  self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                            tenantId:
+                              description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                            tokenEndpoint:
+                              description: "With a ServiceAccount: URL of the service that exchanges its token, such as `https://host:port`. Only for s3, gs and az."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be http://host:port or https://host:port, without user and query
+                                rule: self.matches('^https?://[^@?#]+$')
+                            uid:
+                              description: Number of the user who owns all files and directories.
+                              format: int64
+                              maximum: 4294967295.0
+                              minimum: 0.0
+                              type: integer
+                            user:
+                              description: User name that is sent to HDFS. Only for hdfs.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be letters, digits, '.', '_' and '-'
+                                rule: self.matches('^[A-Za-z0-9._-]+$')
+                          type: object
+                        readOnly:
+                          description: "`true` never changes this store, so that its files cannot be deleted or renamed. Defaults to false."
+                          type: boolean
+                        uri:
+                          description: >-
+                            URI of the store, in the same form as `uri` of the mount. Neither may contain
+                            the other.
+                          maxLength: 1280
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or
+                              hdfs://namenode:8020/directory, without user, password and '?'
+                            rule: >-
+                              self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255})(/[^?]*)?$')
+                      required:
+                      - uri
+                      type: object
+                      x-kubernetes-validations:
+                      - message: >-
+                          supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
+                          requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
+                          fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout,
+                          idleTimeout, connections, listParallel, retries, retryBudget
+                        rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      - message: >-
+                          supported options of gs:// are endpoint, anonymous, listing, identityProvider,
+                          tokenEndpoint, storageClass, kmsKeyName, acl, fileMode, dirMode, uid, gid,
+                          connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
+                          retries, retryBudget
+                        rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      - message: >-
+                          supported options of az:// are endpoint, anonymous, listing, account, tenantId,
+                          clientId, tokenEndpoint, storageClass, encryptionScope, fileMode, dirMode, uid,
+                          gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                          retries, retryBudget
+                        rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                      - message: >-
+                          supported options of hdfs:// are user, fileMode, dirMode, uid, gid,
+                          requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                        rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                      - message: "fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
+                        rule: "!has(self.options) || !(has(self.options.fileMode) || has(self.options.dirMode) || has(self.options.uid) || has(self.options.gid) || has(self.options.syncTimeout))"
                     secretRef:
                       description: "Deprecated: use `auth.secretRef`."
                       properties:
@@ -553,7 +1010,7 @@ spec:
                       - name
                       type: object
                     sync:
-                      description: "How long cached names, sizes and contents are used before they are compared with the store again, such as `500ms`, `30s`, `5m` or `12h`. `always` compares on every access, `never` only when `forebay fs sync` is run. Defaults to `auto`: one minute, and up to an hour in directories of more than 1,000 files that do not change."
+                      description: "How long cached names, sizes and contents are used before they are compared with the store again, such as `500ms`, `30s`, `5m` or `12h`. `always` compares on every access, `never` only when `forebay fs sync` is run. Defaults to `auto`: one minute, and up to an hour in directories of more than 1,000 files that do not change. While `events` arrive, it is one hour."
                       maxLength: 40
                       type: string
                       x-kubernetes-validations:
@@ -562,7 +1019,7 @@ spec:
                           self in ['auto', 'never', 'always'] ||
                           self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                     uri:
-                      description: "URI of the under store: `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `hdfs://namenode:8020/directory`. The prefix is not URL-decoded. After a change, pods read the previous store until the new one is mounted; the cached files of the previous store are then dropped."
+                      description: "URI of the under store: `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `hdfs://namenode:8020/directory`. The prefix is not URL-decoded. After a change, pods read the previous store until the new one is mounted; the cached files of the previous store are then dropped, unless it becomes `secondary`."
                       maxLength: 1280
                       type: string
                       x-kubernetes-validations:
@@ -599,6 +1056,14 @@ spec:
                     rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                   - message: can have only one of auth and secretRef
                     rule: "!has(self.auth) || !has(self.secretRef)"
+                  - message: "events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"
+                    rule: "!has(self.events) || (has(self.events.sqs) ? self.uri.startsWith('s3://') : has(self.events.pubsub) ? self.uri.startsWith('gs://') : !has(self.events.azureQueue) || self.uri.startsWith('az://'))"
+                  - message: "move requires secondary: set or remove both"
+                    rule: "!has(self.move) || has(self.secondary)"
+                  - message: >-
+                      with secondary.readOnly, move.to must be primary, and move.deleteSourceAfter
+                      must not be set
+                    rule: "!has(self.move) || !has(self.secondary) || !has(self.secondary.readOnly) || !self.secondary.readOnly || (self.move.to == 'primary' && !has(self.move.deleteSourceAfter))"
                 maxItems: 64
                 minItems: 1
                 type: array
@@ -681,6 +1146,8 @@ spec:
                 cache.replicas must not be set in an isolated Dataset, whose files stay on
                 their nodes
               rule: "!has(self.isolated) || !self.isolated || !has(self.cache) || !has(self.cache.replicas)"
+            - message: "move changes the stores of its mount: set write, such as {mode: through}"
+              rule: has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.move))
           status:
             default:
               observedGeneration: -1
@@ -786,6 +1253,103 @@ spec:
                 - files
                 - since
                 type: object
+              events:
+                description: The mounts that have `events`.
+                items:
+                  description: >-
+                    How a mount follows its store. The numbers start at 0 with each leader of the
+                    masters.
+                  properties:
+                    lastEventTime:
+                      description: When the last event was received.
+                      format: date-time
+                      type: string
+                    malformedMessages:
+                      description: Number of messages that could not be read.
+                      minimum: 0.0
+                      type: integer
+                    missedEvents:
+                      description: Number of changes for which no event came.
+                      minimum: 0.0
+                      type: integer
+                    path:
+                      description: Path of the mount.
+                      type: string
+                    receivedEvents:
+                      description: Number of received events.
+                      minimum: 0.0
+                      type: integer
+                    state:
+                      description: "`Waiting`: the source has not answered or posted yet. `Healthy`: events arrive. `Failed`: the source has failed for a minute. `MissingEvents`: within the last hour, a listing has found a change for which no event came."
+                      type: string
+                    url:
+                      description: URL to which the store posts, if the source is a webhook.
+                      type: string
+                  required:
+                  - malformedMessages
+                  - missedEvents
+                  - path
+                  - receivedEvents
+                  - state
+                  type: object
+                type: array
+              move:
+                description: The mounts that have `move`.
+                items:
+                  description: Progress of the move of a mount.
+                  properties:
+                    copiedBytes:
+                      description: Their total size in bytes.
+                      minimum: 0.0
+                      type: integer
+                    copiedFiles:
+                      description: Number of files that were copied since the leader of the masters was elected.
+                      minimum: 0.0
+                      type: integer
+                    failedFiles:
+                      description: Number of files that could not be moved. They are retried.
+                      minimum: 0.0
+                      type: integer
+                    hiddenFiles:
+                      description: >-
+                        Number of files that stay in the secondary store, because the primary one has
+                        other content under their name.
+                      minimum: 0.0
+                      type: integer
+                    keptSources:
+                      description: Number of copied files whose source has not been deleted.
+                      minimum: 0.0
+                      type: integer
+                    lastRunTime:
+                      description: When the last run ended.
+                      format: date-time
+                      type: string
+                    path:
+                      description: Path of the mount.
+                      type: string
+                    remainingBytes:
+                      description: Their total size in bytes.
+                      minimum: 0.0
+                      type: integer
+                    remainingFiles:
+                      description: Number of selected files that have no verified copy yet.
+                      minimum: 0.0
+                      type: integer
+                    state:
+                      description: "`Pending`: a run is due. `Running`: one is under way. `Failed`: the last one could not move everything. `Complete`: it has left nothing to copy, and nothing that is due for deletion."
+                      type: string
+                  required:
+                  - copiedBytes
+                  - copiedFiles
+                  - failedFiles
+                  - hiddenFiles
+                  - keptSources
+                  - path
+                  - remainingBytes
+                  - remainingFiles
+                  - state
+                  type: object
+                type: array
               observedGeneration:
                 description: The `metadata.generation` that this status describes.
                 format: int64
@@ -860,6 +1424,9 @@ spec:
                 - complete
                 - files
                 type: object
+              webhookCA:
+                description: Certificate in PEM that a store must trust to post to a URL in `events`.
+                type: string
             type: object
         required:
         - spec

@@ -14,6 +14,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "keys",
         "gateway",
         "locations",
+        "copies",
+        "moves",
+        "insight",
+        "events",
     ]
     .map(|n| format!("proto/forebay/v1/{n}.proto"));
     println!("cargo:rerun-if-changed=proto");

@@ -52,7 +52,11 @@ node:
       requests: {cpu: 10m, memory: 32Mi}
       limits: {memory: 128Mi}
 
-# Creates PodMonitors and alerts for the Prometheus operator.
+console:
+  # Groups that may reach the console through the API server. What each user sees follows from the roles in a namespace.
+  groups: ["system:authenticated"]
+
+# Creates PodMonitors and alerts for the Prometheus operator, and dashboards for Grafana.
 monitoring:
   enabled: false
 

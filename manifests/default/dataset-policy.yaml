@@ -17,9 +17,11 @@ spec:
   - name: spec-changes
     expression: "oldObject == null || object.spec != oldObject.spec"
   variables:
+  # Secondary stores follow the same rules.
   - name: mounts
     expression: >-
-      object.spec.mounts.map(m, {'uri': dyn(m.uri), 'hasAuth': dyn(has(m.auth) || has(m.secretRef)),
+      (object.spec.mounts.map(m, dyn(m)) + dyn(object.spec.mounts).filter(m, has(m.secondary)).map(m, m.secondary))
+      .map(m, {'uri': dyn(m.uri), 'hasAuth': dyn(has(m.auth) || has(m.secretRef)),
       'options': has(m.options) ? dyn(m.options) : dyn({})})
   - name: isTrue
     expression: "[dyn(true), dyn('true')]"

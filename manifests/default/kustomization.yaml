@@ -8,6 +8,7 @@ resources:
 - ../../crds/yaml
 - operator-rbac.yaml
 - operator.yaml
+- console.yaml
 - secret-access.yaml
 - dataset-policy.yaml
 - user-roles.yaml

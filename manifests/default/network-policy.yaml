@@ -19,9 +19,15 @@ spec:
     - namespaceSelector: {}
     ports:
     - {port: 7303, protocol: TCP}
+  # Under stores post their events, from any namespace or through an ingress controller.
+  - from:
+    - namespaceSelector: {}
+    ports:
+    - {port: 7305, protocol: TCP}
   # The API server asks the webhook, from outside the network of pods: no selector selects it.
   - ports:
     - {port: 7302, protocol: TCP}
+    - {port: 7304, protocol: TCP}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

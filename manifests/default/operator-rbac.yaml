@@ -44,6 +44,10 @@ rules:
   # Which pod asks for a certificate.
   resources: [tokenreviews]
   verbs: [create]
+# What a user of the console may see.
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -80,6 +84,11 @@ rules:
   # The capacity of expanded claims.
   resources: [persistentvolumeclaims/status]
   verbs: [patch]
+# Users of the console prove their access with its tokens.
+- apiGroups: [""]
+  resources: [serviceaccounts]
+  resourceNames: [forebay-console]
+  verbs: [get, create, patch]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
@@ -112,9 +121,9 @@ metadata:
   name: forebay-operator-webhook
 rules:
 - apiGroups: [discovery.k8s.io]
-  # The way from the Service to the operator that acts.
+  # The way from the Services to the operator that acts.
   resources: [endpointslices]
-  resourceNames: [forebay-webhook]
+  resourceNames: [forebay-webhook, forebay-events]
   verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

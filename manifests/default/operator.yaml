@@ -41,6 +41,8 @@ spec:
         - {name: http, containerPort: 7301}
         - {name: webhook, containerPort: 7302}
         - {name: certificates, containerPort: 7303}
+        - {name: console, containerPort: 7304}
+        - {name: events, containerPort: 7305}
         startupProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 1, failureThreshold: 60}
         livenessProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 10}
         readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5}
@@ -74,3 +76,13 @@ metadata:
 spec:
   ports:
   - {port: 443, targetPort: 7302, protocol: TCP}
+---
+# Under stores post the events of Datasets here. The leading operator writes the EndpointSlice.
+apiVersion: v1
+kind: Service
+metadata:
+  name: forebay-events
+  labels: {app.kubernetes.io/name: forebay, app.kubernetes.io/component: operator}
+spec:
+  ports:
+  - {port: 443, targetPort: 7305, protocol: TCP}

@@ -29,7 +29,7 @@ subjects:
 ---
 # The author of a Dataset must be allowed to read its Secrets, and to create tokens of its ServiceAccounts. Otherwise, the
 # operator could be used to bypass RBAC by sending credentials to another endpoint. Checked when a mount gets other
-# credentials or another store.
+# credentials, another store or another queue, and when a webhook gets another Secret.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -46,27 +46,35 @@ spec:
   # Exactly the values for which the operator sends no credentials.
   - name: isTrue
     expression: "[dyn(true), dyn('true')]"
-  # For each mount: its Secret, its ServiceAccount, and where they are sent.
-  - name: before
+  # The new spec, and the old one if there is one.
+  - name: specs
+    expression: "oldObject == null ? [dyn(object.spec)] : [dyn(object.spec), dyn(oldObject.spec)]"
+  # For each store and queue of a spec: its Secret, its ServiceAccount, and where they are sent. s is a store and its queue, if
+  # any. A store that becomes the secondary one keeps its entry.
+  - name: uses
     expression: >-
-      oldObject == null ? [] : oldObject.spec.mounts.filter(m, !(dyn(m).?options.?anonymous.orValue(false) in variables.isTrue)).map(m, [
-      dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth) ? m.auth.?secretRef.?name.orValue('') : oldObject.spec.?auth.?secretRef.?name.orValue('')),
-      dyn(has(m.secretRef) ? '' : has(m.auth) ? m.auth.?serviceAccountName.orValue('') : oldObject.spec.?auth.?serviceAccountName.orValue('')),
-      dyn(m.uri), dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')), dyn(m.?options.?account.orValue('')),
-      dyn(m.?options.?tokenEndpoint.orValue('')), dyn(m.?options.?roleArn.orValue('')), dyn(m.?options.?identityProvider.orValue('')),
-      dyn(m.?options.?tenantId.orValue('')), dyn(m.?options.?clientId.orValue(''))])
-  - name: after
-    expression: >-
-      object.spec.mounts.filter(m, !(dyn(m).?options.?anonymous.orValue(false) in variables.isTrue)).map(m, [
-      dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth) ? m.auth.?secretRef.?name.orValue('') : object.spec.?auth.?secretRef.?name.orValue('')),
-      dyn(has(m.secretRef) ? '' : has(m.auth) ? m.auth.?serviceAccountName.orValue('') : object.spec.?auth.?serviceAccountName.orValue('')),
-      dyn(m.uri), dyn(m.?options.?endpoint.orValue('')), dyn(m.?options.?region.orValue('')), dyn(m.?options.?account.orValue('')),
-      dyn(m.?options.?tokenEndpoint.orValue('')), dyn(m.?options.?roleArn.orValue('')), dyn(m.?options.?identityProvider.orValue('')),
-      dyn(m.?options.?tenantId.orValue('')), dyn(m.?options.?clientId.orValue(''))])
+      variables.specs.map(spec, (
+      spec.mounts.map(m, [m, dyn('')]) +
+      spec.mounts.filter(m, has(m.secondary)).map(m, [m.secondary, dyn('')]) +
+      spec.mounts.filter(m, has(m.events) && !has(m.events.webhook) && !has(m.events.feed)).map(m, [m, m.events])
+      ).filter(s, !(s[0].?options.?anonymous.orValue(false) in variables.isTrue)).map(s, [
+      dyn(has(s[0].secretRef) ? s[0].secretRef.name : (has(s[0].auth) ? s[0] : spec).?auth.?secretRef.?name.orValue('')),
+      dyn(has(s[0].secretRef) ? '' : (has(s[0].auth) ? s[0] : spec).?auth.?serviceAccountName.orValue('')),
+      dyn(s[0].uri), dyn(s[1]), dyn(s[0].?options.?endpoint.orValue('')), dyn(s[0].?options.?region.orValue('')),
+      dyn(s[0].?options.?account.orValue('')), dyn(s[0].?options.?tokenEndpoint.orValue('')),
+      dyn(s[0].?options.?roleArn.orValue('')), dyn(s[0].?options.?identityProvider.orValue('')),
+      dyn(s[0].?options.?tenantId.orValue('')), dyn(s[0].?options.?clientId.orValue(''))]))
+  - name: newUses
+    expression: "variables.uses[0].filter(s, oldObject == null || !(s in variables.uses[1]))"
   - name: secrets
-    expression: "variables.after.filter(s, s[0] != '' && !(s in variables.before)).map(s, s[0])"
+    expression: "variables.newUses.filter(s, s[0] != '').map(s, s[0])"
   - name: accounts
-    expression: "variables.after.filter(s, s[1] != '' && !(s in variables.before)).map(s, s[1])"
+    expression: "variables.newUses.filter(s, s[1] != '').map(s, s[1])"
+  # The Secrets of webhooks, which would confirm guesses of their tokens.
+  - name: tokens
+    expression: "variables.specs.map(spec, spec.mounts.map(m, m.?events.?webhook.?secretRef.?name.orValue('')))"
+  - name: newTokens
+    expression: "variables.tokens[0].filter(n, n != '' && (oldObject == null || !(n in variables.tokens[1])))"
   # An expression can afford only two checks, so the right to all names is checked first.
   - name: anySecrets
     expression: "authorizer.group('').resource('secrets').namespace(object.metadata.namespace).check('get').allowed()"
@@ -78,6 +86,12 @@ spec:
       ([variables.secrets[0]] + variables.secrets.filter(n, n != variables.secrets[0])).all(n,
       authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())
     messageExpression: "'a Dataset can only use Secrets that its author may read, and you may not read ' + variables.secrets.join(', ')"
+    reason: Forbidden
+  - expression: >-
+      variables.newTokens.size() == 0 || variables.anySecrets ||
+      ([variables.newTokens[0]] + variables.newTokens.filter(n, n != variables.newTokens[0])).all(n,
+      authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())
+    messageExpression: "'a webhook can only use a Secret that the author of the Dataset may read, and you may not read ' + variables.newTokens.join(', ')"
     reason: Forbidden
   - expression: >-
       variables.accounts.size() == 0 || variables.anyAccounts ||

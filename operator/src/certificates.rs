@@ -45,7 +45,7 @@ use tokio::{sync::Semaphore, time::sleep};
 use tonic::{Request, Response, Status, service::Routes};
 
 /// How often the operator renews its own certificate.
-const RENEWAL: Duration = Duration::from_hours(24);
+pub(crate) const RENEWAL: Duration = Duration::from_hours(24);
 /// Requests that are checked at the same time: each takes some requests to the API server, and anybody can ask.
 const AT_ONCE: usize = 16;
 /// Longest token. Those of ServiceAccounts have about 1 KiB.
@@ -59,8 +59,7 @@ const LAST_ANSWERS: Duration = Duration::from_secs(2);
 
 /// The authority, and what it makes of the operator.
 pub(crate) struct CertificateAuthority {
-    /// In PEM.
-    pub(crate) certificate: String,
+    pub(crate) issuer: Arc<Authority>,
     /// How this operator connects to masters.
     pub(crate) transport: Transport,
     /// Where certificates are issued.
@@ -111,7 +110,7 @@ pub(crate) async fn start(
     };
     let service = CertificatesServer::new(service).max_decoding_message_size(REQUEST_MOST);
     server.serve(Routes::new(service), LAST_ANSWERS, shutdown);
-    let certificate = authority.certificate().to_owned();
+    let issuer = Arc::clone(&authority);
     shutdown.spawn(async move {
         loop {
             sleep(RENEWAL).await;
@@ -119,7 +118,7 @@ pub(crate) async fn start(
         }
     });
     Ok(CertificateAuthority {
-        certificate,
+        issuer,
         transport,
         address,
     })

@@ -11,6 +11,7 @@
 //!   events.
 //! - `certificates` says to everybody else who masters, workers and FUSE hosts are.
 //! - `admission` has the API server give pods preferences for nodes that cache their data.
+//! - `store_events` passes what under stores post about their changes to the masters.
 //!
 //! The data path does not depend on it: masters keep the mount table, and reads continue while no
 //! operator runs. Only a volume on another node waits for it, because the node needs a ticket.
@@ -24,16 +25,19 @@ mod admission;
 mod apply;
 mod certificates;
 mod clock;
+mod console;
 mod controller;
 mod election;
 mod error;
 mod event;
+mod https;
 mod informers;
 mod masters;
 mod metrics;
 pub mod operator;
 pub mod plan;
 mod status;
+mod store_events;
 mod tokens;
 
 pub use admission::placements::Placements;

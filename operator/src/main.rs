@@ -45,12 +45,18 @@ struct Flags {
         default_value = "[::]:7303"
     )]
     certificates: SocketAddr,
+    /// Address on which to receive the events that under stores post for Datasets
+    #[arg(long, env = "FOREBAY_OPERATOR_EVENTS", default_value = "[::]:7305")]
+    events: SocketAddr,
+    /// Address on which to serve the console, for `kubectl forebay`
+    #[arg(long, env = "FOREBAY_OPERATOR_CONSOLE", default_value = "[::]:7304")]
+    console: SocketAddr,
     /// Let masters, workers and FUSE hosts connect in clear text to those that have no certificate. Also suspends
     /// tickets and changes of mounts. Only while upgrading from a development build between 0.1 and 0.2
     #[arg(long, env = "FOREBAY_OPERATOR_CLEAR_TEXT")]
     clear_text: bool,
-    /// IP address of this pod, through which the API server reaches the webhook [default: no
-    /// webhook]
+    /// IP address of this pod, through which the API server and under stores reach the webhooks
+    /// [default: no webhooks]
     #[arg(long, env = "FOREBAY_OPERATOR_POD_IP")]
     pod_ip: Option<IpAddr>,
     /// Namespace of the Lease, the certificate authority, the webhook's Service and the pods that
@@ -103,6 +109,8 @@ async fn run(flags: Flags) -> Result<bool, String> {
         identity: flags.identity,
         http: flags.http,
         webhook: flags.webhook,
+        events: flags.events,
+        console: flags.console,
         pod_ip: flags.pod_ip,
         placements: Arc::default(),
         certificates: flags.certificates,

@@ -5,6 +5,7 @@ use crate::{
     apply::Applier,
     certificates::{self, CertificateAuthority},
     clock,
+    console::{self, Console},
     controller::{
         self, Queue, cluster::ClusterController, dataset::DatasetController,
         erasure::ErasureController, user_claim::UserClaimController, warmup::WarmupController,
@@ -19,12 +20,13 @@ use crate::{
         monitor::{Dial, MasterMonitor},
     },
     metrics::Metrics,
-    plan::admission::host_path::HostPaths,
+    plan::{admission::host_path::HostPaths, dataset::events::Endpoint},
     status::StatusWriter,
+    store_events::{EventHandler, EventServer},
     tokens::TokenCache,
 };
 use forebay_rpc::Dialer;
-use forebay_service::{Shutdown, config::ConfigError, http};
+use forebay_service::{Shutdown, config::ConfigError, http, webhook::Receiver};
 use kube::Client;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
@@ -61,8 +63,11 @@ pub struct Settings {
     pub http: SocketAddr,
     /// Address of the admission webhook, if it is needed.
     pub webhook: SocketAddr,
-    /// IP address of this pod, through which the API server reaches the webhook. Absent: no
-    /// webhook.
+    /// Address of the webhook for the events of under stores.
+    pub events: SocketAddr,
+    /// Address of the console.
+    pub console: SocketAddr,
+    /// IP address of this pod, through which others reach the webhooks. Absent: no webhooks.
     pub pod_ip: Option<IpAddr>,
     /// The nodes that cache the data of claims.
     pub placements: Arc<Placements>,
@@ -128,10 +133,7 @@ impl Operator {
             identity,
             ..
         } = &self.settings;
-        let admission = Admission {
-            client: self.client.clone(),
-            metrics: Arc::clone(&self.metrics),
-        };
+        let admission = self.admission();
         let options = certificates::Options {
             listen: self.settings.certificates,
             namespace: namespace.clone(),
@@ -147,6 +149,7 @@ impl Operator {
         self.ready.store(true, Ordering::Release);
         tokio::select! {
             () = election.win() => {}
+            never = console::relay(&self.client, namespace, self.settings.console, self.settings.pod_ip) => match never {},
             () = self.shutdown.begun() => return Ok(true),
         }
         tracing::info!(identity, "acquired the lease");
@@ -179,6 +182,34 @@ impl Operator {
             election.release().await;
         }
         Ok(kept)
+    }
+
+    /// Starts the webhook for the events of under stores, if they can reach this pod.
+    fn receive_events(
+        &self,
+        authority: &CertificateAuthority,
+        handler: EventHandler,
+        shutdown: &Shutdown,
+    ) -> Option<Endpoint> {
+        let server = EventServer {
+            admission: self.admission(),
+            authority: Arc::clone(&authority.issuer),
+            namespace: self.settings.namespace.clone(),
+            listen: self.settings.events,
+            pod_ip: self.settings.pod_ip?,
+        };
+        shutdown.spawn(server.run(Arc::new(handler), shutdown.clone()));
+        Some(Endpoint {
+            namespace: self.settings.namespace.clone(),
+            authority: authority.issuer.certificate().to_owned(),
+        })
+    }
+
+    fn admission(&self) -> Admission {
+        Admission {
+            client: self.client.clone(),
+            metrics: Arc::clone(&self.metrics),
+        }
     }
 
     async fn act(&self, authority: &CertificateAuthority, shutdown: &Shutdown) {
@@ -219,10 +250,7 @@ impl Operator {
         }
         self.ready.store(true, Ordering::Release);
         tracing::info!("everything is listed");
-        let admission = Admission {
-            client: client.clone(),
-            metrics: Arc::clone(&self.metrics),
-        };
+        let admission = self.admission();
         let Settings {
             namespace,
             host_paths,
@@ -275,7 +303,7 @@ impl Operator {
             secrets: secrets.clone(),
             monitor: Arc::clone(&monitor),
             metrics: Arc::clone(&self.metrics),
-            authority: authority.certificate.clone(),
+            authority: authority.issuer.certificate().to_owned(),
             image: self.settings.image.clone(),
             system: namespace.clone(),
             is_ipv6: self.settings.pod_ip.is_some_and(|ip| ip.is_ipv6()),
@@ -304,7 +332,27 @@ impl Operator {
             applier: Arc::clone(&applier),
             system: namespace.clone(),
         });
+        if self.settings.pod_ip.is_some() {
+            let console = Console {
+                admission: self.admission(),
+                informers: Arc::clone(&informers),
+                monitor: Arc::clone(&monitor),
+                system: namespace.clone(),
+            };
+            shutdown.spawn(Arc::new(console).run(
+                self.settings.console,
+                Arc::clone(&authority.issuer),
+                shutdown.clone(),
+            ));
+        }
+        let handler = EventHandler {
+            informers: Arc::clone(&informers),
+            secrets: secrets.clone(),
+            monitor: Arc::clone(&monitor),
+            receiver: Receiver::default(),
+        };
         let dataset = Arc::new(DatasetController {
+            webhook: self.receive_events(authority, handler, shutdown),
             informers: Arc::clone(&informers),
             applier,
             status,

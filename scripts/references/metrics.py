@@ -57,6 +57,12 @@ SECTIONS = [
         ["dataplane/master/src/metrics.rs"],
     ),
     Section(
+        "Dataset",
+        "Served by the leading master for [the 200 busiest Datasets](monitoring.md).",
+        None,
+        ["dataplane/master/src/insight/metrics.rs"],
+    ),
+    Section(
         "Worker",
         "Served by `forebay worker`.",
         "forebay worker",

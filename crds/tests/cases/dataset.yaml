@@ -163,3 +163,60 @@ spec: {write: {mode: back}, cache: {media: [MEM]}}
 ---
 refused: "spec: cache.replicas must not be set in an isolated Dataset, whose files stay on their nodes"
 spec: {isolated: true, cache: {replicas: {min: 2}}}
+---
+accepted: every source of events
+spec:
+  mounts:
+  - {path: /a, uri: "s3://a", events: {sqs: {queueUrl: "https://sqs.eu-central-1.amazonaws.com/123456789012/lake"}}}
+  - {path: /b, uri: "gs://b", events: {pubsub: {subscription: projects/p-1/subscriptions/lake}}}
+  - {path: /c, uri: "az://c", events: {azureQueue: {url: "https://account.queue.core.windows.net/lake"}}}
+  - {path: /d, uri: "hdfs://d", events: {webhook: {secretRef: {name: hook}}}}
+  - {path: /e, uri: "s3://e", events: {feed: {}}}
+  - {path: /f, uri: "s3://f", events: {feed: {prefix: _forebay/changes/}}}
+---
+refused: "spec.mounts[0].events: requires exactly one of sqs, pubsub, azureQueue, webhook and feed"
+spec: {mounts: [{uri: "s3://a", events: {feed: {}, webhook: {secretRef: {name: hook}}}}]}
+---
+refused: "spec.mounts[0]: events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"
+spec: {mounts: [{uri: "gs://a", events: {sqs: {queueUrl: "https://host/1/lake"}}}]}
+---
+refused: "spec.mounts[0].events.azureQueue.url: must be the URL of a queue, such as https://host/name, without user and query"
+spec: {mounts: [{uri: "az://a", events: {azureQueue: {url: "https://host/lake?sig=secret"}}}]}
+---
+refused: "spec.mounts[0].events.pubsub.subscription: must be projects/PROJECT/subscriptions/NAME"
+spec: {mounts: [{uri: "gs://a", events: {pubsub: {subscription: lake}}}]}
+---
+refused: "spec.mounts[0].events.feed.prefix: must be a path of letters, digits, '.', '_' and '-', such as _forebay/changes"
+spec: {mounts: [{uri: "s3://a", events: {feed: {prefix: ../changes}}}]}
+---
+accepted: the store becomes the secondary one, and its files are moved
+spec:
+  write: {mode: through}
+  mounts:
+  - uri: gs://new
+    secondary: {uri: "s3://bucket/imagenet", options: {pathStyle: true}, auth: {secretRef: {name: minio-credentials}}}
+    move: {to: primary, olderThan: 90d, include: ["logs/**"], bandwidth: 200Mi, deleteSourceAfter: 0s}
+---
+refused: "spec.mounts[0].secondary.uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or hdfs://namenode:8020/directory, without user, password and '?'"
+spec: {mounts: [{uri: "s3://a", secondary: {uri: "file:///data"}}]}
+---
+refused: "spec.mounts[0].secondary: supported options of hdfs:// are user, fileMode, dirMode, uid, gid, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+spec: {mounts: [{uri: "s3://a", secondary: {uri: "hdfs://b", options: {region: eu}}}]}
+---
+refused: "spec.mounts[0].secondary: fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
+spec: {mounts: [{uri: "s3://a", secondary: {uri: "hdfs://b", options: {uid: 7}}}]}
+---
+refused: "spec.mounts[0]: move requires secondary: set or remove both"
+spec: {write: {mode: through}, mounts: [{uri: "s3://a", move: {to: primary}}]}
+---
+refused: "spec: move changes the stores of its mount: set write, such as {mode: through}"
+spec: {mounts: [{uri: "s3://a", secondary: {uri: "s3://b"}, move: {to: primary}}]}
+---
+refused: "spec.mounts[0]: with secondary.readOnly, move.to must be primary, and move.deleteSourceAfter must not be set"
+spec: {write: {mode: through}, mounts: [{uri: "s3://a", secondary: {uri: "s3://b", readOnly: true}, move: {to: primary, deleteSourceAfter: 1h}}]}
+---
+refused: "spec.mounts[0].move.olderThan: must be a duration such as 0s, 30m, 24h or 90d"
+spec: {write: {mode: through}, mounts: [{uri: "s3://a", secondary: {uri: "s3://b"}, move: {to: secondary, olderThan: "90"}}]}
+---
+refused: "spec.mounts[0].move: include cannot have ';' in a pattern: use ? in its place"
+spec: {write: {mode: through}, mounts: [{uri: "s3://a", secondary: {uri: "s3://b"}, move: {to: secondary, include: ["a;**"]}}]}

@@ -29,7 +29,7 @@ use std::{
 const DEFAULT: &str = "../manifests/default";
 const CHART: &str = "../manifests/chart";
 /// What is applied by itself.
-const BUILT: [&str; 7] = [
+const BUILT: [&str; 8] = [
     DEFAULT,
     "../manifests/overlays/demo",
     "../manifests/overlays/demo/data",
@@ -37,6 +37,7 @@ const BUILT: [&str; 7] = [
     "../examples/training",
     "../examples/spark",
     "../examples/gitops",
+    "../examples/migration/jobs",
 ];
 /// What is added, with the parts that it needs.
 const COMPONENTS: [&str; 2] = ["monitoring", "operator-pdb"];
@@ -191,10 +192,10 @@ fn values_of_the_chart_go_everywhere() {
 fn the_policy_for_secrets_knows_every_option_that_selects_a_service() {
     let policy = fs::read_to_string(format!("{DEFAULT}/secret-access.yaml")).unwrap();
     let options = STORES.iter().flat_map(|store| store.options);
-    for option in options.filter(|option| option.selects_service) {
+    for option in options.filter(|option| option.selects_service && option.datasets) {
         let name = option_name(option.key);
-        let compared = format!("m.?options.?{name}.");
-        assert_eq!(policy.matches(&compared).count(), 2, "{name}");
+        let compared = format!("s[0].?options.?{name}.");
+        assert!(policy.contains(&compared), "{name}");
     }
 }
 

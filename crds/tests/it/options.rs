@@ -56,9 +56,9 @@ fn no_spelling_of_anonymous_leaves_a_mount_without_authentication() {
     ] {
         let mount = format!(r#"{{"uri": "s3://b", "options": {{"anonymous": {value}}}{more}}}"#);
         let parsed: Mount = serde_json::from_str(&mount).unwrap();
-        match (parsed.check(None), expected) {
+        match (parsed.primary().check(None), expected) {
             (Ok(()), Ok(name)) => {
-                let secret = parsed.auth(None).secret_ref;
+                let secret = parsed.primary().auth(None).secret_ref;
                 assert_eq!(secret.as_ref().map(|s| s.name.as_str()), name, "{mount}");
             }
             (Err(why), Err(part)) => assert!(why.contains(part), "{mount}: {why}"),

@@ -97,6 +97,17 @@ fn a_dataset() {
         last_sync_time: Some(time()),
     };
     let mut status = DatasetStatus {
+        events: vec![forebay_crds::EventsStatus {
+            path: "/".to_owned(),
+            state: "Healthy".to_owned(),
+            url: Some("https://forebay-events.forebay-system.svc/a/b".to_owned()),
+            received_events: 9,
+            missed_events: 0,
+            malformed_messages: 1,
+            last_event_time: Some(time()),
+        }],
+        webhook_ca: Some("PEM".to_owned()),
+        moving: Vec::new(),
         dirty: None,
         opens: Some(OpensStatus::new(4, 3, time())),
         observed_generation: Some(1),

@@ -11,10 +11,12 @@ use forebay_vfs::{Namespace, Resolved};
 use rustix::{fs::getxattr, io::Errno};
 use std::{
     ffi::OsStr,
-    fmt::{Display, Write},
+    fmt::Display,
     os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
 };
+
+pub(crate) use forebay_types::text::shown;
 
 impl ClusterArgs {
     /// The masters, for commands that take no path inside a mount.
@@ -133,26 +135,6 @@ fn xattr(path: &Path, name: &str) -> Result<Vec<u8>, Failure> {
 
 fn full(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
-}
-
-/// A name or path as printable text. Control characters are escaped, so that a name cannot send
-/// commands to the terminal.
-pub(crate) fn shown(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            if c.is_control() {
-                text.extend(c.escape_default());
-            } else {
-                text.push(c);
-            }
-        }
-        for byte in chunk.invalid() {
-            // Writing to a string cannot fail.
-            let _ = write!(text, "\\x{byte:02x}");
-        }
-    }
-    text
 }
 
 pub(crate) fn join(parent: &[u8], name: &[u8]) -> Bytes {

@@ -2,6 +2,7 @@
 
 mod ahead;
 mod cat;
+mod cp;
 mod discard;
 mod du;
 mod editor;
@@ -13,6 +14,7 @@ mod ls;
 mod mkdir;
 mod mount;
 mod mounts;
+mod moves;
 mod mv;
 mod pin;
 mod problems;
@@ -21,6 +23,7 @@ mod retry;
 mod rm;
 mod stat;
 mod sync;
+mod transfer;
 mod unsent;
 
 use crate::{
@@ -42,14 +45,16 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Stat(a) => stat::run(&at(&a.path)?, json).await,
         FsCommand::Cat(a) => cat::run(dialer, &at(&a.path)?).await,
         FsCommand::Du(a) => du::run(&at(&a.path)?, json).await,
-        FsCommand::Find(a) => find::run(&at(&a.path)?, a, json).await,
+        FsCommand::Find(a) => find::run(&at(&a.path)?, &a.filter, json).await,
         FsCommand::Location(a) => location::run(&at(&a.path)?, json).await,
         FsCommand::Mounts(a) => mounts::run(&at(&a.path)?, json).await,
         FsCommand::Mount(a) => mount::mount(dialer, &args.cluster, a).await,
         FsCommand::Unmount(a) => mount::unmount(dialer, &args.cluster, a).await,
         FsCommand::Put(a) => put::run(dialer, &editor().await?, a).await,
         FsCommand::Mkdir(a) => mkdir::run(&editor().await?, a).await,
-        FsCommand::Mv(a) => mv::run(&editor().await?, a).await,
+        FsCommand::Cp(a) => cp::run(&cp::Ends::find(at, a).await?, a, false, json).await,
+        FsCommand::Mv(a) => mv::run(&cp::Ends::find(at, a).await?, a, json).await,
+        FsCommand::Move(a) => moves::run(&at(&a.path)?, a.dry_run, json).await,
         FsCommand::Rm(a) => rm::run(&editor().await?, a).await,
         FsCommand::Load(a) => load::run(&at(&a.path)?, a, json).await,
         FsCommand::Ahead(a) => ahead::run(a),

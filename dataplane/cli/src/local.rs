@@ -8,6 +8,7 @@ use crate::{
     process::{init, print_ready},
     signal::StopSignals,
     tier_arg,
+    webhook::Webhook,
 };
 use forebay_config::{
     Eviction, FuseConfig, GatewayConfig, MasterConfig, ScrubConfig, TierSpec, WorkerConfig,
@@ -60,6 +61,10 @@ struct LocalConfig {
     http: Option<SocketAddr>,
     /// Address on which the S3 protocol is served. Absent: not served.
     s3: Option<SocketAddr>,
+    /// Address on which mounts with `events=webhook` receive events. Absent: not served.
+    webhook_listen: Option<SocketAddr>,
+    /// File with the token that senders of events must show. Absent: `FOREBAY_WEBHOOK_TOKEN`.
+    webhook_token_file: Option<PathBuf>,
     /// Allow other users to access the mount.
     allow_other: bool,
     /// In a virtual machine, keep idle cores from halting while many requests arrive. Needs root.
@@ -72,6 +77,7 @@ struct LocalConfig {
 
 /// The settings after merging command line, file and defaults.
 struct Plan {
+    webhook: Option<Arc<Webhook>>,
     mount_point: Option<PathBuf>,
     s3: Option<SocketAddr>,
     mounts: Vec<MountSpec>,
@@ -133,6 +139,7 @@ pub(crate) async fn run(dialer: &Dialer, args: LocalArgs) -> Result<(), Failure>
         &plan, &sockets, &master, dialer, registry, &shutdown, &mut stop,
     )
     .await;
+    master.record_usage().await;
     shutdown.finish().await;
     master.close().await;
     served
@@ -147,6 +154,10 @@ async fn serve(
     shutdown: &Shutdown,
     stop: &mut StopSignals,
 ) -> Result<(), Failure> {
+    if let Some(webhook) = plan.webhook.clone() {
+        let leader = forebay_client::Master::new(dialer, master.address());
+        webhook.serve(leader, shutdown).await?;
+    }
     let starting = start(plan, sockets, master, dialer, &mut registry, shutdown);
     let (_worker, host, gateway) = tokio::select! {
         started = starting => started?,
@@ -388,7 +399,10 @@ fn plan(mut args: LocalArgs) -> Result<Plan, Failure> {
             ByteSize(MIN_MEMORY)
         )));
     }
+    let listen = args.webhook_listen.or(file.webhook_listen);
+    let token_file = args.webhook_token_file.or(file.webhook_token_file);
     Ok(Plan {
+        webhook: Webhook::plan(listen, token_file, &mounts)?,
         mount_point,
         s3,
         mounts,

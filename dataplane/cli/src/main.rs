@@ -10,6 +10,7 @@ mod bench;
 mod certificate;
 mod chown;
 mod cluster;
+mod console;
 mod daemon;
 mod default_dir;
 mod doctor;
@@ -33,11 +34,12 @@ mod store_help;
 mod succession;
 mod tier_arg;
 mod upgrade;
+mod webhook;
 
-use args::{Cli, Command, JournalCommand};
+use args::{Cli, Command, ConsoleCommand, JournalCommand, Plugin};
 use clap::{Parser, error::ErrorKind};
 use failure::Failure;
-use std::{process::ExitCode, time::Duration};
+use std::{path::Path, process::ExitCode, time::Duration};
 
 /// How long blocking work may delay the exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,14 +50,26 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     forebay_service::panic::install();
-    let cli = match Cli::try_parse() {
+    if std::env::args_os()
+        .next()
+        .is_some_and(|name| Path::new(&name).ends_with("kubectl-forebay"))
+    {
+        return start("kubectl forebay", |plugin: Plugin| {
+            block_on(console::plugin(plugin))
+        });
+    }
+    start("forebay", run)
+}
+
+fn start<T: Parser>(name: &str, run: fn(T) -> Result<(), Failure>) -> ExitCode {
+    let cli = match T::try_parse() {
         Ok(cli) => cli,
         // A command without subcommand: the help is the message.
         Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             let _ = error.print();
             return ExitCode::from(2);
         }
-        Err(error) if error.use_stderr() => return usage(&error),
+        Err(error) if error.use_stderr() => return usage(name, &error),
         Err(help) => {
             // A closed pipe is not an error.
             let _ = help.print();
@@ -72,7 +86,7 @@ fn main() -> ExitCode {
 }
 
 /// Prints the first lines of clap's message as one; the others are usage and help.
-fn usage(error: &clap::Error) -> ExitCode {
+fn usage(name: &str, error: &clap::Error) -> ExitCode {
     let text = error.to_string();
     let lines: Vec<&str> = text
         .lines()
@@ -85,21 +99,13 @@ fn usage(error: &clap::Error) -> ExitCode {
         .map(|line| line.trim_start_matches("error: "))
         .collect::<Vec<_>>()
         .join(" ");
-    eprintln!("forebay: {what} (see 'forebay --help')");
+    eprintln!("forebay: {what} (see '{name} --help')");
     ExitCode::from(2)
 }
 
 fn run(cli: Cli) -> Result<(), Failure> {
-    // Needed by every client; fails only if it is already installed.
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .ok();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::run(format!("cannot start threads: {error}")))?;
     let dialer = || certificate::of_command(cli.certificates.clone());
-    let result = runtime.block_on(async {
+    block_on(async {
         match cli.command {
             Command::Local(args) => local::run(&dialer()?, args).await,
             Command::Master(args) => daemon::master(&args.config).await,
@@ -114,6 +120,21 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Doctor(args) => doctor::run(&dialer()?, args).await,
             Command::Fs(args) => fs::run(&dialer()?, args).await,
             Command::Report(args) => report::run(&dialer()?, args).await,
+            Command::Ui(it) => {
+                console::direct(&dialer()?, &it.cluster, ConsoleCommand::Ui(it.args)).await
+            }
+            Command::Top(it) => {
+                console::direct(&dialer()?, &it.cluster, ConsoleCommand::Top(it.args)).await
+            }
+            Command::Explain(it) => {
+                console::direct(&dialer()?, &it.cluster, ConsoleCommand::Explain(it.args)).await
+            }
+            Command::Find(it) => {
+                console::direct(&dialer()?, &it.cluster, ConsoleCommand::Find(it.args)).await
+            }
+            Command::Usage(it) => {
+                console::direct(&dialer()?, &it.cluster, ConsoleCommand::Usage(it.args)).await
+            }
             Command::Jobs(args) => jobs::run(&dialer()?, &args).await,
             Command::Drain(args) => drain::run(&dialer()?, &args).await,
             Command::Backup(args) => backup::take(&dialer()?, &args).await,
@@ -128,7 +149,19 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Completions(args) => manual::completions(&args),
             Command::Man(args) => manual::man(&args),
         }
-    });
+    })
+}
+
+fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    // Needed by every client; fails only if it is already installed.
+    rustls::crypto::ring::default_provider()
+        .install_default()
+        .ok();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::run(format!("cannot start threads: {error}")))?;
+    let result = runtime.block_on(command);
     // RocksDB must be closed before the process exits. The timeout covers threads that are stuck in
     // a read from a failed disk.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);

@@ -1,7 +1,7 @@
 //! `[PATH=]URI` and `[PATH:]KEY=VALUE` of the command line.
 
 use crate::{args::MountArgs, failure::Failure};
-use forebay_types::{MountSpec, SyncPolicy};
+use forebay_types::{MountSpec, Side, SyncPolicy, mount_option::SECONDARY};
 use forebay_ufs_spec::{
     STORES, local, one_of,
     spelling::{SYNC, normalize, option_key},
@@ -69,10 +69,18 @@ pub(crate) fn with_options(
         }
     }
     normalize_all(&mut mounts)?;
+    for mount in &mut mounts {
+        if let Some(uri) = mount.secondary().map(absolute).transpose()? {
+            mount.options.insert(SECONDARY.to_owned(), uri);
+        }
+    }
     Ok(mounts)
 }
 
 fn supports(mount: &MountSpec, key: &str) -> bool {
+    if Side::of(key).0 == Side::Secondary {
+        return mount.secondary().is_some();
+    }
     key == SYNC || store_of(&mount.uri).is_some_and(|store| store.option(key).is_some())
 }
 

@@ -68,6 +68,8 @@ struct TierEntry {
 #[derive(Serialize)]
 struct FuseFile<'a> {
     mount_point: &'a Path,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    writable: bool,
     master: &'a Addresses,
     #[serde(skip_serializing_if = "Option::is_none")]
     worker_socket: Option<&'a Path>,
@@ -185,6 +187,7 @@ impl Cluster {
             make_dir(&mount_point)?;
             let config = FuseFile {
                 mount_point: &mount_point,
+                writable: mounts.iter().any(MountSpec::is_writable),
                 master: &masters,
                 worker_socket: sockets.get(usize::from(n)).map(PathBuf::as_path),
                 http,

@@ -7,7 +7,7 @@ use crate::{
     output,
 };
 use forebay_proto::v1::{
-    BackgroundRename, Mount, MountUsage, ReportRequest, ReportResponse, WorkerCounters,
+    BackgroundRename, EventStatus, Mount, MountUsage, ReportRequest, ReportResponse, WorkerCounters,
 };
 use forebay_rpc::Dialer;
 
@@ -171,6 +171,27 @@ fn print_mounts(report: &ReportResponse) {
         for rename in &usage.renames {
             println!("{}: {}", mount.path, shown(&rename_progress(rename)));
         }
+        if let Some(events) = &usage.events {
+            println!(
+                "{}: {}",
+                mount.path,
+                shown(event_summary(events).as_bytes())
+            );
+        }
+        if let Some(it) = &usage.moving {
+            let (left, colon) = (
+                output::size(it.bytes_left),
+                if it.error.is_empty() { "" } else { ": " },
+            );
+            println!(
+                "{}: {} files, {left} left to move to the {} store, {} sources kept{colon}{}",
+                mount.path,
+                it.files_left,
+                it.to,
+                it.sources_kept,
+                shown(it.error.as_bytes())
+            );
+        }
         if usage.stale_since_ns > 0 {
             println!(
                 "{}: under store unreachable since {}; names and attributes may be outdated",
@@ -179,6 +200,28 @@ fn print_mounts(report: &ReportResponse) {
             );
         }
     }
+}
+
+fn event_state(events: &EventStatus) -> String {
+    events.state().as_str_name().to_ascii_lowercase()
+}
+
+fn event_summary(events: &EventStatus) -> String {
+    let EventStatus {
+        source,
+        received,
+        missed,
+        malformed,
+        backlog,
+        message,
+        ..
+    } = events;
+    let state = event_state(events).replace('_', " ");
+    let colon = if message.is_empty() { "" } else { ": " };
+    format!(
+        "events from {source}: {state} ({received} received, {backlog} in the backlog, {missed} missed, \
+         {malformed} malformed){colon}{message}"
+    )
 }
 
 fn rename_progress(rename: &BackgroundRename) -> Vec<u8> {
@@ -283,6 +326,15 @@ fn json(report: &ReportResponse) -> serde_json::Value {
                 "from": shown(&rename.from), "to": shown(&rename.to), "since_ns": rename.since_ns,
                 "copied": rename.copied, "deleted": rename.deleted, "error": rename.error,
             })).collect::<Vec<_>>(),
+            "events": usage.events.as_ref().map(|events| serde_json::json!({
+                "source": events.source, "state": event_state(events), "message": events.message,
+                "received": events.received, "missed": events.missed, "malformed": events.malformed,
+                "backlog": events.backlog, "last_event_ns": events.last_event_ns,
+            })),
+            "move": usage.moving.as_ref().map(|it| serde_json::json!({
+                "to": it.to, "is_running": it.is_running, "files_left": it.files_left, "bytes_left": it.bytes_left,
+                "sources_kept": it.sources_kept, "files_failed": it.files_failed, "error": it.error,
+            })),
             "cached_bytes": usage.cached_bytes,
             "unique_bytes": usage.unique_bytes,
             "cached_share": ratio(usage.unique_bytes, usage.bytes),

@@ -228,7 +228,8 @@ impl Master {
         self.group.current().calls.clone()
     }
 
-    fn channel(&self) -> Channel {
+    /// To the master that is taken for the leader.
+    pub fn channel(&self) -> Channel {
         Channel::clone(&self.group.current().channel)
     }
 

@@ -1,6 +1,7 @@
 use forebay_proto::v1::{
-    replication_client::ReplicationClient, unsent_client::UnsentClient,
-    worker_data_client::WorkerDataClient,
+    copies_client::CopiesClient, replication_client::ReplicationClient,
+    unsent_client::UnsentClient, worker_data_client::WorkerDataClient,
+    worker_insight_client::WorkerInsightClient,
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_types::Address;
@@ -38,6 +39,16 @@ impl WorkerPool {
     /// The same for files that could not be uploaded.
     pub fn unsent(&self, address: &Address) -> UnsentClient<Channel> {
         UnsentClient::new(self.channel(address))
+    }
+
+    /// The same for copies between under stores.
+    pub fn copies(&self, address: &Address) -> CopiesClient<Channel> {
+        CopiesClient::new(self.channel(address))
+    }
+
+    /// The same for what the console shows.
+    pub fn insight(&self, address: &Address) -> WorkerInsightClient<Channel> {
+        WorkerInsightClient::new(self.channel(address))
     }
 
     fn channel(&self, address: &Address) -> Channel {

@@ -60,6 +60,8 @@ pub mod backup;
 pub mod config;
 pub mod dump;
 mod error;
+mod event_metrics;
+mod insight;
 mod jobs;
 mod leader;
 mod locks;
@@ -246,6 +248,22 @@ impl Master {
         Stored::inspect(dir).map(drop)
     }
 
+    /// Commits the usage that this leader has counted since the last full hour. To be called before it stops.
+    pub async fn record_usage(&self) {
+        let commit = async {
+            self.leadership
+                .upgrade()?
+                .term()
+                .await
+                .ok()?
+                .ledger
+                .commit()
+                .await
+                .ok()
+        };
+        let _lost_otherwise = tokio::time::timeout(std::time::Duration::from_secs(1), commit).await;
+    }
+
     /// Resolves when this master leads and has mounted its configuration. A mount that needs a higher feature level
     /// takes some seconds after the start.
     pub async fn configured(&self) {
@@ -264,6 +282,7 @@ impl Master {
     /// Transfers the leadership to another master, if this one leads, so that clients need not wait for an
     /// election. Call it before `Shutdown::finish`.
     pub async fn step_down(&self) {
+        self.record_usage().await;
         let raft = self.proposer.raft();
         let status = raft.status();
         if !status.is_leader {

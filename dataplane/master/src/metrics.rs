@@ -1,6 +1,8 @@
 //! The metrics of the master.
 
-use crate::raft::proposer::EntryChanges;
+use crate::{
+    event_metrics::EventMetrics, insight::metrics::DatasetMetrics, raft::proposer::EntryChanges,
+};
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
@@ -14,13 +16,15 @@ pub(crate) struct Call {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct AtPath {
-    path: String,
+pub(crate) struct AtPath {
+    pub(crate) path: String,
 }
 
 #[derive(Clone)]
 pub(crate) struct Metrics {
     calls: Family<Call, Counter>,
+    pub(crate) events: EventMetrics,
+    pub(crate) datasets: DatasetMetrics,
     listings: Counter,
     listing_seconds: Histogram,
     pub(crate) listing_failures: Counter,
@@ -53,6 +57,8 @@ impl Metrics {
     pub(crate) fn new() -> Metrics {
         Metrics {
             calls: Family::default(),
+            events: EventMetrics::default(),
+            datasets: DatasetMetrics::default(),
             listings: Counter::default(),
             listing_seconds: Histogram::new([0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0]),
             listing_failures: Counter::default(),
@@ -81,6 +87,8 @@ impl Metrics {
 
     /// With the prefix `forebay_master_`.
     pub(crate) fn register(&self, registry: &mut Registry) {
+        self.events.register(registry);
+        self.datasets.register(registry);
         let r = registry.sub_registry_with_prefix("forebay_master");
         r.register("calls", "gRPC calls by method", self.calls.clone());
         r.register(

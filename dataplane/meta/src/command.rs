@@ -4,7 +4,9 @@
 use crate::{
     legacy,
     table::{
+        daily::DailyUsage,
         lock::LockCommand,
+        relocation::Relocate,
         rename::{RenameStep, StoreRename},
         warmup::{Following, WarmupEnd, WarmupSpec},
     },
@@ -188,6 +190,14 @@ pub enum Command {
     Renamed(StoreRename),
     /// Changes locks or claims of names.
     Lock(LockCommand),
+    /// As `Mount`, but the mount at the path keeps its inodes if its primary store is one of the new ones.
+    SetStores { spec: MountSpec, configured: bool },
+    /// Records a step in the move of an object to the other store of its mount.
+    Relocate(Box<Relocate>),
+    /// Deletes such records.
+    ForgetRelocations { mount: MountId, keys: Vec<Bytes> },
+    /// Adds to the usage of mounts.
+    AddUsage(Vec<DailyUsage>),
 }
 
 impl Command {
@@ -195,7 +205,10 @@ impl Command {
     /// entry of the journal and a write to the store.
     pub fn is_small(&self) -> bool {
         match self {
-            Command::Op(_) | Command::Made { .. } | Command::SetDetails { .. } => true,
+            Command::Op(_)
+            | Command::Made { .. }
+            | Command::SetDetails { .. }
+            | Command::Relocate(_) => true,
             Command::Renamed(rename) => rename.is_of_file(),
             Command::Legacy(change) => change.successor().is_small(),
             _ => false,
@@ -210,6 +223,10 @@ impl Command {
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
             | Command::Lock(_)
+            | Command::AddUsage(_)
+            | Command::SetStores { .. }
+            | Command::Relocate(_)
+            | Command::ForgetRelocations { .. }
             | Command::Renamed(_)
             | Command::AdvanceRename {
                 step: RenameStep::Uncopied(_) | RenameStep::Undo,

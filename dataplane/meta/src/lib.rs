@@ -37,10 +37,14 @@ pub use error::{Error, Result};
 pub use meta::{Inspection, Meta};
 pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
+    daily::DailyUsage,
     lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, LockRows, LockTable},
     policy::StoredPolicy,
+    relocation::{Relocate, Relocation, RelocationState},
     rename::{BackgroundRename, Moved, ObjectCopy, RenameStep, StoreRename},
     usage::Usage,
     warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
 };
-pub use view::{DirEntry, DirState, Mount, Placed, listing::Listed, locks::Locks};
+pub use view::{
+    DirEntry, DirState, Mount, Placed, insight::Scanned, listing::Listed, locks::Locks,
+};

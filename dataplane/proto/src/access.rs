@@ -22,14 +22,14 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
         // People act through a master: with `kubectl exec`.
         Principal::Master { .. } => match service {
             "Raft" | "Admin" | "Metadata" | "Locks" | "Keys" | "Locations" | "WorkerData"
-            | "Unsent" => true,
+            | "Insight" | "WorkerInsight" | "Copies" | "Unsent" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             _ => false,
         },
         Principal::Worker { .. } => match service {
             "Registry" | "Replication" | "Scratch" => true,
-            "WriteBack" => method == "Publish",
+            "WriteBack" => matches!(method, "Publish" | "Moved"),
             "Metadata" => method == "ReportStale",
             "WorkerData" => method == "Read",
             "Raft" => method == "Hello",
@@ -51,7 +51,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
             "Raft" => method == "Hello",
             _ => false,
         },
-        Principal::Operator => service == "Admin",
+        Principal::Operator => matches!(service, "Admin" | "Insight"),
     }
 }
 
@@ -64,11 +64,14 @@ mod tests {
 
     /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
     /// hosts, G: gateways, O: the operator, -: everybody.
-    const TABLE: [(&str, &str); 24] = [
+    const TABLE: &[(&str, &str)] = &[
         ("/Admin/", "M O"),
         ("/Certificates/", "-"),
+        ("/Copies/", "M"),
         ("/FuseHost/", ""),
         ("/Gateways/", "G"),
+        ("/Insight/", "M O"),
+        ("/WorkerInsight/", "M"),
         ("/Keys/", "M G"),
         ("/Locations/", "M N"),
         ("/Locks/", "M N"),
@@ -84,6 +87,7 @@ mod tests {
         ("/Scratch/", "W"),
         ("/Unsent/", "M"),
         ("/WriteBack/Dirty", "M N"),
+        ("/WriteBack/Moved", "W"),
         ("/WriteBack/Publish", "W"),
         ("/WorkerData/Read", "M W N G"),
         ("/WorkerData/Load", "M"),

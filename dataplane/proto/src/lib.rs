@@ -7,6 +7,7 @@ mod dirty;
 mod lock;
 pub mod operation;
 pub mod policy;
+mod traffic;
 
 /// Version 1 of the interface.
 #[allow(

@@ -2,6 +2,7 @@
 //! and orderly shutdown. It knows nothing about the daemon itself.
 
 pub mod audit;
+pub mod bandwidth;
 pub mod config;
 pub mod data_dir;
 pub mod http;
@@ -11,5 +12,6 @@ pub mod mount_table;
 pub mod panic;
 pub mod shutdown;
 pub mod telemetry;
+pub mod webhook;
 
 pub use shutdown::Shutdown;

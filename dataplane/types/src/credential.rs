@@ -1,5 +1,6 @@
 //! Credentials of an under store. Neither form shows them when it is printed.
 
+use crate::{Side, mount_option::SECONDARY_PREFIX};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
@@ -34,6 +35,20 @@ impl Credentials {
             Some((name.to_owned(), value.clone()))
         });
         Credentials(named.collect())
+    }
+
+    /// These for the primary store of a mount, with others for its secondary store.
+    #[must_use]
+    pub fn with_secondary(mut self, secondary: Credentials) -> Credentials {
+        let prefixed = |(name, value)| (format!("{SECONDARY_PREFIX}{name}"), value);
+        self.0.extend(secondary.0.into_iter().map(prefixed));
+        self
+    }
+
+    /// The reverse. `None`: only the other store has some.
+    pub fn of(&self, side: Side) -> Option<Credentials> {
+        let own = side.select(&self.0);
+        (!own.is_empty() || self.0.is_empty()).then_some(Credentials(own))
     }
 
     /// The one of that name; an empty one is none.

@@ -19,6 +19,7 @@ pub mod level;
 pub mod lock;
 pub mod mount;
 pub mod mount_option;
+pub mod moving;
 pub mod name;
 pub mod op;
 pub mod page;
@@ -27,6 +28,7 @@ pub mod principal;
 pub mod quota;
 pub mod scratch;
 pub mod size;
+pub mod text;
 pub mod tier;
 pub mod xattr;
 
@@ -43,6 +45,7 @@ pub use lock::{
     Conflict, Lock, LockFamily, LockKind, LockRange, LockSessionId, LockSet, LockedFile,
 };
 pub use mount::{MountAccess, MountSpec, ShownMount, SyncPolicy};
+pub use moving::{MovePolicy, Side};
 pub use name::{Name, NameError};
 pub use op::{Access, Op, RequestId, SetAttr};
 pub use page::{PAGE_SIZE, PageIndex};

@@ -1,10 +1,10 @@
 //! The mount table's vocabulary.
 
 use crate::{
-    Attr, FileKind, Quotas, Sealed, SealedId, duration,
+    Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
-        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LOCKS, LOCKS_CLUSTER, QUOTA, UID,
-        WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LOCKS, LOCKS_CLUSTER, QUOTA,
+        SECONDARY, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -59,6 +59,31 @@ impl<C: PartialEq> MountSpec<C> {
     /// clients change them.
     pub fn is_scratch(&self) -> bool {
         self.uri == MountSpec::SCRATCH
+    }
+
+    /// The URI of one of its stores; `None` if it has no secondary one.
+    pub fn uri_of(&self, side: Side) -> Option<&str> {
+        match side {
+            Side::Primary => Some(&self.uri),
+            Side::Secondary => self.secondary(),
+        }
+    }
+
+    /// The URI of its secondary store.
+    pub fn secondary(&self) -> Option<&str> {
+        let uri = self.options.get(SECONDARY).map(String::as_str);
+        uri.filter(|uri| !uri.is_empty())
+    }
+
+    /// Whether one of its stores has this URI.
+    pub fn has_store(&self, uri: &str) -> bool {
+        self.uri == uri || self.secondary() == Some(uri)
+    }
+
+    /// Whether objects of its secondary store can be changed.
+    pub fn is_secondary_writable(&self) -> bool {
+        let own = Side::Secondary.select(&self.options);
+        self.is_writable() && own.get(WRITE).is_none_or(|mode| mode != WRITE_OFF)
     }
 
     /// Whether clients can change the files of its under store.

@@ -20,6 +20,26 @@ pub const LOCKS: &str = "locks";
 pub const QUOTA: &str = "quota";
 /// Keeps data and credentials on the nodes that use them.
 pub const ISOLATED: &str = "isolated";
+/// Where a mount learns that its store has changed.
+pub const EVENTS: &str = "events";
+
+/// URI of a second store, whose objects show where the first one has none.
+pub const SECONDARY: &str = "secondary";
+/// What the names of its options and credentials start with.
+pub const SECONDARY_PREFIX: &str = "secondary.";
+
+/// What the keys of all options start with that move files between the two stores.
+pub const MOVE_PREFIX: &str = "move_";
+/// The store that files are moved to.
+pub const MOVE_TO: &str = "move_to";
+/// Minimum age of the objects to move.
+pub const MOVE_OLDER_THAN: &str = "move_older_than";
+/// Globs on their keys, with `;` between them.
+pub const MOVE_INCLUDE: &str = "move_include";
+/// Limit on the bytes that are copied per second.
+pub const MOVE_BANDWIDTH: &str = "move_bandwidth";
+/// Time from a verified copy to the deletion of its source.
+pub const MOVE_DELETE_SOURCE_AFTER: &str = "move_delete_source_after";
 
 /// What the keys of all options start with that say how workers cache a mount.
 pub const CACHE_PREFIX: &str = "cache_";
@@ -50,6 +70,16 @@ pub const LOCKS_LOCAL: &str = "local";
 
 /// The value of [`LOCKS`] with which a lock counts on all nodes.
 pub const LOCKS_CLUSTER: &str = "cluster";
+
+/// Whether an option cannot differ between the two stores of a mount.
+pub fn is_of_whole_mount(key: &str) -> bool {
+    [
+        FILE_MODE, DIR_MODE, UID, GID, COPIES, LOCKS, QUOTA, ISOLATED, EVENTS, SECONDARY,
+    ]
+    .contains(&key)
+        || key.starts_with(CACHE_PREFIX)
+        || key.starts_with(MOVE_PREFIX)
+}
 
 /// Permissions in octal digits, such as `0755`.
 pub fn parse_mode(text: &str) -> Option<u16> {

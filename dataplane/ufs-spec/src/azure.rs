@@ -1,6 +1,8 @@
 //! Azure Blob Storage.
 
 use crate::{
+    events::EVENTS,
+    moving,
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LISTING, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT,
@@ -62,6 +64,13 @@ pub static STORE: StoreSpec = StoreSpec {
         CONNECTIONS,
         RETRIES,
         RETRY_BUDGET,
+        EVENTS,
+        moving::SECONDARY,
+        moving::TO,
+        moving::OLDER_THAN,
+        moving::INCLUDE,
+        moving::BANDWIDTH,
+        moving::DELETE_SOURCE_AFTER,
         cache::QUOTA,
         cache::MIN_REPLICAS,
         cache::MAX_REPLICAS,

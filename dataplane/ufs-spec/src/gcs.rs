@@ -1,6 +1,8 @@
 //! Google Cloud Storage.
 
 use crate::{
+    events::EVENTS,
+    moving,
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, FILE_MODE, GID,
         IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT,
@@ -52,6 +54,13 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        EVENTS,
+        moving::SECONDARY,
+        moving::TO,
+        moving::OLDER_THAN,
+        moving::INCLUDE,
+        moving::BANDWIDTH,
+        moving::DELETE_SOURCE_AFTER,
         cache::QUOTA,
         cache::MIN_REPLICAS,
         cache::MAX_REPLICAS,

@@ -1,13 +1,16 @@
 //! The Hadoop Distributed File System.
 
 use crate::{
+    events::EVENTS,
+    moving,
     option::{
-        CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL,
-        NETWORKS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, SYNC_TIMEOUT, StoreOption, UID,
-        ValueType, cache,
+        CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED,
+        LIST_PARALLEL, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
+        SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
+use forebay_types::Level;
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {
@@ -25,6 +28,10 @@ pub static STORE: StoreSpec = StoreSpec {
             DefaultValue::Described("`HADOOP_USER_NAME`, else the user of the process"),
             "User name that is sent to HDFS",
         ),
+        WRITE.since(Level::V0_3),
+        COPIES.since(Level::V0_3),
+        LOCKS,
+        QUOTA.since(Level::V0_3),
         FILE_MODE,
         DIR_MODE,
         UID,
@@ -38,6 +45,13 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        EVENTS,
+        moving::SECONDARY,
+        moving::TO,
+        moving::OLDER_THAN,
+        moving::INCLUDE,
+        moving::BANDWIDTH,
+        moving::DELETE_SOURCE_AFTER,
         cache::QUOTA,
         cache::MIN_REPLICAS,
         cache::MAX_REPLICAS,

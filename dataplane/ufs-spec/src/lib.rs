@@ -5,6 +5,8 @@
 //! and `docs/options.md` are derived from it. This crate does no I/O; the crate
 //! `forebay-ufs` opens the stores. `docs/contributing.md` lists the steps to add one.
 
+mod events;
+mod moving;
 mod option;
 mod store;
 
@@ -15,6 +17,7 @@ pub mod local;
 pub mod s3;
 pub mod spelling;
 
+pub use events::{EVENTS, EventSource};
 pub use forebay_types::mount_option::{
     LOCKS_CLUSTER, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
 };
@@ -24,7 +27,7 @@ pub use option::{
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
 
-use forebay_types::{Credentials, Level, MountSpec};
+use forebay_types::{Credentials, Level, MountSpec, Side};
 
 /// Every under store, in the order of the documentation.
 pub static STORES: &[&StoreSpec] = &[
@@ -41,14 +44,16 @@ pub fn store_of(uri: &str) -> Option<&'static StoreSpec> {
     STORES.iter().copied().find(|store| store.scheme == scheme)
 }
 
+/// The declaration of an option of a mount, which may be one of its secondary store.
+pub fn option_of(mount: &MountSpec, key: &str) -> Option<&'static StoreOption> {
+    let (side, key) = Side::of(key);
+    store_of(mount.uri_of(side)?)?.option(key)
+}
+
 /// The options of a mount that decide to which service credentials are sent.
 pub fn service_options(mount: &MountSpec) -> impl Iterator<Item = (&String, &String)> {
-    let store = store_of(&mount.uri);
-    mount.options.iter().filter(move |(key, _)| {
-        store
-            .and_then(|store| store.option(key))
-            .is_some_and(|option| option.selects_service)
-    })
+    let options = mount.options.iter();
+    options.filter(|(key, _)| option_of(mount, key).is_some_and(|option| option.selects_service))
 }
 
 /// The option of a mount that needs the highest feature level, if one needs more than `level`.

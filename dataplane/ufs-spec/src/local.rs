@@ -1,6 +1,8 @@
 //! A directory of the machine, such as a mounted NFS share.
 
 use crate::{
+    events::EVENTS,
+    moving,
     option::{COPIES, DIR_MODE, FILE_MODE, GID, LOCKS, QUOTA, UID, WRITE, cache},
     store::{Capabilities, StoreSpec},
 };
@@ -20,6 +22,13 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        EVENTS,
+        moving::SECONDARY,
+        moving::TO,
+        moving::OLDER_THAN,
+        moving::INCLUDE,
+        moving::BANDWIDTH,
+        moving::DELETE_SOURCE_AFTER,
         cache::QUOTA,
         cache::MIN_REPLICAS,
         cache::MAX_REPLICAS,

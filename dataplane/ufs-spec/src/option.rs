@@ -45,8 +45,10 @@ pub enum ValueType {
     Mode,
     /// Sizes for a mount and its directories, such as `1TiB,team=100GiB`.
     Quotas,
-    /// What `forebay_types::caching` reads, with a description of its form.
-    Caching(&'static str),
+    /// An [`EventSource`](crate::EventSource).
+    Events,
+    /// What `forebay_types` reads, with a description of its form.
+    Form(&'static str),
     /// One of these words.
     OneOf(&'static [&'static str]),
 }
@@ -334,7 +336,7 @@ const fn caching(
     help: &'static str,
 ) -> StoreOption {
     let default = DefaultValue::Described(default);
-    StoreOption::new(key, ValueType::Caching(form), default, help)
+    StoreOption::new(key, ValueType::Form(form), default, help)
         .since(Level::V0_3)
         .not_in_datasets()
 }

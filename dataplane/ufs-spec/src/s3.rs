@@ -1,6 +1,8 @@
 //! Amazon S3 and everything compatible with it.
 
 use crate::{
+    events::EVENTS,
+    moving,
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE,
         DefaultValue::{Described, Value},
@@ -88,6 +90,13 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        EVENTS,
+        moving::SECONDARY,
+        moving::TO,
+        moving::OLDER_THAN,
+        moving::INCLUDE,
+        moving::BANDWIDTH,
+        moving::DELETE_SOURCE_AFTER,
         cache::QUOTA,
         cache::MIN_REPLICAS,
         cache::MAX_REPLICAS,

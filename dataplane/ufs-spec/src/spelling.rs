@@ -1,7 +1,10 @@
 //! Turns mounts as people type them into the one spelling that is stored, and that every version reads.
 
-use crate::{STORES, StoreOption, ValueType, azure, store_of};
-use forebay_types::{MountSpec, duration};
+use crate::{EventSource, STORES, StoreOption, ValueType, azure, store_of};
+use forebay_types::{
+    MountSpec, Side, duration,
+    mount_option::{SECONDARY, SECONDARY_PREFIX},
+};
 use std::collections::BTreeMap;
 
 /// The schemes of Hadoop, fsspec and other tools, with ours.
@@ -20,6 +23,30 @@ pub const SYNC: &str = "sync";
 
 /// Gives the URI and options of a mount their usual spelling. What is not recognized stays, for the store to refuse.
 pub fn normalize(mount: &mut MountSpec) -> Result<(), String> {
+    normalize_store(mount)?;
+    let Some(uri) = mount.secondary() else {
+        return Ok(());
+    };
+    let mut secondary = MountSpec {
+        uri: uri.to_owned(),
+        options: Side::Secondary.select(&mount.options),
+        ..mount.clone()
+    };
+    if secondary.options.contains_key(SYNC) {
+        return Err(
+            "the option sync applies to both stores: remove 'secondary.' before it".to_owned(),
+        );
+    }
+    normalize_store(&mut secondary)?;
+    let prefixed = |(key, text)| (format!("{SECONDARY_PREFIX}{key}"), text);
+    mount
+        .options
+        .extend(secondary.options.into_iter().map(prefixed));
+    mount.options.insert(SECONDARY.to_owned(), secondary.uri);
+    Ok(())
+}
+
+fn normalize_store(mount: &mut MountSpec) -> Result<(), String> {
     let mut options = BTreeMap::new();
     mount.uri = uri(&mount.uri, &mut options)?;
     for (typed, text) in std::mem::take(&mut mount.options) {
@@ -52,6 +79,11 @@ const DERIVED_ENDPOINT: &str = "";
 
 /// `path_style` for `path-style`, `pathStyle` and `PATH_STYLE`.
 pub fn option_key(typed: &str) -> String {
+    if let Some((first, key)) = typed.rsplit_once('.')
+        && first.trim().eq_ignore_ascii_case(SECONDARY)
+    {
+        return format!("{SECONDARY_PREFIX}{}", option_key(key));
+    }
     let letters = |key: &str| key.trim().replace(['_', '-'], "").to_ascii_lowercase();
     let options = STORES.iter().flat_map(|store| store.options);
     let mut keys = options.map(|option| option.key).chain([SYNC]);
@@ -69,6 +101,7 @@ pub fn option_value(option: &StoreOption, text: &str) -> String {
             Some("false".to_owned())
         }
         ValueType::OneOf(words) => words.iter().copied().find(is).map(str::to_owned),
+        ValueType::Events => text.parse().ok().as_ref().map(EventSource::to_string),
         ValueType::Duration => {
             let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
             let other = duration::parse(text).filter(|_| !["ms", "s", "m"].contains(&unit));

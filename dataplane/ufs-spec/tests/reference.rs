@@ -138,11 +138,12 @@ fn table(options: &[&StoreOption]) -> String {
 fn values(of: ValueType) -> String {
     match of {
         ValueType::Text | ValueType::Resource => "text".to_owned(),
-        ValueType::Caching(form) => form.to_owned(),
+        ValueType::Form(form) => form.to_owned(),
         ValueType::Url => "URL".to_owned(),
         ValueType::Path => "path".to_owned(),
         ValueType::Boolean => "`true`, `false`".to_owned(),
         ValueType::Number(least, most) => format!("{least} to {most}"),
+        ValueType::Events => "a [source of events](events.md)".to_owned(),
         ValueType::Quotas => "`SIZE`, `DIRECTORY=SIZE`, or several with commas".to_owned(),
         ValueType::Mode => "octal digits such as `0755`".to_owned(),
         ValueType::Duration => "time such as `500ms`, `10s`, `2m`".to_owned(),

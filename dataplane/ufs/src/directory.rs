@@ -2,9 +2,9 @@
 
 use crate::{
     error::{Error, Result},
-    transfer::{part, transfer_within},
+    transfer::{has_same_bytes, transfer_within},
     under_store::{Depth, Object, UnderStore},
-    writer::{PART_SIZE, Precondition, StoreWriter},
+    writer::{Precondition, StoreWriter},
 };
 use forebay_types::{Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -196,13 +196,7 @@ async fn is_copy(store: &dyn UnderStore, copy: &Object, of: &Object) -> Result<b
     if ours.etag == theirs.etag && !ours.etag.is_empty() {
         return Ok(true);
     }
-    for start in (0..ours.size).step_by(PART_SIZE as usize) {
-        if part(store, &copy.key, ours, start).await? != part(store, &of.key, theirs, start).await?
-        {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+    has_same_bytes((store, &copy.key, ours), (store, &of.key, theirs)).await
 }
 
 /// Deletes a directory that was copied. What others have stored there since stays.
@@ -229,7 +223,7 @@ async fn delete_all(writer: &dyn StoreWriter, prefix: &[u8], objects: &[Object])
     writer.remove_directory(prefix).await
 }
 
-fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
+pub(crate) fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let none = || Error::new(Code::ReadOnly, "the under store can only be read");
     store.writer().ok_or_else(none)
 }

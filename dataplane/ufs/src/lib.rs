@@ -16,9 +16,11 @@ mod descriptor;
 mod directory;
 mod environment;
 mod error;
+pub mod events;
 mod http;
 mod location;
 pub mod memory;
+mod meter;
 mod object;
 mod object_api;
 mod open;
@@ -26,6 +28,7 @@ mod options;
 mod retry;
 mod transfer;
 mod under_store;
+mod union;
 mod writer;
 
 pub use backend::local::LocalStore;
@@ -33,8 +36,13 @@ pub use directory::{
     Copied, MAX_RENAMED, copy_object, delete_copy, delete_object, rename_directory,
 };
 pub use error::{Error, Result};
+pub use events::ChangeSource;
+pub use meter::Meter;
 pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId};
 pub use open::{UnderStores, open, sync_timeout};
 pub use transfer::transfer;
 pub use under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore};
-pub use writer::{LargePart, Limits, PART_SIZE, Part, Precondition, StoreWriter, Upload};
+pub use union::require_distinct;
+pub use writer::{
+    LargePart, Limits, PART_SIZE, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload,
+};

@@ -6,9 +6,13 @@ use crate::{
     location::Location,
     options::{Options, parse_duration},
     under_store::UnderStore,
+    union::{Union, of_secondary, require_apart},
 };
 use forebay_seal::{SealError, SealKey};
-use forebay_types::{Code, Credentials, MountSpec, caching::CacheSettings};
+use forebay_types::{
+    Code, Credentials, MountSpec, MovePolicy, Sealed, Side, caching::CacheSettings,
+    mount_option::is_of_whole_mount,
+};
 use forebay_ufs_spec::{DefaultValue, SYNC_TIMEOUT};
 use std::{
     collections::BTreeMap,
@@ -35,19 +39,52 @@ impl UnderStores {
 
     /// Opens the under store of a mount. Sends no request: see [`UnderStore::probe`].
     pub fn open(&self, spec: &MountSpec) -> Result<Arc<dyn UnderStore>> {
-        CacheSettings::of(spec).map_err(|why| Error::new(Code::InvalidArgument, why))?;
-        let Some(sealed) = &spec.credentials else {
-            return open(&spec.uri, &spec.options);
+        let invalid = |why| Error::new(Code::InvalidArgument, why);
+        CacheSettings::of(spec).map_err(invalid)?;
+        check_secondary(spec).map_err(invalid)?;
+        let sealed = spec.credentials.as_ref();
+        let credentials = sealed.map(|sealed| self.unseal(spec, sealed)).transpose()?;
+        let open = |side: Side, uri| {
+            let own = credentials.as_ref().and_then(|all| all.of(side));
+            open_with(uri, &side.select(&spec.options), own.as_ref())
         };
+        let primary = open(Side::Primary, &spec.uri)?;
+        MovePolicy::of(spec).map_err(invalid)?;
+        let Some(uri) = spec.secondary() else {
+            return Ok(primary);
+        };
+        let secondary = open(Side::Secondary, uri).map_err(of_secondary)?;
+        require_apart(spec)?;
+        Ok(Arc::new(Union::new(spec, [primary, secondary])))
+    }
+
+    fn unseal(&self, spec: &MountSpec, sealed: &Sealed) -> Result<Credentials> {
         let denied = |text| Error::new(Code::PermissionDenied, text);
         let file = self.key_file.as_ref().ok_or_else(|| {
             let text = "its credentials are sealed, and this process has no key: set seal_key";
             denied(text.to_owned())
         })?;
         let credentials = SealKey::read(file).and_then(|key| key.open(spec, sealed));
-        let credentials = credentials.map_err(|error| denied(error.to_string()))?;
-        open_with(&spec.uri, &spec.options, Some(&credentials))
+        credentials.map_err(|error| denied(error.to_string()))
     }
+}
+
+/// Refuses options of a secondary store that would have no effect.
+fn check_secondary(spec: &MountSpec) -> Result<(), String> {
+    for key in Side::Secondary.select(&spec.options).keys() {
+        let remedy = if spec.secondary().is_none() {
+            "add secondary=URI"
+        } else if is_of_whole_mount(key) || key == SYNC_TIMEOUT.key {
+            "set it for the whole mount, without 'secondary.'"
+        } else {
+            continue;
+        };
+        return Err(format!(
+            "the option secondary.{} has no effect: {remedy}",
+            key.escape_debug()
+        ));
+    }
+    Ok(())
 }
 
 /// Opens the under store at `uri` with the credentials of the process. Sends no request: see

@@ -2,7 +2,9 @@
 
 use crate::error::{Error, Result};
 use forebay_types::{Code, Quotas};
-use forebay_ufs_spec::{DefaultValue, StoreOption, StoreSpec, ValueType, one_of, parse_mode};
+use forebay_ufs_spec::{
+    DefaultValue, EventSource, StoreOption, StoreSpec, ValueType, one_of, parse_mode,
+};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The values of a mount's options, with defaults. Reading an option in another way than it is
@@ -30,7 +32,7 @@ impl Options {
                 DefaultValue::Described(_) => "",
             };
             let text = given.get(option.key).map_or(default, String::as_str);
-            Ok((option.key, Value::parse(option, text)?))
+            Ok((option.key, Value::parse(store, option, text)?))
         });
         values.collect::<Result<_>>().map(Options)
     }
@@ -40,6 +42,16 @@ impl Options {
             Some(Value::Text(text)) => Some(text.clone()),
             None => None,
             Some(other) => panic!("{key} is declared as {other:?}"),
+        }
+    }
+
+    /// The URL or name of the queue in the option `events`. Each store has at most one kind of queue.
+    pub(crate) fn queue(&self) -> Option<String> {
+        match self.text(forebay_ufs_spec::EVENTS.key)?.parse().ok()? {
+            EventSource::Sqs(queue)
+            | EventSource::PubSub(queue)
+            | EventSource::AzureQueue(queue) => Some(queue),
+            EventSource::Webhook | EventSource::Inotify | EventSource::Feed(_) => None,
         }
     }
 
@@ -68,7 +80,7 @@ impl Options {
 
 impl Value {
     /// `None`: the option is not set, and has no default value.
-    fn parse(option: &StoreOption, text: &str) -> Result<Option<Value>> {
+    fn parse(store: &StoreSpec, option: &StoreOption, text: &str) -> Result<Option<Value>> {
         let invalid = |remedy: &str| {
             let (value, key) = (text.escape_debug(), option.key);
             let text = format!("invalid value '{value}' of option {key}: use {remedy}");
@@ -80,7 +92,7 @@ impl Value {
             | ValueType::Resource
             | ValueType::Url
             | ValueType::Path
-            | ValueType::Caching(_) => Some(Value::Text(text.to_owned())),
+            | ValueType::Form(_) => Some(Value::Text(text.to_owned())),
             ValueType::OneOf(words) => {
                 let known = words.contains(&text);
                 let value = known.then(|| Value::Text(text.to_owned()));
@@ -99,6 +111,11 @@ impl Value {
             ValueType::Quotas => {
                 let remedy = "a size such as 1TiB, DIRECTORY=SIZE, or several with commas";
                 text.parse::<Quotas>().map_err(|_| invalid(remedy))?;
+                Some(Value::Text(text.to_owned()))
+            }
+            ValueType::Events => {
+                let source = EventSource::for_store(store.scheme, text);
+                source.map_err(|why| Error::new(Code::InvalidArgument, why))?;
                 Some(Value::Text(text.to_owned()))
             }
             ValueType::Mode => {

@@ -112,6 +112,23 @@ async fn send_parts(
     stored
 }
 
+/// A store, a key, and a version of that object.
+type Version<'a> = (&'a dyn UnderStore, &'a [u8], &'a Fingerprint);
+
+/// Compares two objects byte by byte.
+pub(crate) async fn has_same_bytes(one: Version<'_>, other: Version<'_>) -> Result<bool> {
+    if one.2.size != other.2.size {
+        return Ok(false);
+    }
+    for start in (0..one.2.size).step_by(PART_SIZE as usize) {
+        if part(one.0, one.1, one.2, start).await? != part(other.0, other.1, other.2, start).await?
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// Up to [`PART_SIZE`] bytes of an object from `start`.
 pub(crate) async fn part(
     store: &dyn UnderStore,

@@ -1,11 +1,16 @@
 //! The interface of every under store.
 
-use crate::{error::Result, writer::StoreWriter};
+use crate::{
+    error::{Error, Result},
+    events::ChangeSource,
+    object_api::Headers,
+    writer::StoreWriter,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::Fingerprint;
-use futures::{StreamExt as _, stream::BoxStream};
-use std::ops::Range;
+use forebay_types::{Code, Fingerprint, Side};
+use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
+use std::{ops::Range, sync::Arc};
 
 /// An object of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +106,24 @@ pub trait UnderStore: Send + Sync + 'static {
     /// The current version of `key`.
     async fn stat(&self, key: &[u8]) -> Result<Object>;
 
+    /// The same as a fingerprint; `None` if there is no such object.
+    async fn version(&self, key: &[u8]) -> Result<Option<Fingerprint>> {
+        match self.stat(key).await {
+            Err(error) if error.code == Code::NotFound => Ok(None),
+            found => Ok(Some(found?.fingerprint)),
+        }
+    }
+
+    /// What a copy of an object in another store keeps. File systems have nothing of the kind.
+    async fn headers(&self, _key: &[u8]) -> Result<Headers> {
+        Ok(Headers::new())
+    }
+
+    /// One of the stores of a mount that has two.
+    fn side(&self, _side: Side) -> Option<&Arc<dyn UnderStore>> {
+        None
+    }
+
     /// Whether there is a directory `prefix` (ending in `/`), so that its parent would list it. Requests one
     /// key if the store supports that.
     async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {
@@ -128,6 +151,28 @@ pub trait UnderStore: Send + Sync + 'static {
     /// lie within the object and not be empty.
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body>;
 
+    /// The present content of `key`, with one request if the store can; `None` if there is no such object.
+    /// [`Code::TooLarge`]: it has more than `limit` bytes.
+    async fn get_small(&self, key: &[u8], limit: usize) -> Result<Option<Bytes>> {
+        let version = match self.stat(key).await {
+            Err(error) if error.code == Code::NotFound => return Ok(None),
+            found => found?.fingerprint,
+        };
+        match version.size {
+            0 => Ok(Some(Bytes::new())),
+            size if size > limit as u64 => Err(too_large(key, limit)),
+            size => {
+                let pieces = self.read(key, 0..size, &version).await?.bytes;
+                Ok(Some(pieces.try_collect::<Vec<_>>().await?.concat().into()))
+            }
+        }
+    }
+
+    /// The store's own source of events: the queue that the option `events` names, or inotify.
+    fn changes(&self) -> Option<&dyn ChangeSource> {
+        None
+    }
+
     /// Fails if the store cannot be used: wrong credentials, no such bucket or directory, unreachable.
     async fn probe(&self) -> Result<()>;
 
@@ -146,6 +191,11 @@ pub trait UnderStore: Send + Sync + 'static {
     fn requests(&self) -> Requests;
 }
 
+pub(crate) fn too_large(key: &[u8], limit: usize) -> Error {
+    let text = format!("'{}' has more than {limit} bytes", key.escape_ascii());
+    Error::new(Code::TooLarge, text)
+}
+
 /// Number of requests to an under store since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Requests {
@@ -161,6 +211,19 @@ pub struct Requests {
     pub retried: u64,
     /// Body bytes received.
     pub bytes: u64,
+}
+
+impl Requests {
+    pub(crate) fn combine(self, other: Requests, with: fn(u64, u64) -> u64) -> Requests {
+        Requests {
+            list: with(self.list, other.list),
+            stat: with(self.stat, other.stat),
+            read: with(self.read, other.read),
+            write: with(self.write, other.write),
+            retried: with(self.retried, other.retried),
+            bytes: with(self.bytes, other.bytes),
+        }
+    }
 }
 
 #[cfg(test)]

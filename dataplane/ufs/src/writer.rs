@@ -2,7 +2,7 @@
 
 use crate::{
     error::{Error, Result},
-    object_api::ObjectApi,
+    object_api::{Headers, ObjectApi},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -11,6 +11,9 @@ use futures::stream::BoxStream;
 
 /// Largest object that is stored by one request, and usual size of the parts of larger ones, in bytes.
 pub const PART_SIZE: u64 = 16 << 20;
+
+/// How the keys start that [`StoreWriter::enforces_conditions`] creates.
+pub const PROBE_PREFIX: &str = ".forebay-probe-";
 
 /// How large objects can be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +64,12 @@ pub enum Precondition {
     Version(Fingerprint),
 }
 
+impl From<Option<Fingerprint>> for Precondition {
+    fn from(present: Option<Fingerprint>) -> Precondition {
+        present.map_or(Precondition::Absent, Precondition::Version)
+    }
+}
+
 /// An upload in parts that is not complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upload {
@@ -109,6 +118,11 @@ pub trait StoreWriter: Send + Sync {
         Ok(true)
     }
 
+    /// The same for [`Precondition::Absent`] alone.
+    async fn creates_exclusively(&self) -> Result<bool> {
+        self.enforces_conditions().await
+    }
+
     /// Stores an object of at most [`PART_SIZE`] bytes.
     async fn put(
         &self,
@@ -117,8 +131,24 @@ pub trait StoreWriter: Send + Sync {
         condition: &Precondition,
     ) -> Result<Fingerprint>;
 
+    /// The same for a copy from another store, with its headers if this store has such.
+    async fn put_with(
+        &self,
+        key: &[u8],
+        content: Bytes,
+        _headers: &Headers,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        self.put(key, content, condition).await
+    }
+
     /// Starts the upload of a larger object. It occupies space until it is completed or aborted.
     async fn create_upload(&self, key: &[u8]) -> Result<Upload>;
+
+    /// The same with headers, as [`StoreWriter::put_with`].
+    async fn create_upload_with(&self, key: &[u8], _headers: &Headers) -> Result<Upload> {
+        self.create_upload(key).await
+    }
 
     /// The same for a copy of the object `from`, whose properties it gets.
     async fn create_copy(&self, key: &[u8], _from: &[u8]) -> Result<Upload> {

@@ -281,7 +281,7 @@ impl Vfs {
     /// Opens a file, and makes sure that it was not replaced before. A small file is whole then, if the cache can take it.
     pub async fn open_confirmed(self: &Arc<Vfs>, ino: Ino) -> Result<ReadHandle> {
         let opened = self.open_file(ino, false).await?;
-        self.confirm(opened.handle()).await?;
+        self.confirm_version(opened.handle()).await?;
         Ok(opened.keep())
     }
 
@@ -339,6 +339,23 @@ impl Vfs {
     /// Makes sure that the file was not replaced before it was opened. A read that finds out could only fail, while a caller
     /// that is about to open the file can look its path up again.
     pub async fn confirm(&self, handle: &ReadHandle) -> Result<()> {
+        let file = handle.file();
+        // Others have read it since it was opened first.
+        if let (Source::Cached { whole, .. }, Some(local)) = (handle.source(), &self.local)
+            && !whole.load(Ordering::Relaxed)
+            && !handle.is_stale()
+            && file.size() > PAGE_SIZE
+            && file.is_located()
+            && let Ok(opened) = local.open(file).await
+        {
+            local.release(opened.lease);
+            whole.store(opened.whole, Ordering::Relaxed);
+        }
+        self.confirm_version(handle).await
+    }
+
+    /// The same for a handle that knows whether its file is whole.
+    async fn confirm_version(&self, handle: &ReadHandle) -> Result<()> {
         let (file, size) = (handle.file(), handle.file().size());
         if handle.is_stale() {
             // Another reader still has it open. The master may not have got the report, or not have reached the store then.
@@ -362,16 +379,6 @@ impl Vfs {
                         return Err(self.stale_handle(handle));
                     }
                     Ok(Ensured::NotCached) | Err(_) => {}
-                }
-            }
-            // Others have read it since it was opened first.
-            (Source::Cached { whole, .. }, Some(local)) => {
-                if let Ok(opened) = local.open(file).await {
-                    local.release(opened.lease);
-                    whole.store(opened.whole, Ordering::Relaxed);
-                    if opened.whole {
-                        return Ok(());
-                    }
                 }
             }
             _ => {}

@@ -1,6 +1,7 @@
 //! The operations of a worker, independent of the transport.
 
 use crate::{
+    activity::Use,
     ahead::Ahead,
     clock::now_s,
     crowd::Crowds,
@@ -10,7 +11,7 @@ use crate::{
     metrics::Metrics,
     pending::table::Table,
     source::{Reach, Sources, schedule::Urgency},
-    upload::{buffer::Buffers, streaming::Streams},
+    upload::{buffer::Buffers, moves::Moves, streaming::Streams},
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
@@ -58,6 +59,7 @@ pub struct Engine {
     pub(crate) shutdown: Shutdown,
     pub(crate) streams: Streams,
     pub(crate) buffers: Buffers,
+    pub(crate) moves: Moves,
     /// The directory with a record of each multipart upload.
     pub(crate) upload_records: PathBuf,
     /// For files of cloned volumes, a cached file with the same bytes.
@@ -115,6 +117,7 @@ impl Engine {
             shutdown: shutdown.clone(),
             streams: Streams::default(),
             buffers: Buffers::default(),
+            moves: Moves::default(),
             upload_records: data_dir.join("uploads"),
             aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),
@@ -183,7 +186,8 @@ impl Engine {
         let fill = requested
             .map(|(_, fill)| fill)
             .filter(|fill| Arc::ptr_eq(fill.file(), file));
-        self.metrics.opens.count(file.mount(), whole);
+        self.sources
+            .count_use(file_ref, Use::Open { is_whole: whole });
         if whole {
             self.metrics.opens_whole.inc();
             self.metrics.bytes_opened_whole.inc_by(file.size());
@@ -302,12 +306,15 @@ impl Engine {
 
     /// See [`forebay_client::LocalWorker::reuse`].
     pub(crate) fn reuse(&self, owner: u64, lease: LeaseId) {
-        if let Some(file) = self
-            .leases
-            .get(owner, lease)
-            .as_ref()
-            .and_then(|it| it.file())
+        if let Some(leased) = self.leases.get(owner, lease)
+            && let Some(file) = leased.file()
         {
+            self.sources.count_use(
+                &leased.file_ref,
+                Use::Open {
+                    is_whole: file.is_whole(),
+                },
+            );
             self.store.record_use(file);
         }
     }

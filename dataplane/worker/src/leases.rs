@@ -28,7 +28,7 @@ const MAX_EVENTS: usize = 1024;
 pub(crate) struct LeasedFile {
     /// `None` for the content of a scratch file, which is whole and is never evicted.
     lease: Option<Lease>,
-    file_ref: Arc<FileRef>,
+    pub(crate) file_ref: Arc<FileRef>,
     owner: u64,
     fill: OnceLock<FillHandle>,
     /// Ends when the file is closed.

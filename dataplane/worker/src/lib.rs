@@ -57,11 +57,12 @@ use std::{
 };
 use tonic::service::Routes;
 
+mod activity;
 mod ahead;
 pub mod api;
-pub mod bandwidth;
 mod clock;
 pub mod config;
+mod copy;
 mod crowd;
 pub mod disk;
 pub mod engine;
@@ -116,6 +117,7 @@ impl Worker {
             metrics.register(registry, &store);
             let master = Master::new(dialer, &config.master);
             let sources = Sources::new(dialer, id, config.memory.0, metrics.clone());
+            sources.activity.predict(policy(config.eviction));
             let sources = Arc::new(sources);
             let stale = master.clone();
             let on_stale: fill::OnStale = Arc::new(move |file| report_stale(stale.clone(), file));
@@ -128,6 +130,7 @@ impl Worker {
                 on_stale,
                 shutdown,
             );
+            engine.moves.ask(master.clone());
             engine.load_pending().await?;
             registry.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
             maintenance::start(engine.clone(), shutdown);
@@ -153,6 +156,8 @@ impl Worker {
             ));
             let routes = Routes::new(service.max_decoding_message_size(MAX_MESSAGE))
                 .add_service(ReplicationServer::new(ReplicationService(engine.clone())))
+                .add_service(api::insight::service(engine.clone()))
+                .add_service(copy::service(engine.clone()))
                 .add_service(UnsentServer::new(UnsentService {
                     engine: engine.clone(),
                     master: master.clone(),
@@ -170,7 +175,11 @@ impl Worker {
                 address: advertised,
                 data_dir,
                 engine: engine.clone(),
-                open: opener(master.clone(), under_stores),
+                open: opener(
+                    master.clone(),
+                    under_stores,
+                    engine.sources.activity.clone(),
+                ),
                 homes: Arc::new(HomeTracker::new(id, store.clone())),
             };
             // Before the master is reachable, so that readers on this node can use what is cached.
@@ -264,12 +273,7 @@ fn tier_config(tier: &TierSpec) -> TierConfig {
 
 async fn open_store(config: &WorkerConfig) -> anyhow::Result<Arc<Store>> {
     let tiers = config.tiers.iter().map(tier_config);
-    let policy = match config.eviction {
-        Eviction::Lru => PolicyKind::Lru,
-        Eviction::Lfu => PolicyKind::Lfu,
-        Eviction::S3Fifo => PolicyKind::S3Fifo,
-        Eviction::Steady => PolicyKind::Steady,
-    };
+    let policy = policy(config.eviction);
     let settings = StoreConfig {
         tiers: tiers.collect(),
         policy,
@@ -286,4 +290,13 @@ async fn open_store(config: &WorkerConfig) -> anyhow::Result<Arc<Store>> {
     tokio::task::spawn_blocking(open)
         .await
         .context("opening the cache failed")?
+}
+
+fn policy(eviction: Eviction) -> PolicyKind {
+    match eviction {
+        Eviction::Lru => PolicyKind::Lru,
+        Eviction::Lfu => PolicyKind::Lfu,
+        Eviction::S3Fifo => PolicyKind::S3Fifo,
+        Eviction::Steady => PolicyKind::Steady,
+    }
 }

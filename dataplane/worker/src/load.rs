@@ -1,13 +1,13 @@
 //! Caches files, or parts of them, that no reader waits for.
 
 use crate::{
-    bandwidth::BandwidthLimiter,
     engine::Engine,
     fill::{Access, Pattern, prefetch::MAX_PIECE},
     source::Reach,
 };
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
+use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{
     Code, FileId, FileRef, PageIndex,
     caching::Prefetch,

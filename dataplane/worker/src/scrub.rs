@@ -2,9 +2,10 @@
 //!
 //! The page index has the progress, so a pass goes on after a restart.
 
-use crate::{bandwidth::BandwidthLimiter, clock::now_s, engine::Engine, load::Load, source::Reach};
+use crate::{clock::now_s, engine::Engine, load::Load, source::Reach};
 use forebay_cache::{CachedFile, ScrubMark};
 use forebay_config::ScrubConfig;
+use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{
     FileId, FileRef, PageIndex,
     page::{bytes_of, page_count},

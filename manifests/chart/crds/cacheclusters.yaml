@@ -193,7 +193,7 @@ spec:
                   secretRef:
                     description: >-
                       Secret in the namespace of the CacheCluster with the keys `keytab` and
-                      `krb5.conf`. All Datasets of the cluster read HDFS as the first principal of the keytab.
+                      `krb5.conf`. All Datasets of the cluster use HDFS as the first principal of the keytab.
                     properties:
                       name:
                         description: Name of the Secret.
@@ -566,6 +566,40 @@ spec:
                 x-kubernetes-validations:
                 - message: "storage.memory needs 3 or 5 replicas: a single master would lose all metadata with its pod"
                   rule: "!has(self.storage) || !has(self.storage.memory) || !self.storage.memory || has(self.replicas) && self.replicas >= 3"
+              prices:
+                description: >-
+                  What the stores charge, for `kubectl forebay usage`. Defaults to the list
+                  prices of Amazon S3.
+                items:
+                  description: >-
+                    Prices of some stores, in dollars. Those that are not set are the list prices
+                    of Amazon S3 for buckets, and 0 for HDFS.
+                  properties:
+                    egressPerGiB:
+                      description: >-
+                        Price of a GiB that is read from the store, in quotes, such as `"0.09"`.
+                        Defaults to 0.
+                      pattern: ^[0-9]{1,9}(\.[0-9]{1,9})?$
+                      type: string
+                    millionGets:
+                      description: Price of a million GET or HEAD requests, in quotes, such as `"0.40"`.
+                      pattern: ^[0-9]{1,9}(\.[0-9]{1,9})?$
+                      type: string
+                    millionLists:
+                      description: Price of a million listings or writes, in quotes, such as `"5"`.
+                      pattern: ^[0-9]{1,9}(\.[0-9]{1,9})?$
+                      type: string
+                    uri:
+                      description: >-
+                        Start of the URIs to which they apply, such as `s3://` or `s3://far-away`. The
+                        longest match wins.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - uri
+                  type: object
+                maxItems: 64
+                type: array
               workers:
                 description: >-
                   Groups of workers, which store cached data. One worker runs on every node that

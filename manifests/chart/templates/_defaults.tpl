@@ -3,6 +3,9 @@ Sets the values that the values.yaml of an earlier release lacks, because `helm 
 in place of ours. The defaults must equal those in values.yaml.
 */}}
 {{- define "forebay.defaults" }}
+{{- if not (hasKey .Values "console") }}
+{{- $_ := set .Values "console" (dict "groups" (list "system:authenticated")) }}
+{{- end }}
 {{- $isIncomplete := false }}
 {{- range $default := list
   (list .Values "imagePullSecrets" list)

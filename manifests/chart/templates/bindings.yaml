@@ -16,3 +16,14 @@ subjects:
 - {kind: ServiceAccount, name: forebay-operator, namespace: {{ toJson $.Release.Namespace }}}
 {{- end }}
 {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: forebay-console
+  namespace: {{ toJson .Release.Namespace }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: forebay-console}
+subjects:
+{{- range .Values.console.groups }}
+- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: {{ toJson . }}}
+{{- end }}

@@ -31,6 +31,22 @@ metadata:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
+  name: forebay-console
+  namespace: {{ toJson $.Release.Namespace }}
+rules:
+- apiGroups:
+  - ""
+  resourceNames:
+  - 'https:forebay-console:'
+  resources:
+  - services/proxy
+  verbs:
+  - get
+  - create
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
   name: forebay-operator-authority
   namespace: {{ toJson $.Release.Namespace }}
 rules:
@@ -81,6 +97,7 @@ rules:
   - discovery.k8s.io
   resourceNames:
   - forebay-webhook
+  - forebay-events
   resources:
   - endpointslices
   verbs:
@@ -219,6 +236,16 @@ rules:
   verbs:
   - patch
 - apiGroups:
+  - ""
+  resourceNames:
+  - forebay-console
+  resources:
+  - serviceaccounts
+  verbs:
+  - get
+  - create
+  - patch
+- apiGroups:
   - policy
   resources:
   - poddisruptionbudgets
@@ -337,6 +364,12 @@ rules:
   - authentication.k8s.io
   resources:
   - tokenreviews
+  verbs:
+  - create
+- apiGroups:
+  - authorization.k8s.io
+  resources:
+  - subjectaccessreviews
   verbs:
   - create
 ---
@@ -500,6 +533,38 @@ metadata:
   labels:
     app.kubernetes.io/component: operator
     app.kubernetes.io/name: forebay
+  name: forebay-console
+  namespace: {{ toJson $.Release.Namespace }}
+spec:
+  ports:
+  - appProtocol: https
+    port: 443
+    protocol: TCP
+    targetPort: 7304
+  selector:
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/name: forebay
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/name: forebay
+  name: forebay-events
+  namespace: {{ toJson $.Release.Namespace }}
+spec:
+  ports:
+  - port: 443
+    protocol: TCP
+    targetPort: 7305
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/name: forebay
   name: forebay-webhook
   namespace: {{ toJson $.Release.Namespace }}
 spec:
@@ -568,6 +633,10 @@ spec:
           name: webhook
         - containerPort: 7303
           name: certificates
+        - containerPort: 7304
+          name: console
+        - containerPort: 7305
+          name: events
         readinessProbe:
           httpGet:
             path: /readyz
@@ -637,8 +706,10 @@ spec:
       || m.options.?anonymous.orValue(false) in variables.isTrue)
     message: each bucket requires auth, in its mount or for the whole Dataset
   variables:
-  - expression: 'object.spec.mounts.map(m, {''uri'': dyn(m.uri), ''hasAuth'': dyn(has(m.auth)
-      || has(m.secretRef)), ''options'': has(m.options) ? dyn(m.options) : dyn({})})'
+  - expression: '(object.spec.mounts.map(m, dyn(m)) + dyn(object.spec.mounts).filter(m,
+      has(m.secondary)).map(m, m.secondary)) .map(m, {''uri'': dyn(m.uri), ''hasAuth'':
+      dyn(has(m.auth) || has(m.secretRef)), ''options'': has(m.options) ? dyn(m.options)
+      : dyn({})})'
     name: mounts
   - expression: '[dyn(true), dyn(''true'')]'
     name: isTrue
@@ -668,6 +739,11 @@ spec:
     messageExpression: '''a Dataset can only use Secrets that its author may read,
       and you may not read '' + variables.secrets.join('', '')'
     reason: Forbidden
+  - expression: variables.newTokens.size() == 0 || variables.anySecrets || ([variables.newTokens[0]]
+      + variables.newTokens.filter(n, n != variables.newTokens[0])).all(n, authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(n).check('get').allowed())
+    messageExpression: '''a webhook can only use a Secret that the author of the Dataset
+      may read, and you may not read '' + variables.newTokens.join('', '')'
+    reason: Forbidden
   - expression: variables.accounts.size() == 0 || variables.anyAccounts || ([variables.accounts[0]]
       + variables.accounts.filter(n, n != variables.accounts[0])).all(n, authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(n).check('create').allowed())
     messageExpression: '''a Dataset can only use ServiceAccounts whose tokens its
@@ -677,32 +753,30 @@ spec:
   variables:
   - expression: '[dyn(true), dyn(''true'')]'
     name: isTrue
-  - expression: 'oldObject == null ? [] : oldObject.spec.mounts.filter(m, !(dyn(m).?options.?anonymous.orValue(false)
-      in variables.isTrue)).map(m, [ dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth)
-      ? m.auth.?secretRef.?name.orValue('''') : oldObject.spec.?auth.?secretRef.?name.orValue('''')),
-      dyn(has(m.secretRef) ? '''' : has(m.auth) ? m.auth.?serviceAccountName.orValue('''')
-      : oldObject.spec.?auth.?serviceAccountName.orValue('''')), dyn(m.uri), dyn(m.?options.?endpoint.orValue('''')),
-      dyn(m.?options.?region.orValue('''')), dyn(m.?options.?account.orValue('''')),
-      dyn(m.?options.?tokenEndpoint.orValue('''')), dyn(m.?options.?roleArn.orValue('''')),
-      dyn(m.?options.?identityProvider.orValue('''')), dyn(m.?options.?tenantId.orValue('''')),
-      dyn(m.?options.?clientId.orValue(''''))])'
-    name: before
-  - expression: 'object.spec.mounts.filter(m, !(dyn(m).?options.?anonymous.orValue(false)
-      in variables.isTrue)).map(m, [ dyn(has(m.secretRef) ? m.secretRef.name : has(m.auth)
-      ? m.auth.?secretRef.?name.orValue('''') : object.spec.?auth.?secretRef.?name.orValue('''')),
-      dyn(has(m.secretRef) ? '''' : has(m.auth) ? m.auth.?serviceAccountName.orValue('''')
-      : object.spec.?auth.?serviceAccountName.orValue('''')), dyn(m.uri), dyn(m.?options.?endpoint.orValue('''')),
-      dyn(m.?options.?region.orValue('''')), dyn(m.?options.?account.orValue('''')),
-      dyn(m.?options.?tokenEndpoint.orValue('''')), dyn(m.?options.?roleArn.orValue('''')),
-      dyn(m.?options.?identityProvider.orValue('''')), dyn(m.?options.?tenantId.orValue('''')),
-      dyn(m.?options.?clientId.orValue(''''))])'
-    name: after
-  - expression: variables.after.filter(s, s[0] != '' && !(s in variables.before)).map(s,
-      s[0])
+  - expression: 'oldObject == null ? [dyn(object.spec)] : [dyn(object.spec), dyn(oldObject.spec)]'
+    name: specs
+  - expression: 'variables.specs.map(spec, ( spec.mounts.map(m, [m, dyn('''')]) +
+      spec.mounts.filter(m, has(m.secondary)).map(m, [m.secondary, dyn('''')]) + spec.mounts.filter(m,
+      has(m.events) && !has(m.events.webhook) && !has(m.events.feed)).map(m, [m, m.events])
+      ).filter(s, !(s[0].?options.?anonymous.orValue(false) in variables.isTrue)).map(s,
+      [ dyn(has(s[0].secretRef) ? s[0].secretRef.name : (has(s[0].auth) ? s[0] : spec).?auth.?secretRef.?name.orValue('''')),
+      dyn(has(s[0].secretRef) ? '''' : (has(s[0].auth) ? s[0] : spec).?auth.?serviceAccountName.orValue('''')),
+      dyn(s[0].uri), dyn(s[1]), dyn(s[0].?options.?endpoint.orValue('''')), dyn(s[0].?options.?region.orValue('''')),
+      dyn(s[0].?options.?account.orValue('''')), dyn(s[0].?options.?tokenEndpoint.orValue('''')),
+      dyn(s[0].?options.?roleArn.orValue('''')), dyn(s[0].?options.?identityProvider.orValue('''')),
+      dyn(s[0].?options.?tenantId.orValue('''')), dyn(s[0].?options.?clientId.orValue(''''))]))'
+    name: uses
+  - expression: variables.uses[0].filter(s, oldObject == null || !(s in variables.uses[1]))
+    name: newUses
+  - expression: variables.newUses.filter(s, s[0] != '').map(s, s[0])
     name: secrets
-  - expression: variables.after.filter(s, s[1] != '' && !(s in variables.before)).map(s,
-      s[1])
+  - expression: variables.newUses.filter(s, s[1] != '').map(s, s[1])
     name: accounts
+  - expression: variables.specs.map(spec, spec.mounts.map(m, m.?events.?webhook.?secretRef.?name.orValue('')))
+    name: tokens
+  - expression: variables.tokens[0].filter(n, n != '' && (oldObject == null || !(n
+      in variables.tokens[1])))
+    name: newTokens
   - expression: authorizer.group('').resource('secrets').namespace(object.metadata.namespace).check('get').allowed()
     name: anySecrets
   - expression: authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).check('create').allowed()
@@ -1099,8 +1173,15 @@ spec:
     ports:
     - port: 7303
       protocol: TCP
+  - from:
+    - namespaceSelector: {}
+    ports:
+    - port: 7305
+      protocol: TCP
   - ports:
     - port: 7302
+      protocol: TCP
+    - port: 7304
       protocol: TCP
   podSelector:
     matchLabels:

@@ -4,3 +4,13 @@ kind: Component
 resources:
 - pod-monitors.yaml
 - alerts.yaml
+# The sidecar of Grafana's chart loads ConfigMaps with this label.
+configMapGenerator:
+- name: forebay-dashboard-cluster
+  namespace: forebay-system
+  files: [forebay-cluster.json]
+  options: {disableNameSuffixHash: true, labels: {grafana_dashboard: "1"}}
+- name: forebay-dashboard-dataset
+  namespace: forebay-system
+  files: [forebay-dataset.json]
+  options: {disableNameSuffixHash: true, labels: {grafana_dashboard: "1"}}

@@ -37,3 +37,5 @@ spec:
   podTargetLabels: [app.kubernetes.io/instance, app.kubernetes.io/component, forebay.io/group]
   podMetricsEndpoints:
   - port: http
+    # The label `namespace` of forebay_dataset_* is that of the Dataset, not of the master.
+    honorLabels: true

@@ -13,19 +13,16 @@ use crate::{
     plan::{
         admission::{
             locality::{GROUP, NAME, VERSIONS, objects},
-            webhook::{SERVICE, configuration, endpoints, server_name},
+            webhook::{SERVICE, configuration, server_name},
         },
         name::uid,
         reason::Reason,
     },
 };
 use forebay_service::Shutdown;
-use k8s_openapi::api::{
-    admissionregistration::{
-        v1::MutatingWebhookConfiguration,
-        v1beta1::{MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding},
-    },
-    core::v1::Service,
+use k8s_openapi::api::admissionregistration::{
+    v1::MutatingWebhookConfiguration,
+    v1beta1::{MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding},
 };
 use kube::{
     Api, Client, Resource,
@@ -129,11 +126,9 @@ impl Locality {
 
     /// Registers the webhook at the API server.
     async fn register(&self, address: SocketAddr, serving: &Serving) -> Result<()> {
-        let services: Api<Service> = Api::namespaced(self.client().clone(), &self.namespace);
-        let service = services.get_metadata(SERVICE).await;
-        let service = service.map_err(Error::api(format!("cannot read Service {SERVICE}")))?;
-        let slice = endpoints(&self.namespace, &uid(&service), address);
-        self.admission.apply(&slice).await?;
+        self.admission
+            .route(&self.namespace, SERVICE, address)
+            .await?;
         let driver = self.admission.driver().await?;
         let configuration = configuration(&self.namespace, &serving.ca, &driver);
         self.admission.apply(&configuration).await

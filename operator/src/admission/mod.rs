@@ -9,11 +9,11 @@ use crate::{
     error::{Error, Result},
     metrics::Metrics,
     plan::{
-        admission::host_path::HostPaths,
+        admission::{host_path::HostPaths, webhook::endpoints},
         name::{DRIVER, MANAGED_BY, MANAGER, uid},
     },
 };
-use k8s_openapi::api::storage::v1::CSIDriver;
+use k8s_openapi::api::{core::v1::Service, storage::v1::CSIDriver};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{Patch, PatchParams, ValidationDirective},
@@ -21,7 +21,7 @@ use kube::{
 };
 use serde::Serialize;
 use serde_json::json;
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 /// Backoff after the first failure; it doubles with each …
@@ -85,6 +85,20 @@ impl Admission {
         self.metrics.write("apply");
         let applied = api.patch(&name, &params, &Patch::Apply(body)).await;
         applied.map(drop).map_err(Error::api(what()))
+    }
+
+    /// Leads a Service without a selector to this replica.
+    pub(crate) async fn route(
+        &self,
+        namespace: &str,
+        name: &str,
+        address: SocketAddr,
+    ) -> Result<()> {
+        let services: Api<Service> = Api::namespaced(self.client.clone(), namespace);
+        let service = services.get_metadata(name).await;
+        let service = service.map_err(Error::api(format!("cannot read Service {name}")))?;
+        self.apply(&endpoints(namespace, name, &uid(&service), address))
+            .await
     }
 
     /// The uid of the CSIDriver, which owns what is applied here.

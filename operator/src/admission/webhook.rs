@@ -4,38 +4,24 @@
 use crate::{
     admission::placements::Placements,
     error::{Error, Result},
+    https::{self, Handler},
     metrics::Metrics,
     plan::admission::webhook::{ANSWER, Review, answer, claims, patch},
 };
-use bytes::Bytes;
 use forebay_service::Shutdown;
 use http::{Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use rustls::{
-    ServerConfig,
-    crypto::ring,
-    pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer},
-};
-use std::{convert::Infallible, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use std::{net::SocketAddr, sync::Arc};
 use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::Semaphore,
-    time::{sleep, timeout},
+    sync::{Semaphore, watch},
+    time::timeout,
 };
-use tokio_rustls::TlsAcceptor;
 
-/// Maximum number of connections. An API server keeps up to 25 idle ones …
-const CONNECTIONS_MOST: usize = 256;
-/// … which are closed after this time.
-const IDLE_MOST: Duration = Duration::from_secs(30);
 /// Maximum number of concurrent reviews; others wait until the API server gives up.
 const REVIEWS_MOST: usize = 16;
 /// Maximum size of a review. A pod that makes it longer would hardly fit into etcd.
 const REVIEW_MOST: usize = 1 << 20;
-/// Pause after a connection could not be accepted.
-const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct Webhook {
     placements: Arc<Placements>,
@@ -66,86 +52,12 @@ impl Webhook {
         name: String,
         shutdown: &Shutdown,
     ) -> Result<Serving> {
-        let (acceptor, ca) = certified(name).map_err(|error| Error::Webhook(error.to_string()))?;
-        let failed = |error| Error::Webhook(format!("{listen}: {error}"));
-        let listener = forebay_service::listen::tcp(&listen.to_string())
-            .await
-            .map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
-        let webhook = Arc::clone(self);
-        shutdown.spawn(webhook.accept(listener, acceptor, shutdown.clone()));
+        let made = rcgen::generate_simple_self_signed([name]);
+        let made = made.map_err(|error| Error::Webhook(error.to_string()))?;
+        let ca = made.cert.pem();
+        let (_, tls) = watch::channel(https::acceptor(&ca, &made.signing_key.serialize_pem())?);
+        let address = https::serve(listen, tls, Arc::clone(self), shutdown).await?;
         Ok(Serving { address, ca })
-    }
-
-    async fn accept(
-        self: Arc<Webhook>,
-        listener: TcpListener,
-        acceptor: TlsAcceptor,
-        shutdown: Shutdown,
-    ) {
-        let connections = Arc::new(Semaphore::new(CONNECTIONS_MOST));
-        loop {
-            let permit = Arc::clone(&connections).acquire_owned().await;
-            match listener.accept().await {
-                Ok((stream, _)) => {
-                    let (webhook, acceptor) = (Arc::clone(&self), acceptor.clone());
-                    let stopping = shutdown.clone();
-                    shutdown.spawn_graceful(|_| async move {
-                        webhook.converse(stream, acceptor, stopping).await;
-                        drop(permit);
-                    });
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "the webhook cannot accept a connection");
-                    sleep(PAUSE).await;
-                }
-            }
-        }
-    }
-
-    /// Serves one connection until it is idle for too long.
-    async fn converse(
-        self: Arc<Webhook>,
-        stream: TcpStream,
-        acceptor: TlsAcceptor,
-        stopping: Shutdown,
-    ) {
-        let stream = tokio::select! {
-            shaken = timeout(ANSWER, acceptor.accept(stream)) => shaken,
-            () = stopping.begun() => return,
-        };
-        let Ok(Ok(stream)) = stream else {
-            return;
-        };
-        let service = service_fn(move |request| {
-            let webhook = Arc::clone(&self);
-            async move { Ok::<_, Infallible>(webhook.respond(request).await) }
-        });
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(IDLE_MOST)
-            .serve_connection(TokioIo::new(stream), service);
-        let mut connection = pin!(connection);
-        tokio::select! {
-            // Closed by the client.
-            _ = connection.as_mut() => return,
-            () = stopping.begun() => connection.as_mut().graceful_shutdown(),
-        }
-        let _ = timeout(ANSWER, connection).await;
-    }
-
-    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
-        let answered = timeout(ANSWER, self.review(request.into_body())).await;
-        let (status, body) = match answered {
-            Ok(Ok(answer)) => (StatusCode::OK, answer),
-            Ok(Err(why)) => (StatusCode::BAD_REQUEST, why),
-            Err(late) => (StatusCode::REQUEST_TIMEOUT, late.to_string()),
-        };
-        let mut response = Response::new(Full::from(body));
-        *response.status_mut() = status;
-        let json = header::HeaderValue::from_static("application/json");
-        response.headers_mut().insert(header::CONTENT_TYPE, json);
-        response
     }
 
     async fn review(&self, body: Incoming) -> std::result::Result<String, String> {
@@ -161,15 +73,18 @@ impl Webhook {
     }
 }
 
-/// A certificate whose key never leaves the process.
-fn certified(
-    name: String,
-) -> std::result::Result<(TlsAcceptor, String), Box<dyn std::error::Error>> {
-    let made = rcgen::generate_simple_self_signed([name])?;
-    let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_no_client_auth()
-        .with_single_cert(vec![made.cert.der().clone()], PrivateKeyDer::from(key))?;
-    Ok((TlsAcceptor::from(Arc::new(config)), made.cert.pem()))
+impl Handler for Webhook {
+    async fn respond(&self, request: Request<Incoming>) -> Response<String> {
+        let answered = timeout(ANSWER, self.review(request.into_body())).await;
+        let (status, body) = match answered {
+            Ok(Ok(answer)) => (StatusCode::OK, answer),
+            Ok(Err(why)) => (StatusCode::BAD_REQUEST, why),
+            Err(late) => (StatusCode::REQUEST_TIMEOUT, late.to_string()),
+        };
+        let mut response = Response::new(body);
+        *response.status_mut() = status;
+        let json = header::HeaderValue::from_static("application/json");
+        response.headers_mut().insert(header::CONTENT_TYPE, json);
+        response
+    }
 }

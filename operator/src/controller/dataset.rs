@@ -18,7 +18,7 @@ use crate::{
     plan::{
         cluster::observed_pod::ObservedPod,
         condition,
-        dataset::{self, Masters, Observed, Plan, placement, volume},
+        dataset::{self, Masters, Observed, Plan, events::Endpoint, placement, volume},
         name::{Key, Names, cluster_of, uid},
         object::Kind,
         reason::Reason,
@@ -53,6 +53,7 @@ pub(crate) struct DatasetController {
     pub(crate) monitor: Arc<MasterMonitor>,
     pub(crate) calls: Arc<MountCalls>,
     pub(crate) placements: Arc<Placements>,
+    pub(crate) webhook: Option<Endpoint>,
     /// When this operator became the leader.
     pub(crate) started: Timestamp,
 }
@@ -131,6 +132,7 @@ impl DatasetController {
                 .as_deref(),
             secrets: &secrets,
             tokens: &tokens,
+            webhook: self.webhook.as_ref(),
             is_upgrading: self.monitor.is_upgrading
                 && !view.as_ref().is_some_and(|view| view.has_access_policy),
             attempts: &attempts,

@@ -114,15 +114,17 @@ impl MountCalls {
     fn begin(&self, uid: &str, path: &str, wanted: Option<Wanted>) -> u32 {
         let mut attempts = self.attempts.lock();
         let attempts = attempts.entry(uid.to_owned()).or_default();
-        let failures = match attempts.get(path) {
+        let (failures, previous) = match attempts.get(path) {
             Some(Attempt {
                 wanted: before,
-                outcome: Outcome::Failed { failures, .. },
-            }) if *before == wanted => *failures,
-            _ => 0,
+                outcome: Outcome::Failed {
+                    failures, error, ..
+                },
+            }) if *before == wanted => (*failures, Some(error.clone())),
+            _ => (0, None),
         };
         let since = clock::now();
-        let outcome = Outcome::Running { since, failures };
+        let outcome = Outcome::Running { since, previous };
         attempts.insert(path.to_owned(), Attempt { wanted, outcome });
         failures
     }

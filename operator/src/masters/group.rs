@@ -105,6 +105,11 @@ impl MasterGroup {
         let _ = self.may_mount.subscribe().wait_for(|may| *may).await;
     }
 
+    /// The connection to their leader, if one is known.
+    pub(crate) fn channel(&self) -> Option<Channel> {
+        self.leader.read().clone().map(|(_, channel)| channel)
+    }
+
     /// What they reported last.
     pub(crate) fn view(&self) -> Arc<View> {
         self.view.borrow().clone()

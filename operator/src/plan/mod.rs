@@ -7,6 +7,7 @@ pub mod admission;
 pub mod certificate;
 pub mod cluster;
 pub mod condition;
+pub mod console;
 pub mod dataset;
 pub mod delivery;
 pub mod drift;

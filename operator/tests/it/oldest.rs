@@ -213,3 +213,87 @@ async fn quoted_options_are_checked_and_weaken_nothing() {
         assert!(is_right, "{user}, {mount}: {said:?}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs the oldest kube-apiserver: make story"]
+async fn secondary_stores_queues_and_webhooks_get_only_secrets_that_their_author_may_read() {
+    let server = ApiServer::oldest().await;
+    server.kubectl(&["apply", "--server-side", "-k", "../manifests/default"]);
+    server.kubectl(&["wait", "--for=condition=Established", "crd", "--all"]);
+    for line in [
+        "create rolebinding alice --clusterrole=forebay-dataset-user --user=alice",
+        "create role hers --verb=get --resource=secrets --resource-name=hers",
+        "create rolebinding hers --role=hers --user=alice",
+    ] {
+        server.kubectl(&line.split(' ').collect::<Vec<_>>());
+    }
+    let dataset = |spec: &str| {
+        let head = "apiVersion: forebay.io/v1alpha1\nkind: Dataset\nmetadata: {name: d}";
+        let spec = spec
+            .replace("OLD", "uri: s3://old, auth: {secretRef: {name: s}}")
+            .replace("NEW", "uri: s3://new, auth: {secretRef: {name: hers}}")
+            .replace("QUEUE", "events: {sqs: {queueUrl: 'https://queue/1/a'}}");
+        format!("{head}\nspec: {{{spec}}}")
+    };
+    let refusal = |spec: &str| server.refusal("alice", &dataset(spec));
+    // Nothing tells when a policy takes effect.
+    let is_in_effect = |_| {
+        ["mounts: [{OLD}]", "mounts: [{uri: s3://b}]"]
+            .iter()
+            .all(|it| refusal(it).is_some())
+    };
+    assert!((0..600).any(is_in_effect));
+    server.apply(&dataset("mounts: [{OLD, QUEUE}]"));
+    for spec in [
+        "mounts: [{OLD, QUEUE, sync: 5m}]",
+        "mounts: [{OLD}]",
+        "mounts: [{NEW, QUEUE, secondary: {OLD}}]",
+        "mounts: [{OLD, secondary: {uri: 'hdfs://h'}}]",
+        "mounts: [{OLD, events: {webhook: {secretRef: {name: hers}}}}]",
+    ] {
+        assert_eq!(refusal(spec), None, "{spec}");
+    }
+    let secret = "you may not read s";
+    for (spec, reason) in [
+        (
+            "mounts: [{OLD, events: {sqs: {queueUrl: 'https://other/1/a'}}}]",
+            secret,
+        ),
+        (
+            "mounts: [{OLD, events: {webhook: {secretRef: {name: s}}}}]",
+            secret,
+        ),
+        (
+            "mounts: [{OLD, secondary: {OLD, options: {endpoint: 'https://other'}}}]",
+            secret,
+        ),
+        (
+            "auth: {secretRef: {name: s}}, mounts: [{OLD, secondary: {uri: s3://b}}]",
+            secret,
+        ),
+        (
+            "mounts: [{OLD, secondary: {uri: s3://b, auth: {serviceAccountName: a}}}]",
+            "may not create those of a",
+        ),
+        (
+            "mounts: [{OLD, secondary: {uri: s3://b}}]",
+            "each bucket requires auth",
+        ),
+        (
+            "mounts: [{OLD, secondary: {NEW, options: {anonymous: 1}}}]",
+            "must be true or false",
+        ),
+    ] {
+        let said = refusal(spec).unwrap_or_default();
+        assert!(said.contains(reason), "{spec}: {said}");
+    }
+    // The largest Dataset stays within the cost limits of rules and policies.
+    let largest = |to: &str| {
+        let mount =
+            |n| format!("{{path: /{n}, OLD, QUEUE, secondary: {{NEW}}, move: {{to: {to}}}}}");
+        let mounts: Vec<_> = (0..64).map(mount).collect();
+        format!("write: {{mode: through}}, mounts: [{}]", mounts.join(", "))
+    };
+    server.apply(&dataset(&largest("primary")));
+    assert_eq!(refusal(&largest("secondary")), None);
+}

@@ -71,7 +71,7 @@ async fn datasets_of_version_0_1_are_applied_again_and_get_a_status() {
             .spec
             .mounts
             .iter()
-            .for_each(|mount| mount.check(None).unwrap());
+            .for_each(|mount| mount.primary().check(None).unwrap());
         let status = json!({
             "apiVersion": "forebay.io/v1alpha1",
             "kind": "Dataset",

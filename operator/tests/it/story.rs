@@ -156,6 +156,8 @@ pub(crate) fn settings(master: u16) -> Settings {
         identity: "operator-1".to_owned(),
         http: "127.0.0.1:0".parse().unwrap(),
         webhook: "127.0.0.1:0".parse().unwrap(),
+        events: "127.0.0.1:0".parse().unwrap(),
+        console: "127.0.0.1:0".parse().unwrap(),
         pod_ip: None,
         placements: Arc::default(),
         certificates: SocketAddr::from(([127, 0, 0, 1], port())),

@@ -37,6 +37,27 @@ impl SimulatedTier {
         }
     }
 
+    /// The number of cached files.
+    pub fn files(&self) -> usize {
+        self.policy.len()
+    }
+
+    /// Takes effect with the next file that is added.
+    pub fn resize(&mut self, capacity: u64) {
+        self.capacity = capacity;
+    }
+
+    /// Drops the other files, as if they had never been read.
+    pub fn retain(&mut self, is_kept: impl Fn(FileId) -> bool) {
+        self.files.retain(|id, weight| {
+            if !is_kept(*id) {
+                self.policy.remove(*id);
+                self.used -= *weight;
+            }
+            is_kept(*id)
+        });
+    }
+
     /// Returns whether the file was cached.
     pub fn read(&mut self, Request { id, entry }: Request) -> bool {
         self.policy.touch(id);

@@ -3,7 +3,7 @@
 use super::ClusterArgs;
 use crate::store_help;
 use clap::{Args, Subcommand};
-use forebay_types::ByteSize;
+use forebay_types::{ByteSize, moving::parse_bandwidth};
 use std::{ffi::OsString, path::PathBuf};
 
 #[derive(Args)]
@@ -50,8 +50,12 @@ pub(crate) enum FsCommand {
     Put(PutArgs),
     /// Create a directory in a writable mount; needs --master
     Mkdir(MkdirArgs),
-    /// Rename a file or directory within a writable mount; needs --master
-    Mv(MvArgs),
+    /// Copy a file or directory, also to another mount; the workers copy and verify it
+    Cp(CopyArgs),
+    /// Rename a file or directory; to another mount, copy it like 'cp' and delete the source
+    Mv(CopyArgs),
+    /// Move files between the two stores of a mount now, as its options say
+    Move(MoveArgs),
     /// Delete a file or directory, in the under store too; needs --master
     Rm(RmArgs),
     /// List the mount table of the cluster
@@ -99,11 +103,33 @@ pub(crate) struct MkdirArgs {
 }
 
 #[derive(Args)]
-pub(crate) struct MvArgs {
-    /// Path in the cluster's tree
+pub(crate) struct CopyArgs {
+    /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) source: OsString,
-    /// The new path, or a directory to move it into
+    /// The new path, or a directory to put it into
     pub(crate) target: OsString,
+    /// Add the files of SOURCE to the existing directory TARGET itself, as when a copy is resumed
+    #[arg(long)]
+    pub(crate) merge: bool,
+    /// Maximum bytes per second of all workers together, such as 200MiB [default: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bandwidth)]
+    pub(crate) bandwidth: Option<u64>,
+    /// Show how many files and bytes would be copied, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Has no effect: directories are always copied with everything below
+    #[arg(long = "recursive", short = 'r', short_alias = 'R', hide = true)]
+    _recursive: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct MoveArgs {
+    /// Any path inside the mount, or in the cluster's tree with --master
+    #[arg(default_value = ".")]
+    pub(crate) path: OsString,
+    /// Show the files, bytes and price of the next run, and start none
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 #[derive(Args)]
@@ -129,6 +155,12 @@ pub(crate) struct FindArgs {
     /// Path inside a mount, or path in the cluster's tree with --master
     #[arg(default_value = ".")]
     pub(crate) path: OsString,
+    #[command(flatten)]
+    pub(crate) filter: FilterArgs,
+}
+
+#[derive(Args)]
+pub(crate) struct FilterArgs {
     /// Glob that the name must match
     #[arg(long, value_name = "GLOB")]
     pub(crate) name: Option<String>,

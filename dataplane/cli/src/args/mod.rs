@@ -1,9 +1,10 @@
 //! The command line.
 
 mod bench;
+mod console;
 mod fs;
 
-pub(crate) use {bench::*, fs::*};
+pub(crate) use {bench::*, console::*, fs::*};
 
 use crate::{
     manual::{CompletionsArgs, ManArgs},
@@ -43,6 +44,16 @@ pub(crate) enum Command {
     Fs(FsArgs),
     /// Show cache usage, hit ratio and data sources
     Report(ReportArgs),
+    /// Open a web page with the problems, files, workers, jobs and usage of a cluster
+    Ui(Direct<UiArgs>),
+    /// Show mounts, workers and files by their present traffic
+    Top(Direct<TopArgs>),
+    /// Explain where a file is cached and why
+    Explain(Direct<SubjectArgs>),
+    /// Search the known names of all mounts, without requests to their stores
+    Find(Direct<SearchArgs>),
+    /// Show what mounts have used, spent and saved
+    Usage(Direct<UsageArgs>),
     /// List or cancel loads, warm-ups, renames and other long work
     Jobs(JobsArgs),
     /// Copy the cached files of a worker to the others, before it is removed; needs --master
@@ -279,6 +290,12 @@ pub(crate) struct LocalArgs {
     /// Address to serve the S3 protocol on; top-level directories are buckets [default: none]
     #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
     pub(crate) s3: Option<SocketAddr>,
+    /// Address on which mounts with events=webhook receive events [default: none]
+    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
+    pub(crate) webhook_listen: Option<SocketAddr>,
+    /// File with the token that senders of events must show [default: $FOREBAY_WEBHOOK_TOKEN]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) webhook_token_file: Option<PathBuf>,
     /// Allow other users to read the mount
     #[arg(long)]
     pub(crate) allow_other: bool,

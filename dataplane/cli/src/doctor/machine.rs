@@ -112,7 +112,7 @@ fn updatedb(config: &str) -> Option<Finding> {
 
 async fn store(mount: &MountSpec) -> Finding {
     let probe = async {
-        let store = forebay_ufs::open(&mount.uri, &mount.options)?;
+        let store = forebay_ufs::UnderStores::default().open(mount)?;
         store.probe().await?;
         store.alive().await
     };

@@ -1,4 +1,4 @@
-//! What the subcommands share that change the tree. They need `--master`: inside a mount, `cp`, `mv`, `rm` and
+//! What the subcommands share that change the tree. Most need `--master`: inside a mount, `cp`, `mv`, `rm` and
 //! `mkdir` do the same, and also see the files that the under store does not have yet.
 
 use crate::{
@@ -57,7 +57,10 @@ impl Entry {
 
 impl Editor {
     pub(super) async fn open(dialer: &Dialer, cluster: &ClusterArgs) -> Result<Editor, Failure> {
-        let master = Master::new(dialer, cluster.masters()?);
+        Editor::of(Master::new(dialer, cluster.masters()?)).await
+    }
+
+    pub(super) async fn of(master: Master) -> Result<Editor, Failure> {
         let session = Session::open(&master, "forebay fs").await?;
         Ok(Editor {
             namespace: Namespace::uncached(master.clone()).with_session(session),

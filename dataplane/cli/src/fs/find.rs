@@ -1,7 +1,7 @@
 //! `forebay fs find`.
 
 use crate::{
-    args::FindArgs,
+    args::FilterArgs,
     cluster::{Target, join, shown},
     duration_arg,
     failure::Failure,
@@ -21,7 +21,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn new(args: &FindArgs, now: Timestamp) -> Result<Filter, Failure> {
+    fn new(args: &FilterArgs, now: Timestamp) -> Result<Filter, Failure> {
         let name = args
             .name
             .as_deref()
@@ -61,7 +61,7 @@ impl Filter {
 }
 
 /// Prints matching paths as they are found, including the starting point.
-pub(crate) async fn run(target: &Target, args: &FindArgs, json: bool) -> Result<(), Failure> {
+pub(crate) async fn run(target: &Target, args: &FilterArgs, json: bool) -> Result<(), Failure> {
     let filter = Filter::new(args, Timestamp::now())?;
     let start = target.resolve().await?;
     let mut out = std::io::stdout().lock();

@@ -1,18 +1,46 @@
 //! `forebay fs mv`.
 
-use super::editor::Editor;
-use crate::{args::MvArgs, failure::Failure};
-use forebay_types::Op;
-use std::path::Path;
+use super::cp::{self, Ends};
+use crate::{args::CopyArgs, cluster::shown, failure::Failure};
+use forebay_client::TopologyCache;
+use forebay_types::{Code, Op, policy::is_within};
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
 
-pub(super) async fn run(editor: &Editor, args: &MvArgs) -> Result<(), Failure> {
-    let source = Path::new(&args.source);
-    let from = editor.entry(source).await?;
-    editor.check_movable(&from).await?;
+pub(super) async fn run(ends: &Ends, args: &CopyArgs, json: bool) -> Result<(), Failure> {
+    let Ends {
+        editor,
+        from,
+        target,
+    } = ends;
+    editor.check_movable(from).await?;
     from.existing()?;
-    let to = editor.destination(&args.target, source.file_name()).await?;
+    let to = editor
+        .destination(target, Some(OsStr::from_bytes(from.name.as_bytes())))
+        .await?;
+    let topology = TopologyCache::new(editor.master.clone()).get().await?;
+    let mount_of = |path: &[u8]| {
+        let paths = topology.mounts.iter().map(|(_, mount)| &mount.path);
+        paths
+            .filter(|mount| is_within(path, mount.as_bytes()))
+            .max()
+    };
+    if args.merge || mount_of(&from.path) != mount_of(&to.path) {
+        return cp::run(ends, args, true, json).await;
+    }
     if to.found.is_some() {
         editor.check_movable(&to).await?;
+    }
+    if args.dry_run {
+        let (source, target) = (shown(&from.path), shown(&to.path));
+        if json {
+            println!(
+                "{}",
+                serde_json::json!({ "source": source, "target": target, "dry_run": true, "files": 0, "bytes": 0 })
+            );
+        } else {
+            println!("would rename {source} to {target}");
+        }
+        return Ok(());
     }
     let rename = Op::Rename {
         parent: from.parent.ino,
@@ -21,5 +49,11 @@ pub(super) async fn run(editor: &Editor, args: &MvArgs) -> Result<(), Failure> {
         new_name: to.name,
         no_replace: false,
     };
-    editor.apply(&from, rename).await
+    match editor.namespace.apply(rename).await {
+        // The store cannot rename it.
+        Err(error) if error.code == Code::CrossMount && !from.is_directory() => {
+            cp::run(ends, args, true, json).await
+        }
+        renamed => renamed.map(drop).map_err(|error| from.failure(error)),
+    }
 }

@@ -42,7 +42,7 @@ pub(crate) async fn location(
 }
 
 /// The first home of every extent.
-fn homes(fleet: &Fleet, file: &FileRef) -> BTreeSet<WorkerId> {
+pub(crate) fn homes(fleet: &Fleet, file: &FileRef) -> BTreeSet<WorkerId> {
     let topology = fleet.topology();
     (0..file.size().div_ceil(EXTENT_SIZE).max(1))
         .filter_map(|extent| {

@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_proto::v1;
 use forebay_service::Shutdown;
-use forebay_types::{Code, MountId};
+use forebay_types::{Code, MountId, policy::is_within};
 use futures::FutureExt as _;
 use quick_cache::sync::Cache;
 use std::{sync::Arc, time::Duration};
@@ -37,6 +37,13 @@ struct Count {
     bytes: u64,
     ended: Instant,
     took: Duration,
+}
+
+/// A directory with a quota, in bytes.
+pub(crate) struct Room {
+    pub(crate) path: String,
+    pub(crate) limit: u64,
+    pub(crate) free: u64,
 }
 
 /// Concurrent requests share a count, and pauses limit the load that writers at their quota cause.
@@ -92,6 +99,30 @@ impl QuotaCounter {
             });
         }
         Ok(quotas)
+    }
+
+    /// The quotas above and below a path, as they are now.
+    pub(crate) async fn rooms_around(&self, around: &[u8]) -> Result<Vec<Room>> {
+        let (mut rooms, mounts) = (Vec::new(), self.namespace.meta().mounts());
+        let above = mounts
+            .iter()
+            .map(|(_, mount)| &mount.spec.path)
+            .filter(|path| is_within(around, path.as_bytes()));
+        let nearest = above.map(String::len).max().unwrap_or(0);
+        for (id, mount) in &mounts {
+            for (prefix, limit) in mount.spec.quotas().limits() {
+                let directory = format!("{}/{prefix}", mount.spec.path);
+                let path = format!("/{}", directory.trim_matches('/'));
+                let overlaps =
+                    is_within(around, path.as_bytes()) || is_within(path.as_bytes(), around);
+                if overlaps && mount.spec.path.len() >= nearest {
+                    let free = limit
+                        .saturating_sub(self.used((*id, directory), Unlisted::LoadOnce).await?);
+                    rooms.push(Room { path, limit, free });
+                }
+            }
+        }
+        Ok(rooms)
     }
 
     /// The result of a count that starts after the call.

@@ -84,6 +84,31 @@ pub(crate) async fn refresh(
     })
 }
 
+/// Compares a directory and all below it, also those that were never listed. Returns the empty ones.
+pub(crate) async fn list_all(namespace: &Namespace, start: Resolved) -> Result<Vec<Ino>> {
+    refresh(namespace, start.clone(), true).await?;
+    let (out, mut found) = mpsc::channel(4);
+    let walking = walk(
+        namespace.clone(),
+        start,
+        Filter::default(),
+        Unlisted::LoadOnce,
+        out,
+    );
+    let collecting = async move {
+        let mut empty = Vec::new();
+        while let Some(found) = found.recv().await {
+            match found {
+                Found::Directory(dir) if namespace.meta().is_shorter(dir, 0)? => empty.push(dir),
+                Found::Failed(_, error) if error.code != Code::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(empty)
+    };
+    tokio::join!(walking, collecting).1
+}
+
 fn was_listed(namespace: &Namespace, dir: Ino) -> Result<bool> {
     let state = namespace.meta().dir_state(dir)?;
     Ok(state.is_some_and(|s| s.mount.is_some() && s.synced_ns.is_some()))

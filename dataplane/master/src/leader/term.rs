@@ -7,16 +7,17 @@
 use crate::{
     access::{announced::Announced, changes::for_workers},
     error::{Error, Result},
+    insight::ledger::Ledger,
     jobs::{
-        context::JobContext, pin, quota::QuotaCounter, reap, replicate, table::Jobs, volume,
-        warmup::Warmups,
+        context::JobContext, moves::Moves, pin, quota::QuotaCounter, reap, replicate, table::Jobs,
+        volume, warmup::Warmups,
     },
     locks::{Expiry, Renewals},
     metrics::Metrics,
     namespace::{
         keys::change::KeyChanges,
         mounts::{Mounts, OpenUnderStore, Opened},
-        sync::Sync,
+        sync::{Sync, events::Events},
         through::WriteThrough,
         tree::Namespace,
     },
@@ -46,12 +47,15 @@ pub(crate) struct LeaderTerm {
     pub(crate) cluster: String,
     pub(crate) namespace: Namespace,
     pub(crate) through: WriteThrough,
+    pub(crate) events: Arc<Events>,
     pub(crate) keys: KeyChanges,
     pub(crate) announced: Announced,
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) quotas: QuotaCounter,
     pub(crate) fleet: Fleet,
     pub(crate) warmups: Warmups,
+    pub(crate) moves: Moves,
+    pub(crate) ledger: Arc<Ledger>,
     pub(crate) renewals: Arc<Renewals>,
     pub(crate) context: JobContext,
     /// See [`volume::copy_room`].
@@ -155,6 +159,7 @@ impl MasterContext {
             jobs.clone(),
             &shutdown,
         );
+        let events = Events::start(sync.clone(), through.clone(), self.machine.clone());
         let namespace = Namespace::new(meta.clone(), mounts.clone(), sync, proposer.clone());
         let fleet = Fleet::new(workers, &self.dialer);
         let context = JobContext {
@@ -166,7 +171,13 @@ impl MasterContext {
         };
         shutdown.spawn(replicate::run(context.clone()));
         shutdown.spawn(pin::sweep(context.clone()));
+        let moves = Moves::new(context.clone(), mounts.clone(), through.clone());
+        shutdown.spawn(moves.clone().run());
+        let ledger = Arc::new(Ledger::new(context.clone(), mounts.clone()));
+        shutdown.spawn(ledger.clone().run());
         Ok(LeaderTerm {
+            ledger,
+            moves,
             cluster,
             copy_room: volume::copy_room(),
             warmups: Warmups::new(context.clone(), upgrade.clone())?,
@@ -181,6 +192,7 @@ impl MasterContext {
                 through.clone(),
                 proposer.clone(),
             ),
+            events,
             announced: Announced::default(),
             namespace,
             through,

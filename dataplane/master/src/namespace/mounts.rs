@@ -8,11 +8,11 @@ use crate::{
 };
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
 use forebay_types::{
-    Code, MountId, MountSpec, SyncPolicy,
+    Code, MountId, MountSpec, MovePolicy, Side, SyncPolicy,
     mount_option::{LOCKS, LOCKS_CLUSTER},
     policy::is_within,
 };
-use forebay_ufs::{UnderStore, sync_timeout};
+use forebay_ufs::{Meter, UnderStore, sync_timeout};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -30,6 +30,8 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 const HEALTH_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a delayed mount of the configuration is tried again.
 const DELAYED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How long workers may take to learn of a change to a mount.
+const SWITCH_TIME: Duration = Duration::from_secs(30);
 
 /// A mount whose under store was probed.
 #[derive(Clone)]
@@ -43,10 +45,13 @@ pub(crate) struct Opened {
 /// The under stores are opened when they are first needed, because another master may have created the mount.
 pub(crate) struct Mounts {
     meta: Arc<Meta>,
+    pub(crate) requests: Meter,
     open: OpenUnderStore,
     stores: Mutex<BTreeMap<MountId, OpenStore>>,
     /// When a store last passed a health check.
     healthy: Mutex<BTreeMap<MountId, Instant>>,
+    /// When a mount has gained or lost a secondary store.
+    switched: Mutex<BTreeMap<MountId, Instant>>,
 }
 
 /// A store with the settings that it was opened with.
@@ -57,8 +62,10 @@ impl Mounts {
         Mounts {
             meta,
             open,
+            requests: Meter::default(),
             stores: Mutex::default(),
             healthy: Mutex::default(),
+            switched: Mutex::default(),
         }
     }
 
@@ -81,7 +88,7 @@ impl Mounts {
             let successor = wanted.iter().find(|spec| spec.path == mount.spec.path);
             if obsolete.contains(id)
                 || successor.is_some_and(|spec| {
-                    spec.uri != mount.spec.uri || !spec.is_writable() && !spec.is_scratch()
+                    !spec.has_store(&mount.spec.uri) || !spec.is_writable() && !spec.is_scratch()
                 })
             {
                 self.require_dispensable(*id, &mount.spec)?;
@@ -150,9 +157,34 @@ impl Mounts {
 
     async fn configure(&self, proposer: &Proposer, spec: MountSpec) -> Result<()> {
         let what = format!("cannot mount {} at {}", spec.uri, spec.path);
-        let configured = true;
-        let mounted = proposer.propose(Command::Mount { spec, configured }).await;
-        mounted.map(drop).map_err(|e| e.context(what))
+        let mounted = async { proposer.propose(self.command(spec, true)?).await };
+        mounted.await.map(drop).map_err(|e| e.context(what))
+    }
+
+    /// The command that mounts `spec`. A mount that gains or loses a secondary store keeps its inodes.
+    fn command(&self, spec: MountSpec, configured: bool) -> Result<Command> {
+        let old = self.at(&spec.path).filter(|(_, old)| {
+            spec.has_store(&old.spec.uri) && old.spec.secondary() != spec.secondary()
+        });
+        let Some((id, old)) = old else {
+            return Ok(Command::Mount { spec, configured });
+        };
+        if old.spec.uri != spec.uri && old.spec.secondary().is_some() {
+            let text = "the mount has a secondary store, whose outdated versions could reappear: finish with move_to=primary, and remove it first";
+            return Err(Error::new(Code::InvalidArgument, text));
+        }
+        let mut switched = self.switched.lock();
+        switched.retain(|_, since| since.elapsed() < SWITCH_TIME);
+        switched.insert(id, Instant::now());
+        Ok(Command::SetStores { spec, configured })
+    }
+
+    /// Whether the stores of a mount have changed so recently that a worker may not know it.
+    pub(crate) fn is_switching(&self, mount: MountId) -> bool {
+        let switched = self.switched.lock();
+        switched
+            .get(&mount)
+            .is_some_and(|since| since.elapsed() < SWITCH_TIME)
     }
 
     /// Mounts a store on request, once it was probed. Another store at the path is replaced.
@@ -184,10 +216,7 @@ impl Mounts {
         for Opened { spec, store, .. } in opened {
             // After the probe: a mount that fails anyway must not end the time in which a rollback works.
             upgrade.admit(&spec).await?;
-            let change = Command::Mount {
-                spec: spec.clone(),
-                configured: false,
-            };
+            let change = self.command(spec.clone(), false)?;
             if let Reply::Mount(id) = proposer.propose(change).await? {
                 self.keep(&spec, store)?;
                 return Ok(id);
@@ -265,6 +294,7 @@ impl Mounts {
         }
         let store = (self.open)(&row.spec)?;
         self.expect_file_system(id, &*store)?;
+        self.requests.watch(id, &store);
         stores.retain(|id, _| self.meta.mount(*id).is_some());
         stores.insert(id, (row.spec, store.clone()));
         self.doubt(id);
@@ -340,6 +370,7 @@ impl Mounts {
             && *row.spec == *spec
         {
             self.expect_file_system(id, &*store)?;
+            self.requests.watch(id, &store);
             self.stores.lock().insert(id, (row.spec, store));
             self.doubt(id);
         }
@@ -434,6 +465,17 @@ async fn probe(
     checks_locks: bool,
 ) -> forebay_ufs::Result<()> {
     store.probe().await?;
+    if checks_locks
+        && MovePolicy::of(spec).is_ok_and(|policy| policy.is_some_and(|it| it.to == Side::Primary))
+        && let Some(writer) = store.writer()
+        && !writer.enforces_conditions().await?
+    {
+        let text = "the store does not enforce conditional uploads, so move_to=primary could overwrite what programs write: use 'forebay fs cp' while nobody writes";
+        return Err(forebay_ufs::Error::new(Code::Unsupported, text));
+    }
+    if checks_locks {
+        super::sync::events::check_feed(spec, store).await?;
+    }
     if !checks_locks
         || spec
             .options

@@ -29,6 +29,7 @@ use forebay_consensus::ProposeError;
 use forebay_meta::{Command, DirState, Meta};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, MountId, Name, SyncPolicy};
+use forebay_ufs::events::EventKind;
 use std::{
     future::Future,
     sync::Arc,
@@ -39,6 +40,7 @@ use tokio::time::{sleep, timeout};
 mod comparisons;
 mod context;
 mod diff;
+pub(crate) mod events;
 mod failures;
 mod find;
 mod freshness;
@@ -77,6 +79,7 @@ pub(crate) struct Sync {
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     outages: Arc<Outages>,
+    locks: Arc<DirectoryLocks>,
     shutdown: Shutdown,
     /// A follower asks no under store: whatever needs one fails with `NotLeader`.
     is_leader: bool,
@@ -98,6 +101,7 @@ impl Sync {
             metrics,
             moments: Arc::default(),
             renames: Arc::default(),
+            subscriptions: Arc::default(),
         };
         let comparisons = Arc::<Comparisons>::default();
         let failures = Arc::<DirectoryFailures>::default();
@@ -113,7 +117,7 @@ impl Sync {
             context.clone(),
             comparisons.clone(),
             listings.clone(),
-            locks,
+            locks.clone(),
             shutdown,
         );
         let walks = Walks::new(context.clone(), listings.clone(), shutdown);
@@ -127,6 +131,7 @@ impl Sync {
             comparisons,
             failures,
             outages,
+            locks,
             shutdown: shutdown.clone(),
             is_leader: true,
         }
@@ -179,10 +184,7 @@ impl Sync {
 
     /// How long all of a directory may be cached; `None` if the under store must be asked first.
     pub(crate) fn directory_now(&self, dir: Ino) -> Result<Option<Duration>> {
-        Ok(match self.freshness(dir, &self.context.dir_state(dir)?)? {
-            Freshness::Fresh(lease) => Some(lease),
-            Freshness::Due | Freshness::Unloaded => None,
-        })
+        Ok(self.freshness(dir, &self.context.dir_state(dir)?)?.lease())
     }
 
     /// The same for one name of the directory.
@@ -369,6 +371,14 @@ impl Sync {
         self.names.compare(key, Join::fresh()).result().await
     }
 
+    /// Reports a write to the feed of its mount, if it reaches the tree by a comparison instead of an operation.
+    pub(crate) fn announce(&self, dir: Ino, name: &Name) {
+        let context = &self.context;
+        context
+            .subscriptions
+            .announce(&context.meta, dir, name, EventKind::Changed);
+    }
+
     /// Keeps comparisons from removing a name of a directory and what is below, as long as the result lives.
     pub(super) fn begin_rename(&self, dir: &DirState, name: &Name) -> Arc<Renaming> {
         self.context.renames.begin(dir, name)
@@ -400,7 +410,11 @@ impl Sync {
     }
 
     fn freshness(&self, dir: Ino, state: &DirState) -> Result<Freshness> {
-        let found = freshness(self.policy(dir, state), state.synced_ns, now_ns());
+        let mut found = freshness(self.policy(dir, state), state.synced_ns, now_ns());
+        if let Some((events, synced_ns)) = self.context.events(state).zip(state.synced_ns) {
+            let lease = events.lease(synced_ns, found.lease(), true);
+            found = lease.map_or(Freshness::Due, Freshness::Fresh);
+        }
         if matches!(found, Freshness::Fresh(_)) || self.is_leader {
             return Ok(found);
         }
@@ -415,8 +429,14 @@ impl Sync {
 
     /// How long an answer may be cached after a comparison of this name alone.
     fn compared(&self, dir: Ino, state: &DirState, key: &Key) -> Option<Duration> {
-        let policy = self.policy(dir, state)?;
-        lease(policy, self.comparisons.compared(key)?.elapsed())
+        let age = self.comparisons.compared(key)?.elapsed();
+        let usual = lease(self.policy(dir, state)?, age);
+        let Some(events) = self.context.events(state) else {
+            return usual;
+        };
+        // Before the first listing, an event is dropped that arrives just before the name is recorded as absent.
+        let is_followed = state.synced_ns.is_some() || matches!(key, Key::Inode(_));
+        events.lease(now_ns() - age.as_nanos() as i64, usual, is_followed)
     }
 
     /// Which running comparisons are recent enough for an answer about the directory.

@@ -10,7 +10,7 @@ use super::{
     mounts::Mounts,
     operation::{made_before, names, subject, target},
     single_flight::{Join, SingleFlight},
-    sync::{Sync, renames::Renaming},
+    sync::{Sync, events::require_outside_feed, renames::Renaming},
     undo_rename::undone_by,
 };
 use crate::{
@@ -122,8 +122,12 @@ impl WriteThrough {
 
     /// Waits for the operations that are changing the key of a file, so that the tree shows what they did.
     pub(crate) async fn await_changes(&self, file: &FileRef) {
-        let subtree = (file.mount, [&file.key, b"/".as_slice()].concat());
-        self.keys.lock(vec![subtree]).await;
+        self.lock_key(file.mount, &file.key).await;
+    }
+
+    /// As [`WriteThrough::lock`], for the key of an object.
+    pub(crate) async fn lock_key(&self, mount: MountId, key: &[u8]) -> KeyGuard {
+        self.keys.lock(vec![(mount, [key, b"/"].concat())]).await
     }
 
     /// The mount whose under store an operation changes. If the directory cannot be read, the journal says why.
@@ -160,12 +164,13 @@ impl WriteThrough {
         Ok(())
     }
 
-    /// Refuses an operation that has to wait for a background rename.
+    /// Refuses an operation that has to wait for a background rename, or would change the feed.
     fn check_renamed(&self, op: &Op) -> Result<()> {
         let target = target(op).filter(|_| matches!(op, Op::Rename { .. }));
         for (parent, name) in subject(op).into_iter().chain(target) {
             if let Some(dir) = self.meta.dir_state(parent)? {
                 require_renamed(&self.meta, dir.mount, &prefix_in(&dir, name))?;
+                require_outside_feed(&self.meta, dir.mount, &prefix_in(&dir, name))?;
             }
         }
         Ok(())
@@ -183,13 +188,17 @@ impl WriteThrough {
     /// The same for an operation of a job of the leader.
     pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
         let _turn = self.turn(&op).await?;
-        let change = self.change_store(&op).await?;
+        let mount = self.mount_of(&op).and_then(|mount| self.meta.mount(mount));
+        let change = match mount {
+            Some(mount) if mount.spec.is_scratch() => None,
+            _ => self.change_store(&op).await?,
+        };
         let command = self.command(op, change.as_ref());
         self.proposer.propose(command).await
     }
 
     /// Waits until the leader may make an operation of its own. Others on its names wait while the result lives.
-    pub(super) async fn turn(&self, op: &Op) -> Result<impl Sized + use<>> {
+    pub(crate) async fn turn(&self, op: &Op) -> Result<impl Sized + use<>> {
         let alone = self.lock(&names(op)).await;
         let changing = self.mount_of(op).map(|mount| self.changing.of(mount));
         let changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
@@ -532,7 +541,7 @@ impl WriteThrough {
 
     /// To be called before a name leaves a directory: in object stores, a directory without a marker ends with its last
     /// object.
-    async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
+    pub(crate) async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
         let state = self.directory(dir)?;
         if state.prefix.is_empty() || !self.meta.is_only_name(dir, name)? {
             return Ok(());

@@ -4,7 +4,11 @@
 //! Reads of single inodes run on the calling task: they are nearly always served from memory, and a switch to
 //! another thread would cost more.
 
-use super::{background_rename::require_renamed, sync::Sync, through::prefix_in};
+use super::{
+    background_rename::require_renamed,
+    sync::{Sync, events::require_outside_feed},
+    through::prefix_in,
+};
 use crate::{
     error::{Error, Result},
     raft::proposer::Proposer,
@@ -261,6 +265,7 @@ impl Namespace {
         let mount = state.mount.ok_or_else(none)?;
         if name.as_bytes() != Name::PROBE.as_bytes() {
             require_renamed(&self.meta, state.mount, &prefix_in(&state, name))?;
+            require_outside_feed(&self.meta, state.mount, &prefix_in(&state, name))?;
             // The upload reports a store that cannot be opened.
             if let Ok(store) = self.mounts.store(mount)
                 && let Some(writer) = store.writer()
@@ -360,7 +365,7 @@ pub(crate) fn unknown(ino: Ino) -> Error {
 }
 
 /// The names in an absolute path; repeated and trailing slashes are ignored.
-pub(super) fn segments(path: &[u8]) -> Result<Vec<Name>> {
+pub(crate) fn segments(path: &[u8]) -> Result<Vec<Name>> {
     let bad = |why: &str| {
         let shown = String::from_utf8_lossy(path);
         Error::new(

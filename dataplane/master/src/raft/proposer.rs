@@ -148,6 +148,10 @@ impl Pipeline {
         }
     }
 
+    pub(crate) fn moment(&self) -> Option<&Moment> {
+        self.moment.as_ref()
+    }
+
     /// Proposes a command after all that were pushed before; waits while too many are in flight. The error may be that of
     /// an earlier command.
     pub(crate) async fn push(&mut self, command: Command) -> Result<()> {

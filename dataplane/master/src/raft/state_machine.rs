@@ -18,11 +18,17 @@ use std::{
 /// The outcomes of the commands of an entry.
 pub(crate) type Outcomes = Vec<Outcome>;
 
+/// Sees each command after it was applied. Runs on the apply thread, so it must not wait.
+pub(crate) trait Observer: Send + Sync {
+    fn applied(&self, meta: &Meta, command: &Command);
+}
+
 pub(crate) struct Machine {
     /// Replaced when a snapshot is installed.
     meta: RwLock<Arc<Meta>>,
     tables: Tables,
     hub: Arc<Hub>,
+    observer: RwLock<Option<Weak<dyn Observer>>>,
     /// Does not keep the directory locked.
     data_dir: Weak<DataDir>,
     /// The last index that is on disk.
@@ -42,6 +48,7 @@ impl Machine {
             meta: RwLock::new(meta),
             tables,
             hub,
+            observer: RwLock::default(),
             data_dir: Arc::downgrade(data_dir),
         };
         machine.record_level();
@@ -58,6 +65,15 @@ impl Machine {
             // The tables have the level, too, and the next command tries again.
             tracing::debug!(%error, "cannot record the feature level");
         }
+    }
+
+    /// Replaces the observer.
+    pub(crate) fn observe(&self, observer: Weak<dyn Observer>) {
+        *self.observer.write() = Some(observer);
+    }
+
+    pub(crate) fn hub(&self) -> &Arc<Hub> {
+        &self.hub
     }
 
     /// The current state. A snapshot replaces it, but never on a leader.
@@ -96,6 +112,12 @@ impl StateMachine for Machine {
                 is_known: is_known(proposal, invalidated),
             });
             self.hub.publish(entry.index, changes);
+        }
+        if let Some(observer) = self.observer.read().as_ref().and_then(Weak::upgrade) {
+            let meta = self.meta();
+            for proposal in entries.iter().flat_map(|entry| &entry.proposals) {
+                observer.applied(&meta, &proposal.command);
+            }
         }
         self.record_level();
         Ok(outcomes)

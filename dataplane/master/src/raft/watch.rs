@@ -112,6 +112,17 @@ impl Hub {
         self.publish(index, [change]);
     }
 
+    /// Ends leases for a reason that is not in the journal.
+    pub(crate) fn invalidate(&self, invalidated: &Invalidated) {
+        let mut state = self.state.lock();
+        let latest = state.latest;
+        state.update_all(|_, pending| {
+            pending.add(invalidated, latest, false);
+            // Without an index, it also applies to answers that are newer than the latest change.
+            (pending.changes.index, pending.is_urgent) = (0, true);
+        });
+    }
+
     /// Reports the feature level of the cluster if it has changed.
     pub(crate) fn set_level(&self, level: Level) {
         let mut state = self.state.lock();

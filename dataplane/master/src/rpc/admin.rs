@@ -5,8 +5,8 @@ use crate::{
     access::{Authorizer, changes},
     error::{Error, Result, blocking},
     jobs::{
-        dispatch::Copies, drain, free::free, load::Load, location::location, pin, refresh::refresh,
-        volume, walk::Filter,
+        copy, dispatch::Copies, drain, free::free, load::Load, location::location, pin,
+        refresh::refresh, volume, walk::Filter,
     },
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
@@ -203,6 +203,8 @@ impl Admin for AdminService {
                 renames: renames
                     .map(|(_, rename)| rename_to_wire(rename.clone()))
                     .collect(),
+                events: term.events.status(*id),
+                moving: term.moves.status(*id),
                 at_file_limit: at_file_limit.contains(mount.spec.tenant()),
                 at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),
                 ..usage
@@ -319,17 +321,30 @@ impl Admin for AdminService {
         let who = caller_name(&request);
         let spec = requested_mount(request.into_inner())?;
         let term = self.leadership.term().await?;
-        if let Some((_, old)) = term.mounts.at(&spec.path)
-            && old.spec.is_writable()
-            && (old.spec.uri != spec.uri || !spec.is_writable())
-        {
-            require_clean(&term, &spec.path).await?;
-        }
-        let entry = Entry::new(who, "mount", &spec.path);
-        let mounted = term.mounts.mount(&self.proposer, &term.upgrade, spec).await;
-        // Not the message: it may name the URI, and that a secret.
-        entry.close(&mounted.as_ref().map_err(|error| error.code));
-        Ok(Response::new(v1::MountResponse { id: mounted?.0 }))
+        let id = super::mount::mount(&term, who, spec).await?.0;
+        Ok(Response::new(v1::MountResponse { id }))
+    }
+
+    async fn copy(
+        &self,
+        request: Request<v1::CopyRequest>,
+    ) -> std::result::Result<Response<v1::Job>, Status> {
+        self.metrics.call("Copy");
+        let (term, who) = (self.settled_term().await?, caller_name(&request));
+        Ok(Response::new(
+            copy::ensure(&term, who, request.into_inner()).await?,
+        ))
+    }
+
+    async fn r#move(
+        &self,
+        request: Request<v1::MoveRequest>,
+    ) -> std::result::Result<Response<v1::MoveResponse>, Status> {
+        self.metrics.call("Move");
+        let term = self.leadership.confirmed_term().await?;
+        Ok(Response::new(
+            term.moves.request(request.into_inner()).await?,
+        ))
     }
 
     async fn unmount(
@@ -348,6 +363,17 @@ impl Admin for AdminService {
         entry.close(&unmounted);
         unmounted?;
         Ok(Response::new(v1::UnmountResponse {}))
+    }
+
+    async fn changed(
+        &self,
+        request: Request<v1::ChangedRequest>,
+    ) -> std::result::Result<Response<v1::ChangedResponse>, Status> {
+        self.metrics.call("Changed");
+        let v1::ChangedRequest { mount, body } = request.into_inner();
+        let term = self.leadership.confirmed_term().await?;
+        term.events.post(&mount, &body)?;
+        Ok(Response::new(v1::ChangedResponse {}))
     }
 
     async fn probe_mount(

@@ -36,6 +36,8 @@ use tonic::{Request, Response, Status, Streaming};
 /// How long a node waits for a ticket: the kubelet and the operator see a new pod at the same time.
 const TICKET_WAIT: Duration = Duration::from_secs(5);
 const TICKET_POLL: Duration = Duration::from_millis(20);
+/// Lets a worker learn that a mount has got a second store.
+const SWITCH_PAUSE: Duration = Duration::from_millis(250);
 
 pub(crate) struct MetadataService {
     pub(crate) authorizer: Arc<Authorizer>,
@@ -215,8 +217,13 @@ impl Metadata for MetadataService {
         let mut moved = term.namespace.moved(&file)?;
         if moved.is_none() {
             // This waits for the rename of a large directory that only the under store has made so far.
-            term.namespace.is_current(file.id.ino, true).await?;
+            let is_current = term.namespace.is_current(file.id.ino, true).await?;
             moved = term.namespace.moved(&file)?;
+            if moved.is_none() && is_current && term.mounts.is_switching(file.mount) {
+                // The worker has looked in one of two stores, and tries again.
+                sleep(SWITCH_PAUSE).await;
+                moved = Some(file);
+            }
         }
         let moved = moved.map(Into::into);
         Ok(Response::new(v1::ReportStaleResponse { moved }))

@@ -1,16 +1,17 @@
 //! Serves the services until shutdown.
 
 use super::{
-    admin::AdminService, hello::HelloService, keys::KeyService, leader_hint,
-    locations::LocationService, locks::LockService, metadata::MetadataService, raft::RaftService,
-    registry::RegistryService, scratch::ScratchService, write_back::WriteBackService,
+    admin::AdminService, hello::HelloService, insight::InsightService, keys::KeyService,
+    leader_hint, locations::LocationService, locks::LockService, metadata::MetadataService,
+    raft::RaftService, registry::RegistryService, scratch::ScratchService,
+    write_back::WriteBackService,
 };
 use crate::{leader::leadership::Leadership, raft::transport::MAX_MESSAGE};
 use forebay_proto::v1::{
-    admin_server::AdminServer, gateways_server::GatewaysServer, keys_server::KeysServer,
-    locations_server::LocationsServer, locks_server::LocksServer, metadata_server::MetadataServer,
-    raft_server::RaftServer, registry_server::RegistryServer, scratch_server::ScratchServer,
-    write_back_server::WriteBackServer,
+    admin_server::AdminServer, gateways_server::GatewaysServer, insight_server::InsightServer,
+    keys_server::KeysServer, locations_server::LocationsServer, locks_server::LocksServer,
+    metadata_server::MetadataServer, raft_server::RaftServer, registry_server::RegistryServer,
+    scratch_server::ScratchServer, write_back_server::WriteBackServer,
 };
 use forebay_rpc::Server;
 use forebay_service::Shutdown;
@@ -71,6 +72,7 @@ pub(crate) fn serve(
         .add_service(KeysServer::new(keys.clone()))
         .add_service(GatewaysServer::new(keys))
         .add_service(LocationsServer::new(locations))
+        .add_service(InsightServer::new(InsightService::beside(&admin)))
         .add_service(AdminServer::new(admin).max_decoding_message_size(forebay_rpc::MAX_MESSAGE));
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }

@@ -11,7 +11,7 @@ use crate::{
 use forebay_client::DraftRecord;
 use forebay_meta::Command;
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
-use forebay_types::{Code, Op, SetAttr};
+use forebay_types::{Code, MountId, Op, SetAttr};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -41,6 +41,7 @@ impl WriteBackService {
             return Err(invalid());
         }
         term.namespace.sync().compare_name(parent, &name).await?;
+        term.namespace.sync().announce(parent, &name);
         if let Some(found) = meta.lookup(parent, &name)?
             && meta
                 .file_ref(found.ino)?
@@ -77,6 +78,30 @@ impl WriteBack for WriteBackService {
             ..dirty
         });
         Ok(Response::new(v1::DirtyResponse { dirty }))
+    }
+
+    async fn moved(
+        &self,
+        request: Request<v1::MovedRequest>,
+    ) -> std::result::Result<Response<v1::MovedResponse>, Status> {
+        self.metrics.call("Moved");
+        let (term, node) = (self.leadership.confirmed_term().await?, worker_of(&request));
+        self.authorizer.admit_worker(node.as_deref())?;
+        let (mount, key) = (MountId(request.get_ref().mount), &request.get_ref().key);
+        let meta = term.namespace.meta();
+        if let Some(row) = meta.mount(mount) {
+            self.authorizer.admit_to_store(node.as_deref(), &row.spec)?;
+        }
+        let _turn = term.through.lock_key(mount, key).await;
+        let row = meta.relocation(mount, key).map_err(Error::from)?;
+        let moved = row.and_then(|row| {
+            let copy = Some(row.twin(&row.source)?.clone().into());
+            Some(v1::MovedResponse {
+                source: Some(row.source.into()),
+                copy,
+            })
+        });
+        Ok(Response::new(moved.unwrap_or_default()))
     }
 
     async fn publish(

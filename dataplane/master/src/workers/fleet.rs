@@ -5,7 +5,10 @@ use crate::error::{Error, Result};
 use forebay_client::{Topology, WorkerInfo, WorkerPool};
 use forebay_proto::{
     convert::code_of,
-    v1::{self, worker_data_client::WorkerDataClient},
+    v1::{
+        self, copies_client::CopiesClient, worker_data_client::WorkerDataClient,
+        worker_insight_client::WorkerInsightClient,
+    },
 };
 use forebay_rpc::Dialer;
 use forebay_types::{Code, FileId, WorkerId};
@@ -85,6 +88,14 @@ impl Fleet {
 
     pub(crate) fn client(&self, worker: &WorkerInfo) -> Client {
         self.pool.get(&worker.address)
+    }
+
+    pub(crate) fn copies(&self, worker: &WorkerInfo) -> CopiesClient<Channel> {
+        self.pool.copies(&worker.address)
+    }
+
+    pub(crate) fn insight(&self, worker: &WorkerInfo) -> WorkerInsightClient<Channel> {
+        self.pool.insight(&worker.address)
     }
 
     /// Calls every live worker about `files`; returns the answers in the order of worker ids.

@@ -5,4 +5,4 @@ pub(crate) mod fleet;
 mod heartbeat_interval;
 pub(crate) mod registry;
 pub(crate) mod topology_log;
-mod usage;
+pub(crate) mod usage;

@@ -4,7 +4,7 @@
 use super::{
     heartbeat_interval,
     topology_log::{MountRow, TopologyLog, to_wire},
-    usage::ReportedUsage,
+    usage::{ReportedUsage, WorkerUsage, add_growth},
 };
 use crate::{
     error::{Error, Result},
@@ -39,6 +39,8 @@ pub(crate) struct Workers {
     live: AtomicUsize,
     published: RwLock<Published>,
     settling: Mutex<Settling>,
+    /// What heartbeats have added to the counters of mounts, until it is taken.
+    traffic: Mutex<BTreeMap<MountId, v1::Traffic>>,
 }
 
 struct Known {
@@ -87,6 +89,7 @@ impl Workers {
                 log: TopologyLog::new(term),
                 at: None,
             }),
+            traffic: Mutex::default(),
             settling: Mutex::new(Settling {
                 begun: now,
                 until: now + patience,
@@ -178,6 +181,7 @@ impl Workers {
             worker.counters = counters;
         }
         if !beat.mounts.is_empty() {
+            add_growth(&mut self.traffic.lock(), &worker.mounts, &beat.mounts);
             worker.mounts = beat.mounts;
         }
         worker.seen = now;
@@ -364,6 +368,39 @@ impl Workers {
     /// For the placement of files.
     pub(crate) fn topology(&self, now: Instant) -> Topology {
         Topology::new(String::new(), Vec::new(), self.live(now))
+    }
+
+    /// The traffic that workers have reported since the last call.
+    pub(crate) fn take_traffic(&self) -> BTreeMap<MountId, v1::Traffic> {
+        std::mem::take(&mut self.traffic.lock())
+    }
+
+    /// What each live worker has reported for some mounts together.
+    pub(crate) fn usage_by_worker(
+        &self,
+        is_wanted: impl Fn(u32) -> bool,
+        now: Instant,
+    ) -> Vec<WorkerUsage> {
+        let known = self.known.lock();
+        let usage = known.values().filter(|w| w.is_live(now)).map(|worker| {
+            let mounts = || {
+                worker
+                    .mounts
+                    .iter()
+                    .filter(|counters| is_wanted(counters.mount))
+            };
+            WorkerUsage {
+                info: worker.info.clone(),
+                node: worker.node.clone(),
+                tiers: worker.tiers.clone(),
+                traffic: mounts().filter_map(|counters| counters.traffic).sum(),
+                cached_bytes: mounts()
+                    .map(|counters| counters.cached_bytes)
+                    .fold(0, u64::saturating_add),
+                at_cache_limit: mounts().any(|counters| counters.at_cache_limit),
+            }
+        });
+        usage.collect()
     }
 
     /// What the live workers have reported for each mount.

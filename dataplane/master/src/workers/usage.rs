@@ -1,17 +1,49 @@
 //! The usage of a mount: what the metadata knows, and what workers report. Pure.
 
+use forebay_client::WorkerInfo;
 use forebay_meta::Usage;
 use forebay_proto::v1;
 use forebay_types::{MountId, WorkerId};
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 /// The workers that are listed: those that cache most of the mount.
 const HOLDERS: usize = 10;
 
+/// The report of one worker for some mounts.
+pub(crate) struct WorkerUsage {
+    pub(crate) info: WorkerInfo,
+    pub(crate) node: Option<String>,
+    pub(crate) tiers: Vec<v1::Tier>,
+    pub(crate) traffic: v1::Traffic,
+    pub(crate) cached_bytes: u64,
+    pub(crate) at_cache_limit: bool,
+}
+
+/// Adds the traffic between two reports of a worker, which are ordered by mount.
+pub(super) fn add_growth(
+    sums: &mut BTreeMap<MountId, v1::Traffic>,
+    before: &[v1::MountCounters],
+    now: &[v1::MountCounters],
+) {
+    for counters in now {
+        let at = before.binary_search_by_key(&counters.mount, |old| old.mount);
+        let old = at
+            .ok()
+            .and_then(|at| before[at].traffic)
+            .unwrap_or_default();
+        if let Some(new) = counters.traffic.filter(|new| *new != old) {
+            *sums.entry(MountId(counters.mount)).or_default() += new.since(&old);
+        }
+    }
+}
+
 /// The reports of the live workers for a mount, added up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReportedUsage {
-    cached: u64,
+    pub(crate) cached: u64,
     home: u64,
     /// The most cached bytes of a worker.
     most: u64,

@@ -1,7 +1,7 @@
 //! Applies what an under store has: changed and removed entries, and complete listings.
 
 use super::{
-    pin, policy,
+    pin, policy, relocation,
     txn::{Fault, Txn},
 };
 use crate::{
@@ -60,6 +60,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
         match step(entry, edge, row.as_ref(), txn) {
             Step::Keep => {}
             Step::Replace(_) if is_switched => {}
+            Step::Replace(edge) if relocation::follow(txn, &owner, edge, entry)? => {}
             Step::Update { ino, row } => {
                 txn.put_inode(ino, row);
                 txn.invalidate_inode(ino);

@@ -8,7 +8,7 @@ use crate::{
     command::{Command, Entry, Proposal},
     error::{Error, Result},
     outcome::{Outcome, Reply},
-    table::{format, schema},
+    table::{daily, format, schema},
 };
 use forebay_types::{Code, Level};
 
@@ -24,6 +24,7 @@ mod orphan;
 pub(crate) mod pin;
 mod policy;
 mod problem;
+mod relocation;
 mod rename;
 mod scratch;
 mod session;
@@ -89,6 +90,13 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::OpenSession { client } => Ok(session::open(txn, client)),
         Command::ExpireSessions { unused_since_ns } => session::expire(txn, *unused_since_ns),
         Command::Mount { spec, configured } => mount::mount(txn, spec, *configured),
+        Command::SetStores { spec, configured } => mount::set_stores(txn, spec, *configured),
+        Command::Relocate(change) => relocation::apply(txn, change),
+        Command::ForgetRelocations { mount, keys } => Ok(relocation::forget(txn, *mount, keys)),
+        Command::AddUsage(rows) => {
+            daily::add(txn.kv, &mut txn.batch, rows)?;
+            Ok(Reply::Done)
+        }
         Command::Unmount { mount } => mount::unmount(txn, *mount),
         Command::UpsertEntries { parent, entries } => {
             entries::upsert(txn, inner(txn, *parent), entries)

@@ -61,16 +61,7 @@ pub(crate) fn mount(txn: &mut Txn, spec: &MountSpec, configured: bool) -> Result
     let replaces = before.is_some();
     match before {
         Some((id, row)) if row.spec.uri == spec.uri => {
-            if row.spec.access() != spec.access() {
-                txn.invalidated.all = true;
-            }
-            let row = MountRow {
-                spec: Arc::new(spec.clone()),
-                configured,
-                dir: row.dir,
-            };
-            put(txn, id, row);
-            return Ok(Reply::Mount(id));
+            return Ok(update(txn, id, &row, spec, configured));
         }
         Some((_, row)) if row.spec.is_scratch() || spec.is_scratch() => {
             let reason = format!(
@@ -153,6 +144,38 @@ pub(crate) fn mount(txn: &mut Txn, spec: &MountSpec, configured: bool) -> Result
     );
     find_ways(txn)?;
     Ok(Reply::Mount(id))
+}
+
+/// Gives a mount other stores, and keeps its inodes.
+pub(crate) fn set_stores(
+    txn: &mut Txn,
+    spec: &MountSpec,
+    configured: bool,
+) -> Result<Reply, Fault> {
+    let before = txn.state.mounts.at(&spec.path);
+    let before = before.filter(|(_, row)| spec.has_store(&row.spec.uri));
+    let Some((id, row)) = before.map(|(id, row)| (id, row.clone())) else {
+        return mount(txn, spec, configured);
+    };
+    txn.batch.delete(schema::file_system(id));
+    Ok(update(txn, id, &row, spec, configured))
+}
+
+fn update(txn: &mut Txn, id: MountId, old: &MountRow, spec: &MountSpec, configured: bool) -> Reply {
+    if old.spec.access() != spec.access() {
+        txn.invalidated.all = true;
+    }
+    let (spec, dir) = (Arc::new(spec.clone()), old.dir);
+    put(
+        txn,
+        id,
+        MountRow {
+            spec,
+            dir,
+            configured,
+        },
+    );
+    Reply::Mount(id)
 }
 
 /// Returns a directory on the path of a mount point, and creates it if it is missing. It belongs to the
@@ -250,6 +273,7 @@ fn forget(txn: &mut Txn, id: MountId) -> Option<MountRow> {
     let row = Arc::make_mut(&mut txn.state.mounts).rows.remove(&id)?;
     txn.batch.delete(schema::mount(id));
     txn.batch.delete(schema::file_system(id));
+    txn.batch.delete_range(schema::relocations(id, b""));
     txn.usage.end(id);
     problem::forget_mount(txn, id);
     Some(row)

@@ -69,8 +69,8 @@ pub(super) fn apply(txn: &mut Txn, rename: &StoreRename) -> Result<Reply, Fault>
     }
 }
 
-/// Gives a file the fingerprint that its content has under the new key.
-fn adopt(txn: &mut Txn, ino: Ino, content: &Fingerprint) -> Result<()> {
+/// Gives a file the fingerprint that its content has in its new place.
+pub(super) fn adopt(txn: &mut Txn, ino: Ino, content: &Fingerprint) -> Result<()> {
     let mut row = InodeRow::clone(&*txn.known_inode(ino)?);
     // Otherwise the next comparison would show the time of the copy.
     row.access = Some(shown_access(txn, &row));

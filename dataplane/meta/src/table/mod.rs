@@ -1,6 +1,7 @@
 //! The tables: how keys and rows are encoded, and what is kept of them in memory.
 
 pub(crate) mod counters;
+pub(crate) mod daily;
 pub(crate) mod edge;
 mod etag;
 pub(crate) mod extension;
@@ -10,6 +11,7 @@ pub(crate) mod lock;
 pub(crate) mod mount;
 pub(crate) mod policy;
 pub(crate) mod problem;
+pub(crate) mod relocation;
 pub(crate) mod rename;
 pub(crate) mod schema;
 pub(crate) mod session;

@@ -54,7 +54,7 @@ pub(crate) fn list(reader: &dyn Read, limit: usize) -> Result<(Vec<(MountId, Pro
             problems.push((
                 mount,
                 Problem {
-                    key: schema::into_problem_key(key),
+                    key: schema::into_store_key(key),
                     reason,
                 },
             ));
@@ -75,7 +75,7 @@ pub(crate) fn in_directory(reader: &dyn Read, dir: Ino) -> Result<Vec<(Bytes, Pr
     rows.map(|row| {
         let (key, value) = row?;
         Ok((
-            schema::into_problem_key(key),
+            schema::into_store_key(key),
             schema::decode(&value, "problem")?,
         ))
     })

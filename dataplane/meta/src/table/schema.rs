@@ -33,6 +33,8 @@ const RENAME: u8 = 0x23;
 const COPY: u8 = 0x24;
 const FOLLOWING: u8 = 0x25;
 const LOCK: u8 = 0x26;
+const RELOCATION: u8 = 0x27;
+const DAILY: u8 = 0x28;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -211,6 +213,30 @@ pub(crate) fn copies(dir: Ino, beyond: Option<&[u8]>) -> Range<Vec<u8>> {
     start..successor(copy(dir, b""))
 }
 
+/// An object that is moved between the stores of a mount.
+pub(crate) fn relocation(mount: MountId, key: &[u8]) -> Vec<u8> {
+    let mut row = tagged(RELOCATION, mount.0.into(), key.len() + 1);
+    row.extend_from_slice(key);
+    row
+}
+
+/// Those of a mount with keys after `beyond`.
+pub(crate) fn relocations(mount: MountId, beyond: &[u8]) -> Range<Vec<u8>> {
+    after(relocation(mount, beyond))..successor(relocation(mount, b""))
+}
+
+/// The usage of the mount at a path on a day.
+pub(crate) fn daily(day: u32, path: &[u8]) -> Vec<u8> {
+    let mut key = tagged(DAILY, day.into(), path.len());
+    key.extend_from_slice(path);
+    key
+}
+
+/// Those of a day whose paths start with `prefix`.
+pub(crate) fn daily_below(day: u32, prefix: &[u8]) -> Range<Vec<u8>> {
+    daily(day, prefix)..successor(daily(day, prefix))
+}
+
 /// A lock session if `row` is empty, else one of its locks or claims.
 pub(crate) fn lock(incarnation: u64, row: &[u8]) -> Vec<u8> {
     let mut key = tagged(LOCK, incarnation, row.len());
@@ -270,8 +296,8 @@ pub(crate) fn problems() -> Range<Vec<u8>> {
     table(PROBLEM)
 }
 
-/// The under store's key in the key of a problem, without a copy.
-pub(crate) fn into_problem_key(key: Vec<u8>) -> Bytes {
+/// The under store's key in the key of a problem or a relocation, without a copy.
+pub(crate) fn into_store_key(key: Vec<u8>) -> Bytes {
     let length = key.len();
     Bytes::from(key).slice(TAGGED.min(length)..)
 }

@@ -4,8 +4,10 @@
 //! snapshot, or the live store where each mixture of old and new rows was a valid state: the attributes of an
 //! inode do not change with its edge, and numbers are never reused.
 
+pub(crate) mod insight;
 pub(crate) mod listing;
 pub(crate) mod locks;
+mod relocations;
 mod renames;
 mod warmups;
 

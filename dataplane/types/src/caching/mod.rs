@@ -120,6 +120,11 @@ impl CacheSettings {
         Ok(settings)
     }
 
+    /// The rule that applies to a file.
+    pub fn rule(&self, key: &[u8], size: u64) -> Option<&Rule> {
+        self.rules.first(self.prefix.as_bytes(), key, size)
+    }
+
     /// For the file with this key in the mount's under store.
     pub fn treatment(&self, key: &[u8], size: u64) -> Treatment {
         let has_suffix = |suffixes: &[&str]| {
@@ -128,7 +133,7 @@ impl CacheSettings {
                 end.eq_ignore_ascii_case(suffix.as_bytes())
             })
         };
-        let rule = self.rules.first(self.prefix.as_bytes(), key, size);
+        let rule = self.rule(key, size);
         let usual = if has_suffix(&MAPPED) {
             Prefetch::Whole
         } else {

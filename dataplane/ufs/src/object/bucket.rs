@@ -153,7 +153,7 @@ impl Bucket {
 
     /// Fails if the response comes from something else than a store, such as a proxy with a login page:
     /// it proves nothing about the object.
-    fn check_origin(
+    pub(super) fn check_origin(
         &self,
         route: &Route,
         operation: &str,
@@ -484,7 +484,7 @@ pub(crate) fn into_unavailable(error: Error) -> Error {
     }
 }
 
-fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+pub(super) fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 

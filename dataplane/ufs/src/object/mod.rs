@@ -15,6 +15,7 @@ pub(crate) mod refusal;
 pub(crate) mod request;
 mod send;
 pub(crate) mod signing;
+mod small;
 pub(crate) mod store;
 mod unlisted;
 mod uploads;

@@ -11,8 +11,10 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
+    events::ChangeSource,
     http::client::Body as HttpBody,
     location::Location,
+    object_api::Headers,
     options::Options,
     retry::{Attempts, Failure, Retry},
     under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
@@ -34,6 +36,7 @@ pub(crate) struct ObjectStore {
     /// Maximum number of concurrent requests to list a directory.
     list_parallel: usize,
     pub(super) conditions: Mutex<Conditions>,
+    queue: Option<Box<dyn ChangeSource>>,
 }
 
 impl ObjectStore {
@@ -43,11 +46,13 @@ impl ObjectStore {
         options: &Options,
         route: Route,
         list_parallel: usize,
+        queue: Option<Box<dyn ChangeSource>>,
     ) -> Arc<dyn UnderStore> {
         let store = ObjectStore {
             bucket: Arc::new(Bucket::new(location, options, route)),
             list_parallel,
             conditions: Mutex::default(),
+            queue,
         };
         if options.boolean("listing") == Some(false) {
             return Arc::new(UnlistedStore(store));
@@ -279,6 +284,26 @@ impl UnderStore for ObjectStore {
             fingerprint: expected.clone(),
             bytes: pieces.boxed(),
         })
+    }
+
+    async fn get_small(&self, key: &[u8], limit: usize) -> Result<Option<Bytes>> {
+        self.bucket
+            .get_small(&self.bucket.absolute(key), limit)
+            .await
+    }
+
+    fn changes(&self) -> Option<&dyn ChangeSource> {
+        self.queue.as_deref()
+    }
+
+    async fn headers(&self, key: &[u8]) -> Result<Headers> {
+        let route = self.bucket.route();
+        let Some(writes) = route.protocol.writes() else {
+            return Ok(Headers::new());
+        };
+        let (_, mut head) = self.bucket.head(&self.bucket.absolute(key)).await?;
+        head.remove(writes.mark());
+        Ok(writes.properties().shown(&head))
     }
 
     async fn probe(&self) -> Result<()> {

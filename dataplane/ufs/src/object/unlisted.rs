@@ -7,6 +7,7 @@
 use super::store::ObjectStore;
 use crate::{
     error::{Error, Result},
+    events::ChangeSource,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
 };
 use async_trait::async_trait;
@@ -68,6 +69,10 @@ impl UnderStore for UnlistedStore {
 
     async fn alive(&self) -> Result<()> {
         accept_refusal(self.0.alive().await)
+    }
+
+    fn changes(&self) -> Option<&dyn ChangeSource> {
+        self.0.changes()
     }
 
     fn requests(&self) -> Requests {

@@ -18,9 +18,11 @@ use super::{
 use crate::{
     error::{Error, Result},
     location::Location,
-    object_api::ObjectApi,
+    object_api::{Content, Headers, NewObject, ObjectApi},
     retry::{Attempts, Failure},
-    writer::{LargePart, Limits, Part, Precondition, StoreWriter, Upload, delete_original},
+    writer::{
+        LargePart, Limits, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload, delete_original,
+    },
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -318,7 +320,7 @@ impl StoreWriter for ObjectStore {
             return Ok(true);
         }
         let (mark, content) = (new_mark(), Bytes::from_static(b"probe"));
-        let name = format!(".forebay-probe-{mark}");
+        let name = format!("{PROBE_PREFIX}{mark}");
         let key = self.bucket.absolute(name.as_bytes());
         let properties = self.properties(&key, Origin::New(&key)).await?;
         let created = self.put(name.as_bytes(), content.clone(), &absent).await?;
@@ -383,6 +385,34 @@ impl StoreWriter for ObjectStore {
 
     async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
         let properties = self.properties_at(&self.bucket.absolute(key)).await?;
+        self.start_upload(key, &properties).await
+    }
+
+    async fn put_with(
+        &self,
+        key: &[u8],
+        content: Bytes,
+        headers: &Headers,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        if headers.is_empty() {
+            return self.put(key, content, condition).await;
+        }
+        let object = NewObject {
+            key,
+            content: Content::Whole(&content),
+            headers,
+            condition: Some(condition),
+            mark: &new_mark(),
+        };
+        self.put_object(object).await
+    }
+
+    async fn create_upload_with(&self, key: &[u8], headers: &Headers) -> Result<Upload> {
+        if headers.is_empty() {
+            return self.create_upload(key).await;
+        }
+        let properties = self.bucket.route().writes().properties().chosen(headers)?;
         self.start_upload(key, &properties).await
     }
 

@@ -1,7 +1,7 @@
 //! The gRPC service `WorkerData`, for other nodes and the master.
 
 use super::{list::list, put::put, read_stream::ReadStream, verifier::Verifier};
-use crate::{bandwidth::BandwidthLimiter, engine::Engine, load::Load, source::Reach};
+use crate::{activity::Use, engine::Engine, load::Load, source::Reach};
 use forebay_client::{
     Error,
     placement::{BROADCAST_SIZE, EXTENT_SIZE},
@@ -15,6 +15,7 @@ use forebay_proto::{
     },
 };
 use forebay_rpc::{Transport, caller};
+use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{Code, FileId, FileRef, WorkerId};
 use futures::{Stream, StreamExt};
 use std::{pin::Pin, sync::Arc};
@@ -119,6 +120,15 @@ impl WorkerData for WorkerService {
             let stream = ReadStream::cached(engine, file, range).await;
             stream.map_err(|error| status(error.code, error.message))?
         } else {
+            if range.start == 0 && !request.is_continued {
+                // Otherwise the node of the reader has no worker that would count the open.
+                let by = if reach == Reach::Peers {
+                    Use::Open { is_whole: false }
+                } else {
+                    Use::Peer
+                };
+                engine.sources.count_use(&file, by);
+            }
             ReadStream::new(engine, file, range, reach, !request.is_continued).await
         };
         let pieces = stream.pieces().map(move |piece| {

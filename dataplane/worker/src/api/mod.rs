@@ -2,6 +2,7 @@
 //! other nodes and the master.
 
 pub mod grpc;
+pub(crate) mod insight;
 mod list;
 pub mod local;
 mod put;

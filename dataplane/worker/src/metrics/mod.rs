@@ -2,7 +2,6 @@
 
 use forebay_cache::{Store, TierStatus};
 use forebay_proto::v1::WorkerCounters;
-use opens::Opens;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
@@ -15,7 +14,6 @@ use prometheus_client::{
 use std::sync::Arc;
 
 pub(crate) mod dirty;
-pub mod opens;
 
 /// Counted since the worker started. Clones share the counters.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +30,6 @@ pub struct Metrics {
     pub opens_partial: Counter,
     /// Opens of files that were not cached.
     pub opens_absent: Counter,
-    pub opens: Opens,
     /// Bytes of completely cached files that were opened.
     pub bytes_opened_whole: Counter,
     /// Ranged reads sent to under stores.

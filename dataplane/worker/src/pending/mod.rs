@@ -309,7 +309,7 @@ impl Engine {
         let mounts = view.mounts.iter();
         let mut mounts = mounts.filter(|(id, mounted)| {
             let spec = mounted.spec();
-            spec.uri == uri && (spec.is_writable() || (spec.is_scratch() && **id == before))
+            spec.has_store(uri) && (spec.is_writable() || (spec.is_scratch() && **id == before))
         });
         let first = mounts.clone().next();
         let found = mounts.find(|(id, _)| **id == before).or(first)?;

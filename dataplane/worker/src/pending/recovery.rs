@@ -97,7 +97,7 @@ impl Recovery {
         let view = self.engine.sources.view();
         view.mounts
             .get(&entry.mount())
-            .is_none_or(|mounted| mounted.spec().uri != entry.row.uri)
+            .is_none_or(|mounted| !mounted.spec().has_store(&entry.row.uri))
     }
 
     async fn check_origin(&self, origin: u64, replicas: Vec<Entry>) {

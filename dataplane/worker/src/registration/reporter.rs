@@ -122,12 +122,14 @@ impl Registrant for Reporter {
             counters.at_cache_limit = reached.cache;
             counters.at_pin_limit = reached.pinned;
         }
-        for (mount, (all, whole)) in self.engine.metrics.opens.read() {
+        let (activity, view) = (&self.engine.sources.activity, self.engine.sources.view());
+        activity.set_capacity(self.worker().capacity);
+        for (mount, traffic) in activity.traffic(|mount| view.mounts.contains_key(&mount)) {
             let counters = mounts.entry(mount).or_default();
-            counters.opens = all;
-            counters.opens_whole = whole;
+            (counters.opens, counters.opens_whole) = (traffic.opens, traffic.opens_whole);
+            counters.traffic = Some(traffic);
         }
-        for (id, mounted) in &self.engine.sources.view().mounts {
+        for (id, mounted) in &view.mounts {
             // An empty list would mean that nothing has changed.
             if mounted.spec().is_writable() {
                 mounts.entry(*id).or_default();
@@ -176,7 +178,6 @@ impl Registrant for Reporter {
         self.engine.metrics.cluster_workers.set(workers);
         if first || removed {
             let kept: Vec<MountId> = topology.mounts.iter().map(|(id, _)| *id).collect();
-            self.engine.metrics.opens.retain(&kept);
             let store = self.engine.store.clone();
             self.engine
                 .disk

@@ -143,7 +143,12 @@ impl Fetch {
                     self.range.start += bytes.len() as u64;
                     self.deadline = None;
                     match step {
-                        Step::Peer(..) => &self.sources.metrics.bytes_from_peers,
+                        Step::Peer(..) => {
+                            self.sources
+                                .activity
+                                .received_from_peer(self.file.mount, bytes.len() as u64);
+                            &self.sources.metrics.bytes_from_peers
+                        }
                         Step::Origin => &self.sources.metrics.bytes_from_ufs,
                     }
                     .inc_by(bytes.len() as u64);

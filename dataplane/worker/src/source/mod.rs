@@ -5,7 +5,12 @@
 //! another worker holds a permit here, so each [`Lane`] has its own, and a worker answers a request only with permits of
 //! a lower lane. Otherwise two workers could deadlock.
 
-use crate::{clock, metrics::Metrics, upload};
+use crate::{
+    activity::{Activity, Use},
+    clock,
+    metrics::Metrics,
+    upload,
+};
 use forebay_client::{Error, Result, Topology, WorkerPool};
 use forebay_rpc::Dialer;
 use forebay_types::{Code, FileId, FileRef, MountId, WorkerId, caching::CacheSettings};
@@ -73,6 +78,7 @@ pub struct Sources {
     /// When the homes of files were busy.
     crowded: Cache<FileId, Instant>,
     metrics: Metrics,
+    pub(crate) activity: Arc<Activity>,
     outdated: Notify,
     /// Parts of uploads that may be in memory.
     pub(crate) upload_room: Semaphore,
@@ -111,6 +117,7 @@ impl Sources {
                 .collect(),
             crowded: Cache::new(CROWDED_FILES),
             metrics,
+            activity: Arc::default(),
             outdated: Notify::new(),
             upload_room: upload::room(memory),
         }
@@ -125,6 +132,19 @@ impl Sources {
             limiter.retain_mounts(|mount| view.mounts.contains_key(&mount));
         }
         self.view.send_replace(Arc::new(view));
+    }
+
+    /// Counts that a program or another worker wants a file.
+    pub(crate) fn count_use(&self, file: &FileRef, by: Use) {
+        self.activity.used(file, by, || {
+            let topology = &self.view().topology;
+            file.is_isolated
+                || topology.workers.len() <= 1
+                || topology
+                    .homes(file.id, 0)
+                    .first()
+                    .is_some_and(|home| home.id == self.own)
+        });
     }
 
     /// Requests a newer topology.

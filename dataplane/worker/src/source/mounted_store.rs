@@ -1,6 +1,7 @@
 //! The under store of a mount, opened on first use, because its credentials are not part of the
 //! topology.
 
+use crate::activity::Activity;
 use forebay_client::{Error, Master, Result};
 use forebay_proto::v1::CredentialsRequest;
 use forebay_types::{Code, MountId, Sealed, SealedId, ShownMount, error::chain};
@@ -78,10 +79,15 @@ impl MountedStore {
 }
 
 /// Opens under stores with the credentials from `master`.
-pub(crate) fn opener(master: Master, under_stores: UnderStores) -> OpenStore {
+pub(crate) fn opener(
+    master: Master,
+    under_stores: UnderStores,
+    activity: Arc<Activity>,
+) -> OpenStore {
     let under_stores = Arc::new(under_stores);
     Arc::new(move |id, spec| {
         let (master, under_stores) = (master.clone(), under_stores.clone());
+        let activity = activity.clone();
         async move {
             let path = spec.path.clone();
             let opened = async {
@@ -91,6 +97,7 @@ pub(crate) fn opener(master: Master, under_stores: UnderStores) -> OpenStore {
                 };
                 under_stores
                     .open(&spec.with(credentials))
+                    .inspect(|store| activity.requests.watch(id, store))
                     .map_err(|error| Error::new(error.code, chain(&error)))
             };
             opened.await.map_err(|error| {

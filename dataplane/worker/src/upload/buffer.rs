@@ -13,14 +13,14 @@ type Spare = Mutex<Option<Vec<u8>>>;
 pub(crate) struct Buffers(Mutex<Weak<Spare>>);
 
 /// Memory that may still have the bytes of another file: all of it has to be overwritten.
-pub(super) struct Buffer {
-    pub(super) bytes: Vec<u8>,
+pub(crate) struct Buffer {
+    pub(crate) bytes: Vec<u8>,
     spare: Option<Arc<Spare>>,
 }
 
 impl Buffers {
     /// A buffer of `length` bytes. Only those of [`PART_SIZE`] are reused.
-    pub(super) fn take(&self, length: u64) -> Buffer {
+    pub(crate) fn take(&self, length: u64) -> Buffer {
         let spare = (length == PART_SIZE).then(|| {
             let mut known = self.0.lock();
             let spare = known.upgrade().unwrap_or_default();

@@ -8,7 +8,7 @@ use super::writer_of;
 use crate::{engine::Engine, pending::table::random_id, source::from_ufs};
 use forebay_client::Result;
 use forebay_proto::v1::UploadRecord;
-use forebay_types::{Media, MountId};
+use forebay_types::{Media, MountId, ShownMount, Side};
 use forebay_ufs::{StoreWriter, Upload};
 use prost::Message as _;
 use std::{
@@ -26,8 +26,8 @@ const INTERVAL: Duration = Duration::from_mins(5);
 const MAX_AGE: Duration = Duration::from_hours(7 * 24);
 
 /// An upload under way. If it is dropped before [`Engine::end_upload`], it is aborted later.
-pub(super) struct Incomplete {
-    pub(super) upload: Upload,
+pub(crate) struct Incomplete {
+    pub(crate) upload: Upload,
     /// `None`: the disk did not take it.
     record: Option<(PathBuf, File)>,
 }
@@ -55,7 +55,7 @@ fn abandoned(path: &Path) -> Option<UploadRecord> {
 }
 
 impl Engine {
-    pub(super) async fn start_upload(
+    pub(crate) async fn start_upload(
         &self,
         writer: &dyn StoreWriter,
         mount: MountId,
@@ -66,9 +66,21 @@ impl Engine {
             .create_upload(key)
             .await
             .map_err(|error| from_ufs(&error))?;
+        Ok(self
+            .record_upload((mount, mounted.spec()), Side::Primary, upload)
+            .await)
+    }
+
+    /// For an upload that was just created in one of the stores of a mount.
+    pub(crate) async fn record_upload(
+        &self,
+        (mount, spec): (MountId, &ShownMount),
+        side: Side,
+        upload: Upload,
+    ) -> Incomplete {
         let record = UploadRecord {
-            mount_path: mounted.spec().path.clone(),
-            uri: mounted.spec().uri.clone(),
+            mount_path: spec.path.clone(),
+            uri: spec.uri_of(side).unwrap_or_default().to_owned(),
             key: upload.key.clone(),
             id: upload.id.clone(),
         };
@@ -82,7 +94,7 @@ impl Engine {
         let record = written
             .inspect_err(|error| tracing::warn!(%error, "cannot record an upload"))
             .ok();
-        Ok(Incomplete { upload, record })
+        Incomplete { upload, record }
     }
 
     fn records_in_memory(&self) -> Option<PathBuf> {
@@ -90,13 +102,13 @@ impl Engine {
     }
 
     /// To be called when the store has completed or aborted the upload.
-    pub(super) async fn end_upload(&self, ended: Incomplete) {
+    pub(crate) async fn end_upload(&self, ended: Incomplete) {
         if let Some((path, _lock)) = ended.record {
             self.remove_record(path).await;
         }
     }
 
-    pub(super) async fn abort_upload(&self, writer: &dyn StoreWriter, failed: Incomplete) {
+    pub(crate) async fn abort_upload(&self, writer: &dyn StoreWriter, failed: Incomplete) {
         match writer.abort_upload(&failed.upload).await {
             Ok(()) => self.end_upload(failed).await,
             Err(error) => {
@@ -132,8 +144,12 @@ impl Engine {
                     mark: String::new(),
                 };
                 let abort = async {
-                    let store = self.written(mount).await?.store().await?;
-                    writer_of(&*store)?
+                    let mounted = self.written(mount).await?;
+                    let store = mounted.store().await?;
+                    let secondary = store
+                        .side(Side::Secondary)
+                        .filter(|_| mounted.spec().uri != record.uri);
+                    writer_of(&**secondary.unwrap_or(&store))?
                         .abort_upload(&upload)
                         .await
                         .map_err(|error| from_ufs(&error))

@@ -1,8 +1,9 @@
 //! Files that are written on this node, and their way to the under stores.
 
 pub(crate) mod buffer;
-mod incomplete;
+pub(crate) mod incomplete;
 mod large_part;
+pub(crate) mod moves;
 mod object;
 mod space;
 pub(crate) mod streaming;
@@ -13,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{Error, Result, Upload};
-use forebay_types::{Code, FileRef, Fingerprint, MountId, error::chain};
+use forebay_types::{Code, FileRef, Fingerprint, MountId, ShownMount, error::chain};
 use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
@@ -27,9 +28,9 @@ use tokio::{
 /// How long writing waits for masters that are restarted together with this worker.
 const MASTERS: Duration = Duration::from_mins(1);
 /// Most parts of an upload that are under way at the same time.
-const PARTS: usize = 4;
+pub(crate) const PARTS: usize = 4;
 
-/// How often a file is uploaded if the store drops the upload, as it does after a conflict.
+/// How often a file is uploaded if the store drops the upload, as it does after a conflict, or if a move gets in between.
 const UPLOADS: usize = 3;
 /// Bytes that a permit of [`room`] stands for.
 const PERMIT: u64 = 4096;
@@ -74,7 +75,7 @@ impl Engine {
     pub(crate) fn writable_mount(&self, uri: &str, path: &str) -> Option<MountId> {
         self.sources.view().mounts.iter().find_map(|(id, mounted)| {
             let spec = mounted.spec();
-            (spec.uri == uri && spec.path == path && spec.is_writable()).then_some(*id)
+            (spec.has_store(uri) && spec.path == path && spec.is_writable()).then_some(*id)
         })
     }
 
@@ -117,8 +118,8 @@ impl Engine {
         stored
     }
 
-    async fn try_upload(&self, content: &Arc<File>, to: Upload) -> Result<Fingerprint> {
-        let mounted = self.written(to.mount).await?;
+    async fn try_upload(&self, content: &Arc<File>, mut to: Upload) -> Result<Fingerprint> {
+        let mut mounted = self.written(to.mount).await?;
         if mounted.spec().is_scratch() {
             let kept = self.keep_scratch(content, &to).await;
             // Now, because the writer is about to wait for a commit and needs no core.
@@ -128,21 +129,62 @@ impl Engine {
         if size(content)? == 0 {
             self.await_data(content, &to).await?;
         }
-        let store = &*mounted.store().await?;
-        let conflict = match self.replace(store, content, &to).await {
-            Err(error) if error.code == Code::Stale => error,
-            stored => return stored,
-        };
-        if let Some(found) = self.find(store, content, &to.key).await? {
-            return Ok(found);
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let (store, spec) = (mounted.store().await?, mounted.spec());
+            let stored = self
+                .store_content(spec, &*store, content, to.clone())
+                .await?;
+            let confirmed = match to.replaces {
+                Some(_) => {
+                    self.moves
+                        .confirm((to.mount, spec), &*store, &to.key, &stored)
+                        .await
+                }
+                None => Ok(()),
+            };
+            let now = self.sources.view().mounts.get(&to.mount).cloned();
+            // If its store has become the secondary one, a copy of the old version may hide the new one.
+            let switched = now.filter(|now| now.spec().uri != spec.uri);
+            let is_erased = confirmed
+                .as_ref()
+                .is_err_and(|error| error.code == Code::Busy);
+            if attempts == UPLOADS || !(is_erased || switched.is_some()) {
+                return confirmed.map(|()| stored);
+            }
+            (mounted, to.is_streamed) = (switched.unwrap_or(mounted), false);
         }
-        let replaces = Some(
-            self.find_earlier(store, content, &to)
-                .await?
-                .ok_or(conflict)?,
-        );
-        self.replace(store, content, &Upload { replaces, ..to })
-            .await
+    }
+
+    /// Replaces the version that `to` names, a copy of it, or an earlier content of the same file.
+    async fn store_content(
+        &self,
+        spec: &ShownMount,
+        store: &dyn UnderStore,
+        content: &Arc<File>,
+        mut to: Upload,
+    ) -> Result<Fingerprint> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let conflict = match self.replace(store, content, &to).await {
+                Err(error) if error.code == Code::Stale && attempts < UPLOADS => error,
+                stored => return stored,
+            };
+            if let Some(found) = self.find(store, content, &to.key).await? {
+                return Ok(found);
+            }
+            to.replaces = match self.find_earlier(store, content, &to).await? {
+                None => Some(
+                    self.moves
+                        .successor(spec, store, &to)
+                        .await?
+                        .ok_or(conflict)?,
+                ),
+                earlier => earlier,
+            };
+        }
     }
 
     /// Deletes an object if it has this content.
@@ -313,7 +355,7 @@ impl Engine {
     }
 
     /// Waits until so many bytes, at most [`PART_SIZE`], may be in memory.
-    async fn upload_room(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn upload_room(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
         let permits = bytes.div_ceil(PERMIT) as u32;
         self.sources.upload_room.acquire_many(permits).await.ok()
     }
@@ -328,7 +370,7 @@ impl Engine {
     }
 }
 
-fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
+pub(crate) fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let read_only = || Error::new(Code::ReadOnly, "the under store can only be read");
     store.writer().ok_or_else(read_only)
 }

@@ -50,7 +50,12 @@ impl Engine {
                     condition: condition.as_ref(),
                     mark: &object.mark,
                 };
-                api.put_object(object).await
+                let stored = api.put_object(object).await;
+                if let Ok(stored) = &stored {
+                    let mount = (MountId(to.mount), mounted.spec());
+                    self.moves.confirm(mount, &*store, key, stored).await?;
+                }
+                stored
             }
             Some(What::Part(part)) => {
                 let id = &part.upload;

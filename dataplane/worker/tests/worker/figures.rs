@@ -2,8 +2,8 @@
 
 use crate::support::{MIB, Rig, content, put};
 use forebay_client::{Ensured, LocalWorker};
+use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_ufs::memory::MemStore;
-use forebay_worker::bandwidth::BandwidthLimiter;
 use futures::FutureExt;
 use std::{os::unix::fs::FileExt, sync::Arc, time::Instant};
 

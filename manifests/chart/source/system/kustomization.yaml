@@ -22,6 +22,12 @@ patches:
     apiVersion: rbac.authorization.k8s.io/v1
     kind: ClusterRoleBinding
     metadata: {name: any}
+- target: {kind: RoleBinding, name: forebay-console}
+  patch: |
+    $patch: delete
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: RoleBinding
+    metadata: {name: any}
 - target: {kind: Deployment, name: forebay-operator}
   patch: |
     - {op: replace, path: /spec/replicas, value: VALUE.operator.replicas}

@@ -158,21 +158,26 @@ pub fn configuration(namespace: &str, ca: &str, driver_uid: &str) -> MutatingWeb
 }
 
 /// Leads the Service (of that uid) to the operator that is the leader.
-pub fn endpoints(namespace: &str, service_uid: &str, address: SocketAddr) -> EndpointSlice {
+pub fn endpoints(
+    namespace: &str,
+    service: &str,
+    service_uid: &str,
+    address: SocketAddr,
+) -> EndpointSlice {
     let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
     EndpointSlice {
         metadata: ObjectMeta {
-            name: Some(SERVICE.to_owned()),
+            name: Some(service.to_owned()),
             namespace: Some(namespace.to_owned()),
             labels: Some(labels([
                 (MANAGED_BY, MANAGER),
-                ("kubernetes.io/service-name", SERVICE),
+                ("kubernetes.io/service-name", service),
                 ("endpointslice.kubernetes.io/managed-by", MANAGER),
             ])),
             owner_references: Some(vec![OwnerReference {
                 api_version: "v1".to_owned(),
                 kind: "Service".to_owned(),
-                name: SERVICE.to_owned(),
+                name: service.to_owned(),
                 uid: service_uid.to_owned(),
                 ..OwnerReference::default()
             }]),
@@ -280,7 +285,7 @@ mod tests {
     #[test]
     fn the_service_has_one_endpoint() {
         let slice = |address: &str| {
-            serde_json::to_value(endpoints("ns", "S", address.parse().unwrap())).unwrap()
+            serde_json::to_value(endpoints("ns", SERVICE, "S", address.parse().unwrap())).unwrap()
         };
         let v6 = slice("[fd00::7]:7302");
         assert_eq!(slice("10.0.0.7:7302")["addressType"], "IPv4");

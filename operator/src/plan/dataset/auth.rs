@@ -7,8 +7,11 @@ use crate::plan::{
     },
     reason::Reason,
 };
-use forebay_crds::{Dataset, Mount, option_name};
-use forebay_types::Credentials;
+use forebay_crds::{Auth, Dataset, Mount, SecretRef, Store, option_name};
+use forebay_types::{
+    Credentials,
+    mount_option::{SECONDARY, SECONDARY_PREFIX},
+};
 use forebay_ufs_spec::{ANONYMOUS, credentials_for, store_of};
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,61 +30,45 @@ pub type Tokens = BTreeMap<TokenSpec, Result<Credentials, String>>;
 
 /// The names of the Secrets that the mounts of a Dataset need.
 pub fn secrets(dataset: &Dataset) -> impl Iterator<Item = String> {
-    let mounts = dataset.spec.mounts.iter();
-    mounts.filter_map(|mount| Some(mount.auth(dataset.spec.auth.as_ref()).secret_ref?.name))
+    let of_stores = stores(dataset).filter_map(|(_, auth)| Some(auth.secret_ref?.name));
+    let of_webhooks = dataset.spec.mounts.iter().filter_map(Mount::webhook_secret);
+    of_stores.chain(of_webhooks.map(str::to_owned))
 }
 
 /// The tokens that they need.
 pub fn tokens(dataset: &Dataset) -> BTreeSet<TokenSpec> {
-    let tokens = dataset.spec.mounts.iter().filter_map(|mount| {
-        token(
-            mount,
-            mount
-                .auth(dataset.spec.auth.as_ref())
-                .service_account_name?,
-        )
-        .ok()
-    });
-    tokens.collect()
+    stores(dataset)
+        .filter_map(|(store, auth)| token(store, auth.service_account_name?).ok())
+        .collect()
 }
 
-/// Adds the credentials of a mount, encrypted. Its options must be complete.
+fn stores(dataset: &Dataset) -> impl Iterator<Item = (Store<'_>, Auth)> {
+    let stores = dataset.spec.mounts.iter().flat_map(Mount::stores);
+    stores.map(|store| (store, store.auth(dataset.spec.auth.as_ref())))
+}
+
+/// Adds the credentials of both stores of a mount, encrypted. Its options must be complete.
 pub(super) fn add(
     observed: &Observed<'_>,
     mount: &Mount,
     wanted: &mut Wanted,
 ) -> Result<(), Standing> {
-    let default = observed.dataset.spec.auth.as_ref();
-    mount
-        .check(default)
-        .map_err(|why| failed(Reason::InvalidMount, why))?;
-    let auth = mount.auth(default);
-    let (source, credentials) = if let Some(secret) = auth.secret_ref {
-        match observed.secrets.get(&secret.name) {
-            Some(Secret::Present(all)) => (
-                format!("Secret {}", secret.name),
-                credentials_for(&mount.uri, all),
-            ),
-            state => return Err(missing(observed.dataset, &secret.name, state)),
+    let mut found = credentials(observed, mount.primary(), "", wanted)?;
+    if let Some(secondary) = &mount.secondary {
+        let second = credentials(observed, secondary.store(), SECONDARY_PREFIX, wanted);
+        let second = second.map_err(|standing| match standing {
+            Standing::Failed { reason, message } => failed(reason, format!("secondary: {message}")),
+            other => other,
+        })?;
+        if let Some((source, second)) = second {
+            let (sources, first) = match found {
+                Some((other, first)) => (format!("{other} and {source}"), first),
+                None => (source, Credentials::default()),
+            };
+            found = Some((sources, first.with_secondary(second)));
         }
-    } else if let Some(account) = auth.service_account_name {
-        let source = format!("ServiceAccount {account}");
-        let token = observed
-            .tokens
-            .get(&token(mount, account)?)
-            .ok_or(Standing::Pending)?;
-        (
-            source,
-            token
-                .clone()
-                .map_err(|why| failed(Reason::TokenNotIssued, why))?,
-        )
-    } else {
-        if auth.anonymous == Some(true) {
-            wanted
-                .options
-                .insert(ANONYMOUS.key.to_owned(), true.to_string());
-        }
+    }
+    let Some((source, credentials)) = found else {
         return Ok(());
     };
     let key = observed.key.ok_or_else(|| {
@@ -95,12 +82,54 @@ pub(super) fn add(
     Ok(())
 }
 
-fn token(mount: &Mount, account: String) -> Result<TokenSpec, Standing> {
+/// The credentials of a store, and their source for messages. A public store gets an option instead, whose key starts with
+/// `prefix`.
+fn credentials(
+    observed: &Observed<'_>,
+    store: Store<'_>,
+    prefix: &str,
+    wanted: &mut Wanted,
+) -> Result<Option<(String, Credentials)>, Standing> {
+    let default = observed.dataset.spec.auth.as_ref();
+    store
+        .check(default)
+        .map_err(|why| failed(Reason::InvalidMount, why))?;
+    let auth = store.auth(default);
+    if let Some(SecretRef { name }) = auth.secret_ref {
+        let known = match observed.secrets.get(&name) {
+            Some(Secret::Present(all)) => credentials_for(store.uri, all),
+            state => return Err(missing(observed.dataset, &name, state)),
+        };
+        // Beside the credentials of another store, none would stand for the identity of the nodes.
+        if wanted.options.contains_key(SECONDARY) && known == Credentials::default() {
+            let text = format!(
+                "Secret {name} has no credentials for {}: see kubectl explain dataset.spec.auth.secretRef",
+                store.uri
+            );
+            return Err(failed(Reason::InvalidMount, text));
+        }
+        return Ok(Some((format!("Secret {name}"), known)));
+    }
+    if let Some(account) = auth.service_account_name {
+        let source = format!("ServiceAccount {account}");
+        let issued = observed.tokens.get(&token(store, account)?);
+        let issued = issued.ok_or(Standing::Pending)?.clone();
+        let token = issued.map_err(|why| failed(Reason::TokenNotIssued, why))?;
+        return Ok(Some((source, token)));
+    }
+    if auth.anonymous == Some(true) {
+        let key = format!("{prefix}{}", ANONYMOUS.key);
+        wanted.options.insert(key, true.to_string());
+    }
+    Ok(None)
+}
+
+fn token(store: Store<'_>, account: String) -> Result<TokenSpec, Standing> {
     let invalid = |text| failed(Reason::InvalidMount, text);
-    let federation = store_of(&mount.uri).and_then(|store| store.federation);
+    let federation = store_of(store.uri).and_then(|store| store.federation);
     let federation = federation
         .ok_or_else(|| invalid("this store accepts no ServiceAccount: use secretRef".to_owned()))?;
-    let audience = federation.audience(&mount.store_options());
+    let audience = federation.audience(&store.options());
     let audience = audience.map_err(|key| {
         invalid(format!(
             "serviceAccountName requires the option {}",
@@ -114,7 +143,7 @@ fn failed(reason: Reason, message: String) -> Standing {
     Standing::Failed { reason, message }
 }
 
-fn missing(dataset: &Dataset, name: &str, secret: Option<&Secret>) -> Standing {
+pub(super) fn missing(dataset: &Dataset, name: &str, secret: Option<&Secret>) -> Standing {
     let namespace = dataset.namespace().unwrap_or_default();
     match secret {
         None | Some(Secret::Loading | Secret::Present(_)) => Standing::Pending,

@@ -5,7 +5,9 @@ mod cache;
 pub mod claim;
 pub mod clone;
 mod deletion;
+pub mod events;
 pub mod mount;
+mod moving;
 pub mod placement;
 mod quota;
 mod reclaim;
@@ -34,7 +36,7 @@ use crate::plan::{
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
 use forebay_proto::v1::{MountUsage, VolumeJob};
 use forebay_seal::SealKey;
-use forebay_types::Credentials;
+use forebay_types::{Credentials, mount_option::SECONDARY_PREFIX};
 use forebay_ufs_spec::{ISOLATED, NETWORKS, QUOTA};
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
@@ -52,6 +54,8 @@ pub struct Observed<'a> {
     /// By name.
     pub secrets: &'a BTreeMap<String, Secret>,
     pub tokens: &'a auth::Tokens,
+    /// Absent: this operator receives no events of under stores.
+    pub webhook: Option<&'a events::Endpoint>,
     /// Workers of a version before 0.2.0 may be running. They could not use a mount that this operator has changed.
     pub is_upgrading: bool,
     /// The last call for each path.
@@ -123,7 +127,18 @@ pub struct Plan {
 
 pub fn plan(observed: &Observed<'_>) -> Plan {
     let figures = match observed.masters {
-        Masters::Leading { usage, .. } => status::figures(observed.dataset, usage, observed.now),
+        Masters::Leading { usage, .. } => {
+            let events = events::figures(observed, usage);
+            let webhook = observed
+                .webhook
+                .filter(|_| events.iter().any(|it| it.url.is_some()));
+            DatasetStatus {
+                events,
+                webhook_ca: webhook.map(|it| it.authority.clone()),
+                moving: moving::figures(observed.dataset, usage),
+                ..status::figures(observed.dataset, usage, observed.now)
+            }
+        }
         Masters::NoLeader { .. } => status::unchanged(observed.dataset),
     };
     let mut plan = Plan {
@@ -276,6 +291,8 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                         status::reached_limits(dataset, usage)?,
                     ))
                 })
+                .or_else(|| moving::trouble(dataset, usage))
+                .or_else(|| events::trouble(observed, usage))
                 .or_else(|| cache::trouble(dataset, cluster));
             if let (Some(healthy), Some((reason, message))) = (healthy, trouble) {
                 *healthy = Finding::yes(DEGRADED, reason, message);
@@ -409,6 +426,12 @@ fn implied_options(observed: &Observed<'_>, mount: &Mount) -> BTreeMap<String, S
         }
         networks.extend(cluster.spec.allowed_endpoints.iter().map(String::as_str));
     }
+    if mount.secondary.is_some() {
+        options.insert(
+            format!("{SECONDARY_PREFIX}{}", NETWORKS.key),
+            networks.join(","),
+        );
+    }
     options.insert(NETWORKS.key.to_owned(), networks.join(","));
     options
 }
@@ -481,7 +504,7 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
             )
         });
         Finding {
-            outdated: former.is_some(),
+            outdated: former.is_some() || found.iter().any(|f| f.verdict.has_other_secondary),
             ..Finding::yes(READY, Reason::Readable, message)
         }
     };

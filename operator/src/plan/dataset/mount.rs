@@ -3,7 +3,8 @@
 use crate::plan::reason::Reason;
 use forebay_client::Error as CallError;
 use forebay_crds::Mount;
-use forebay_types::{Code, MountSpec, Sealed, SealedId, SyncPolicy};
+use forebay_types::{Code, MountSpec, Sealed, SealedId, SyncPolicy, mount_option::SECONDARY};
+use forebay_ufs_spec::one_of;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -65,6 +66,12 @@ impl Wanted {
         }
     }
 
+    fn uris(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&self.uri)
+            .chain(self.options.get(SECONDARY))
+            .map(String::as_str)
+    }
+
     pub fn spec(self) -> MountSpec {
         MountSpec {
             path: self.path,
@@ -109,8 +116,8 @@ pub struct Fault {
 pub enum Outcome {
     Running {
         since: Timestamp,
-        /// Previous failures of the same call.
-        failures: u32,
+        /// Why the same call has failed before.
+        previous: Option<CallError>,
     },
     /// Successful; the table shows the result.
     Done,
@@ -144,6 +151,8 @@ pub struct Verdict {
     pub readable: bool,
     /// URI of the previous store, if that is still mounted.
     pub former: Option<String>,
+    /// Whether a change of `secondary` has not been applied yet.
+    pub has_other_secondary: bool,
     pub call: Option<Call>,
     pub requeue_after: Option<Duration>,
 }
@@ -160,11 +169,15 @@ impl Verdict {
     /// The state according to the mount table. `in_use`: existing mounts belong to this Dataset.
     /// Otherwise they are left over from another one of the same name, and pods must not see them.
     pub fn of(standing: Standing, wanted: &Wanted, table: &Table, in_use: bool) -> Verdict {
-        let uri = table.get(&wanted.path).map(|row| &row.uri);
+        let row = table.get(&wanted.path);
+        let uri = row.map(|row| &row.uri);
+        let has_other_secondary =
+            row.is_some_and(|row| row.options.get(SECONDARY) != wanted.options.get(SECONDARY));
         let former = uri.filter(|uri| in_use && **uri != wanted.uri);
         Verdict {
             standing,
-            readable: uri == Some(&wanted.uri) || former.is_some(),
+            readable: uri.is_some() && (in_use || uri == Some(&wanted.uri) && !has_other_secondary),
+            has_other_secondary,
             former: former.cloned(),
             call: None,
             requeue_after: None,
@@ -186,7 +199,16 @@ pub fn judge(
     if row.is_some_and(|row| *row == wanted.row()) {
         return verdict;
     }
+    let removed = row.and_then(|row| row.options.get(SECONDARY));
+    let removed = removed.filter(|_| verdict.has_other_secondary);
     match same.map(|attempt| &attempt.outcome) {
+        // The masters list both stores first, which takes a while.
+        Some(Outcome::Running { previous, .. }) if removed.is_some() => {
+            verdict.standing = previous
+                .as_ref()
+                .map_or(Standing::Pending, |error| refused(error, removed));
+            return verdict;
+        }
         Some(Outcome::Running { since, .. }) => {
             let silent = *since + SILENT_AFTER;
             verdict.standing = if now < silent {
@@ -197,7 +219,7 @@ pub fn judge(
                     reason: Reason::StoreUnreachable,
                     message: format!(
                         "{} does not respond: check the endpoint and the network",
-                        wanted.uri
+                        one_of(wanted.uris())
                     ),
                 }
             };
@@ -208,10 +230,7 @@ pub fn judge(
             failures,
             error,
         }) => {
-            verdict.standing = Standing::Failed {
-                reason: reason(error.code),
-                message: error.message.clone(),
-            };
+            verdict.standing = refused(error, removed);
             let retry = *at + SignedDuration::try_from(backoff(*failures)).unwrap_or_default();
             if now < retry {
                 verdict.requeue_after = Some(until(retry, now));
@@ -229,6 +248,23 @@ pub fn judge(
     // One call per path at a time. The Dataset is requeued when it ends.
     verdict.call.take_if(|_| is_running(attempt));
     verdict
+}
+
+/// The state after a failed call. `removed`: the secondary store that it would have removed.
+fn refused(error: &CallError, removed: Option<&String>) -> Standing {
+    match removed {
+        Some(uri) if error.code == Code::NotEmpty => Standing::Failed {
+            reason: Reason::SecondaryNotEmpty,
+            message: format!(
+                "{uri} stays mounted until its files are moved: wait for the move, or restore secondary with move: {{to: primary}} ({})",
+                error.message
+            ),
+        },
+        _ => Standing::Failed {
+            reason: reason(error.code),
+            message: error.message.clone(),
+        },
+    }
 }
 
 /// Mounted paths below `root` that are no longer specified, the deepest first.
@@ -384,7 +420,7 @@ mod tests {
         };
         let running = |since| Outcome::Running {
             since: at(since),
-            failures: 0,
+            previous: None,
         };
         let pending = of(running(100), 101);
         assert_eq!(
@@ -446,7 +482,7 @@ mod tests {
         assert!(of(failed).call.is_some());
         let running = Outcome::Running {
             since: at(99),
-            failures: 0,
+            previous: None,
         };
         assert_eq!(of(running).call, None);
     }

@@ -46,13 +46,11 @@ pub fn figures(
     }
     let sum = |of: fn(&MountUsage) -> u64| view::sum(known.iter().map(|usage| of(usage)));
     let last = known.iter().map(|usage| usage.last_sync_ns).max();
-    let last = last.filter(|ns| *ns > 0).map(|ns| ns / 1_000_000_000);
-    let last = last.and_then(|second| Timestamp::from_second(second).ok());
     let mut store = UnderStoreStatus {
         files: sum(|u| u.files),
         bytes: sum(|u| u.bytes),
         complete: found.iter().all(|u| u.is_some_and(|u| u.unlisted == 0)),
-        last_sync_time: last.map(Time),
+        last_sync_time: last.and_then(time),
     };
     if let Some(before) = dataset.status.as_ref().and_then(|s| s.under_store.as_ref()) {
         store.last_sync_time = synced_at(before, &store);
@@ -82,6 +80,12 @@ pub fn figures(
     };
     status.summary = Some(DatasetSummary::of(&status));
     status
+}
+
+/// A time that the masters report, where 0 means never. The API server keeps whole seconds.
+pub(super) fn time(ns: i64) -> Option<Time> {
+    let second = Timestamp::from_second(ns / 1_000_000_000).ok();
+    second.filter(|_| ns > 0).map(Time)
 }
 
 /// The opens to report. A change that is held back follows with a later reconciliation.

@@ -42,6 +42,12 @@ pub(crate) enum Kind {
     Drain,
     /// Keeps the minimum number of replicas of a mount.
     Replicate,
+    /// Copies files from one path to another.
+    Copy,
+    /// Moves files between the two stores of a mount.
+    Move,
+    /// Finds out what a move has left to do.
+    Survey,
 }
 
 impl Kind {
@@ -55,6 +61,9 @@ impl Kind {
             Kind::Rename => "rename",
             Kind::Drain => "drain",
             Kind::Replicate => "replicate",
+            Kind::Copy => "copy",
+            Kind::Move => "move",
+            Kind::Survey => "survey",
         }
     }
 
@@ -69,7 +78,7 @@ impl Kind {
     /// The pause after a failure. `None`: there is no further attempt.
     fn retry_after(self) -> Option<Duration> {
         match self {
-            Kind::Load => None,
+            Kind::Load | Kind::Copy | Kind::Survey => None,
             Kind::Volume => Some(Duration::from_secs(10)),
             _ => Some(Duration::from_secs(5)),
         }
@@ -283,7 +292,7 @@ impl Job {
         }
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         has_ended(self.state())
     }
 
@@ -325,6 +334,14 @@ impl Job {
         });
     }
 
+    /// Counts a file that needs nothing more, with those of its bytes that were not counted before.
+    pub(crate) fn done(&self, bytes: u64) {
+        self.update(|progress| {
+            progress.files_done += 1;
+            progress.bytes_done += bytes;
+        });
+    }
+
     /// Counts a file that has failed.
     pub(crate) fn fail(&self, path: Bytes, reason: String) {
         self.update(|progress| {
@@ -345,10 +362,16 @@ impl Job {
 
     /// Pauses a job that repeats its work, after a pass that began at `begun`.
     pub(crate) async fn rest(&self, begun: Instant) {
+        self.pause((begun.elapsed() * REST_FACTOR).clamp(REST_LIMITS.0, REST_LIMITS.1))
+            .await;
+    }
+
+    /// The same for a given time.
+    pub(crate) async fn pause(&self, time: Duration) {
         self.status.send_modify(|status| {
             (status.state, status.error) = (State::Watching, None);
         });
-        sleep((begun.elapsed() * REST_FACTOR).clamp(REST_LIMITS.0, REST_LIMITS.1)).await;
+        sleep(time).await;
     }
 
     pub(crate) fn to_wire(&self) -> v1::Job {

@@ -3,15 +3,17 @@
 use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
     error::{Error, Result},
-    jobs::table::Job,
+    jobs::{
+        copy::destination::{Destination, is_copy, make_directory},
+        table::Job,
+    },
     leader::term::LeaderTerm,
     namespace::through::writer,
     workers::{dirty::await_stored, fleet::Client},
 };
-use forebay_meta::Reply;
 use forebay_types::{
-    Access, Attr, Code, Details, FileId, FileKind, FileRef, Fingerprint, Ino, MountId, MountSpec,
-    Name, Op, policy::is_within,
+    Access, Attr, Code, FileId, FileKind, FileRef, Fingerprint, Ino, MountSpec, Name,
+    policy::is_within,
 };
 use forebay_ufs::{PART_SIZE, Precondition, transfer};
 use forebay_ufs_spec::service_options;
@@ -56,12 +58,19 @@ pub(super) async fn run(term: &LeaderTerm, job: &Job, source: &str, target: &str
         }
         stack.push((from, to, after));
         count_found(job, &batch);
-        let (copier, mut files) = (Copier::new(term, from, to)?, Vec::new());
+        let (copier, mut files) = (
+            Copier {
+                term,
+                from,
+                to: Destination::new(term, to)?,
+            },
+            Vec::new(),
+        );
         for (name, attr) in batch {
             match attr.kind {
                 FileKind::Directory => stack.push((
                     attr.ino,
-                    make_directory(term, to, name, copier.access(attr)?).await?,
+                    make_directory(term, to, name, copier.to.access(attr)?).await?,
                     None,
                 )),
                 FileKind::File => files.push(copier.copy(name)),
@@ -79,105 +88,20 @@ pub(super) async fn run(term: &LeaderTerm, job: &Job, source: &str, target: &str
     Ok(())
 }
 
-/// The directory with a name, which is created if it is missing.
-async fn make_directory(term: &LeaderTerm, parent: Ino, name: Name, access: Access) -> Result<Ino> {
-    term.namespace.sync().name(parent, &name).await?;
-    if let Some(found) = term.namespace.meta().lookup(parent, &name)? {
-        return Ok(found.ino);
-    }
-    writable_mount(term, parent)?;
-    Ok(created(
-        &term
-            .through
-            .apply_own(Op::Mkdir {
-                parent,
-                name,
-                access,
-            })
-            .await?,
-    )?
-    .ino)
-}
-
-fn created(reply: &Reply) -> Result<Attr> {
-    match reply {
-        Reply::Attr(attr) => Ok(*attr),
-        _ => Err(Error::new(Code::Internal, "a new inode has no attributes")),
-    }
-}
-
-/// The mount of a directory, if names may be added there.
-fn writable_mount(term: &LeaderTerm, dir: Ino) -> Result<(MountId, Arc<MountSpec>)> {
-    let meta = term.namespace.meta();
-    let mount = term
-        .through
-        .directory(dir)?
-        .mount
-        .and_then(|id| Some((id, meta.mount(id)?.spec)));
-    let read_only = || {
-        Error::new(
-            Code::ReadOnly,
-            "no writable store is mounted at the directory",
-        )
-    };
-    let (id, spec) = mount
-        .filter(|(_, spec)| spec.is_writable())
-        .ok_or_else(read_only)?;
-    if meta.file_limit(spec.tenant(), 0).is_some() {
-        return Err(Error::new(
-            Code::QuotaExceeded,
-            format!("namespace {} has reached its limit of files", spec.tenant()),
-        ));
-    }
-    Ok((id, spec))
-}
-
 /// Copies files from one directory to another.
 struct Copier<'a> {
     term: &'a LeaderTerm,
     from: Ino,
-    to: Ino,
-    /// The mount of `to`.
-    mount: MountId,
-    spec: Arc<MountSpec>,
+    to: Destination<'a>,
 }
 
 impl Copier<'_> {
-    fn new(term: &LeaderTerm, from: Ino, to: Ino) -> Result<Copier<'_>> {
-        let (mount, spec) = writable_mount(term, to)?;
-        Ok(Copier {
-            term,
-            from,
-            to,
-            mount,
-            spec,
-        })
-    }
-
-    /// Modes and owners that programs have set are kept; others are the defaults of the target.
-    fn access(&self, mut attr: Attr) -> Result<Access> {
-        if self
-            .term
-            .namespace
-            .meta()
-            .stored_mtime_ns(attr.ino)?
-            .is_some()
-        {
-            self.spec.access().apply(&mut attr);
-        }
-        Ok(Access {
-            mode: attr.mode,
-            uid: attr.uid,
-            gid: attr.gid,
-        })
-    }
-
     /// Returns the new copy and its original, unless there was nothing to do.
     async fn copy(&self, name: Name) -> Result<Option<[FileId; 2]>> {
         for _ in 1..ATTEMPTS {
             match self.try_copy(&name).await {
                 Err(error) if matches!(error.code, Code::Stale | Code::NotFound) => {
-                    for dir in [self.from, self.to] {
+                    for dir in [self.from, self.to.dir] {
                         self.term.namespace.sync().compare_name(dir, &name).await?;
                     }
                 }
@@ -193,31 +117,20 @@ impl Copier<'_> {
             return Ok(None);
         };
         let is_done = meta
-            .lookup(self.to, name)?
-            .is_some_and(|copy| (copy.size, copy.mtime_ns) == (attr.size, attr.mtime_ns));
+            .lookup(self.to.dir, name)?
+            .is_some_and(|copy| is_copy(&copy, &attr));
         let Some(original) = meta.file_ref(attr.ino)?.filter(|_| !is_done) else {
             return Ok(None);
         };
-        let condition = through
-            .file(self.to, name)?
-            .map_or(Precondition::Absent, |old| {
-                Precondition::Version(old.fingerprint)
-            });
-        let key = [&through.directory(self.to)?.prefix, name.as_bytes()].concat();
-        let publish = Op::Publish {
-            parent: self.to,
-            name: name.clone(),
-            access: self.access(attr)?,
-            content: self.copy_object(&original, &key, &condition).await?,
-            mtime_ns: attr.mtime_ns,
-            details: Details {
-                serial: None,
-                ..meta.details(attr.ino)?.unwrap_or_default()
-            },
-            replaces: None,
-            key: Some(key.into()),
-        };
-        let Attr { ino, version, .. } = created(&through.apply_own(publish).await?)?;
+        let replaces = through.file(self.to.dir, name)?.map(|old| old.fingerprint);
+        let key = self.to.key(name)?;
+        let content = self
+            .copy_object(&original, &key, &replaces.clone().into())
+            .await?;
+        let Attr { ino, version, .. } = self
+            .to
+            .publish((name, key), attr, content, replaces)
+            .await?;
         Ok(Some([FileId { ino, version }, original.id]))
     }
 
@@ -226,7 +139,7 @@ impl Copier<'_> {
         let mount = self.term.through.directory(self.from).ok()?.mount?;
         let source = self.term.namespace.meta().mount(mount)?.spec;
         service_options(&source)
-            .eq(service_options(&self.spec))
+            .eq(service_options(&self.to.spec))
             .then_some(source)
     }
 
@@ -239,10 +152,10 @@ impl Copier<'_> {
     ) -> Result<Fingerprint> {
         let (source, target) = (
             self.term.mounts.store(original.mount)?,
-            self.term.mounts.store(self.mount)?,
+            self.term.mounts.store(self.to.mount)?,
         );
         let (target, from, version) = (writer(&*target)?, &original.key[..], &original.fingerprint);
-        let inside = if original.mount == self.mount {
+        let inside = if original.mount == self.to.mount {
             Some(target.copy(from, version, key, condition).await)
         } else if let Some(other) = self.source_at_same_service() {
             // The credentials of the target must not fetch what those of the source cannot read.
@@ -274,7 +187,7 @@ impl Copier<'_> {
     async fn share(&self, pairs: Vec<FileId>) {
         let alias = |mut client: Client, request| async move { client.alias(request).await };
         if !pairs.is_empty()
-            && !self.spec.is_isolated()
+            && !self.to.spec.is_isolated()
             && self
                 .source_at_same_service()
                 .is_some_and(|source| !source.is_isolated())

@@ -220,6 +220,7 @@ fn ended(end: WarmupEnd) -> v1::JobProgress {
         files_done: end.files_done,
         bytes_done: end.bytes_done,
         files_cached_before: 0,
+        files_skipped: 0,
         files_failed: end.files_failed,
         failures: failures
             .map(|(path, reason)| v1::Failure { path, reason })

@@ -5,6 +5,7 @@ use crate::{
     namespace::{
         background_rename::require_renamed,
         mounts::Mounts,
+        sync::events::require_outside_feed,
         through::writer,
         tree::{Namespace, segments, unknown},
     },
@@ -87,6 +88,7 @@ impl Spot {
             key.extend([name.as_bytes(), b"/"].concat());
         }
         require_renamed(meta, Some(mount), &key)?;
+        require_outside_feed(meta, Some(mount), &key)?;
         key.pop();
         let store = mounts.store(mount)?;
         writer(&*store)?.check_key(&key)?;

@@ -13,7 +13,7 @@ use forebay_proto::v1::{
     CompleteUploadRequest, KeyEntry, UploadName, UploadedPart, list_uploads_response::Upload,
 };
 use forebay_seal::upload::UploadSigner;
-use forebay_types::{Code, Ino, Name};
+use forebay_types::{Code, Ino, Name, Side};
 use forebay_ufs::{Precondition, UploadId};
 
 pub(crate) struct Uploads<'a> {
@@ -62,11 +62,17 @@ impl<'a> Uploads<'a> {
         let condition = condition.or(wanted.is_absent.then_some(Precondition::Absent));
         let parts = asked.parts.into_iter().map(|part| (part.number, part.etag));
         let (key, parts) = (&target.key[..], parts.collect::<Vec<_>>());
+        // A move that deletes the former version must not hit the new one.
+        let alone = match target.store.side(Side::Secondary) {
+            Some(_) => Some(self.changes.through.lock_key(target.mount, key).await),
+            None => None,
+        };
         let joined =
             target
                 .api()?
                 .join_parts(UploadId { key, id: &id }, &parts, condition.as_ref());
         let (content, headers) = joined.await?;
+        drop(alone);
         let stored = Stored {
             key,
             content,

@@ -1,6 +1,10 @@
 //! What all parts of the synchronization share.
 
-use super::{comparisons::Key, renames::Renames};
+use super::{
+    comparisons::Key,
+    events::{Subscription, Subscriptions},
+    renames::Renames,
+};
 use crate::{
     error::{Error, Result},
     metrics::Metrics,
@@ -10,8 +14,8 @@ use crate::{
         proposer::Proposer,
     },
 };
-use forebay_meta::{Command, DirState, Meta};
-use forebay_types::{Code, Ino, MountId, Name};
+use forebay_meta::{Command, DirState, Meta, UfsKind};
+use forebay_types::{Code, FileKind, Ino, MountId, Name};
 use std::{sync::Arc, time::Duration};
 
 /// Pause before a void comparison is made again.
@@ -25,6 +29,7 @@ pub(super) struct Context {
     pub(super) metrics: Arc<Metrics>,
     pub(super) moments: Arc<Moments>,
     pub(super) renames: Arc<Renames>,
+    pub(super) subscriptions: Arc<Subscriptions>,
 }
 
 impl Context {
@@ -58,6 +63,49 @@ impl Context {
         let state = self.dir_state(parent)?;
         names.retain(|name| !self.renames.covers(&state, name));
         Ok(Command::RemoveEntries { parent, names })
+    }
+
+    /// The events of a directory's mount, if it has any and this master leads.
+    pub(super) fn events(&self, state: &DirState) -> Option<Arc<Subscription>> {
+        self.subscriptions.get(state.mount)
+    }
+
+    /// Records what a comparison is about to change, if an event should have come first. `None`: the name is gone.
+    pub(super) fn expect_events<'a>(
+        &self,
+        dir: Ino,
+        moment: Option<&Moment>,
+        found: impl IntoIterator<Item = (&'a Name, Option<&'a UfsKind>)>,
+    ) -> Result<()> {
+        let state = self.dir_state(dir)?;
+        let Some(events) = self.events(&state).filter(|events| events.covers(&state)) else {
+            return Ok(());
+        };
+        // The tree and the store differ on purpose then.
+        if self
+            .meta
+            .renames()
+            .iter()
+            .any(|(_, rename)| Some(rename.mount) == state.mount)
+        {
+            return Ok(());
+        }
+        for (name, kind) in found {
+            let is_known = match (self.meta.lookup(dir, name)?, kind) {
+                (Some(attr), Some(UfsKind::Directory { .. })) => attr.kind == FileKind::Directory,
+                // Not the time: the event of an upload with the same ETag was dropped.
+                (Some(attr), Some(UfsKind::File { fingerprint, .. })) => self
+                    .meta
+                    .file_ref(attr.ino)?
+                    .is_some_and(|file| file.fingerprint == *fingerprint),
+                (known, kind) => known.is_none() && kind.is_none(),
+            };
+            let is_own = moment.map(|moment| self.meta.is_changed_after(dir, name, moment.index));
+            if !is_known && is_own.transpose()? != Some(true) {
+                events.found([&state.prefix, name.as_bytes()].concat().into());
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn key(&self, dir: Ino, name: &Name) -> Result<Key> {

@@ -29,6 +29,16 @@ pub(crate) enum Freshness {
     Unloaded,
 }
 
+impl Freshness {
+    /// How long the answer may be cached; `None`: the under store must be asked first.
+    pub(crate) fn lease(self) -> Option<Duration> {
+        match self {
+            Freshness::Fresh(lease) => Some(lease),
+            Freshness::Due | Freshness::Unloaded => None,
+        }
+    }
+}
+
 /// `policy`: that of the mount, if the directory belongs to one. `synced_ns`: when its last complete listing began.
 pub(crate) fn freshness(
     policy: Option<SyncPolicy>,

@@ -4,6 +4,7 @@ use super::{
     DirectoryLocks,
     comparisons::{Comparisons, Key},
     context::{Context, VOID_PAUSE},
+    events::Reserved,
     find::find,
     listings::{Listings, existing_file},
 };
@@ -122,6 +123,8 @@ impl Names {
             }
             Some(kind) => self.upsert(moment, parent, name, kind).await,
             None => {
+                self.context
+                    .expect_events(parent, moment.as_ref(), [(&name, None)])?;
                 let names = vec![name];
                 self.propose(moment, self.context.removal(parent, names)?)
                     .await
@@ -136,6 +139,8 @@ impl Names {
         name: Name,
         kind: UfsKind,
     ) -> Result<EntryChanges> {
+        self.context
+            .expect_events(parent, moment.as_ref(), [(&name, Some(&kind))])?;
         let entries = vec![UfsEntry { name, kind }];
         self.propose(moment, Command::UpsertEntries { parent, entries })
             .await
@@ -215,6 +220,9 @@ impl Names {
         let store = self.context.mounts.store(mount)?;
         let key = [&state.prefix, name.as_bytes()].concat();
         let mut changes = EntryChanges::default();
+        if Reserved::of(&self.context.meta, state.mount).is_some_and(|it| it.hides(&key)) {
+            return Ok(changes);
+        }
         let lock = self.locks.of(dir);
         let mut no_listing = lock.try_read().ok();
         let mut found = find(&*store, &key).await?;

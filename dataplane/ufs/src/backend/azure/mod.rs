@@ -4,6 +4,7 @@ use crate::{
     descriptor::Descriptor,
     environment::{self, variable},
     error::{Error, Result},
+    events::Scope,
     http::{
         client::Client,
         endpoint::{self, Endpoint},
@@ -37,6 +38,7 @@ use std::sync::Arc;
 
 mod change;
 mod listing;
+mod queue;
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::azure::STORE,
@@ -45,6 +47,7 @@ pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
 
 const VERSION: HeaderName = HeaderName::from_static("x-ms-version");
 
+const API_VERSION: HeaderValue = HeaderValue::from_static("2021-12-02");
 const REMEDY: &str = "set AZURE_STORAGE_ACCOUNT_KEY, or run 'az login', or set the option anonymous=true for a public container";
 
 fn open(
@@ -116,6 +119,9 @@ fn open(
         [options.text("encryption_scope")],
         capitalized,
     )?;
+    let open_queue =
+        |url| queue::AzureQueue::open(url, Scope::at(location), &network, signer.clone(), remedy);
+    let queue = options.queue().map(open_queue).transpose()?;
     let route = Route {
         client: Arc::new(Client::new(endpoint, &network)?),
         protocol: Box::new(Azure {
@@ -126,7 +132,7 @@ fn open(
         }),
     };
     // A listing cannot start in the middle.
-    Ok(ObjectStore::open(location, options, route, 1))
+    Ok(ObjectStore::open(location, options, route, 1, queue))
 }
 
 fn capitalized(word: &str) -> String {
@@ -156,8 +162,7 @@ impl Protocol for Azure {
     }
 
     async fn sign(&self, endpoint: &Endpoint, request: &mut Draft) -> Result<()> {
-        let version = HeaderValue::from_static("2021-12-02");
-        request.headers.insert(VERSION, version);
+        request.headers.insert(VERSION, API_VERSION);
         if !request.body.is_empty() {
             let length = HeaderValue::from(request.body.len());
             request.headers.insert(CONTENT_LENGTH, length);

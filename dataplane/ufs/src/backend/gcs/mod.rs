@@ -5,6 +5,7 @@ use crate::{
     descriptor::Descriptor,
     environment::{self, variable},
     error::Result,
+    events::Scope,
     http::{
         client::Client,
         endpoint::{self, Endpoint},
@@ -36,6 +37,7 @@ use reqsign_google::{
 use std::sync::Arc;
 
 mod change;
+mod pubsub;
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::gcs::STORE,
@@ -58,13 +60,11 @@ fn open(
     };
     let token = credentials.and_then(Credentials::token);
     let remedy = token.map_or(REMEDY, |_| FEDERATION_REMEDY);
-    let signer = if options.boolean("anonymous") == Some(true) {
-        None
-    } else {
-        let writes = options
-            .text(WRITE.key)
-            .is_some_and(|mode| mode != WRITE_OFF);
-        let scope = if writes { READ_WRITE } else { READ_ONLY };
+    let signer_for = |scope: &str| {
+        if options.boolean("anonymous") == Some(true) {
+            return None;
+        }
+        let environment = environment.clone();
         let request_signer = RequestSigner::new("storage").with_scope(scope);
         let key = variable(&environment, "GOOGLE_SERVICE_ACCOUNT_KEY");
         Some(match (token, key) {
@@ -84,6 +84,15 @@ fn open(
     let url = url.as_deref().unwrap_or("https://storage.googleapis.com");
     let endpoint = endpoint::parse(url)?.bucket(&location.authority, true);
     let network = Network::of(options, credentials, None)?;
+    let open_queue = |name| {
+        let signer = signer_for(pubsub::OAUTH_SCOPE);
+        pubsub::PubSub::open(name, Scope::at(location), &network, signer, remedy)
+    };
+    let queue = options.queue().map(open_queue).transpose()?;
+    let writes = options
+        .text(WRITE.key)
+        .is_some_and(|mode| mode != WRITE_OFF);
+    let signer = signer_for(if writes { READ_WRITE } else { READ_ONLY });
     let route = Route {
         client: Arc::new(Client::new(endpoint, &network)?),
         protocol: Box::new(Gcs {
@@ -99,7 +108,13 @@ fn open(
         }),
     };
     let list_parallel = options.number("list_parallel") as usize;
-    Ok(ObjectStore::open(location, options, route, list_parallel))
+    Ok(ObjectStore::open(
+        location,
+        options,
+        route,
+        list_parallel,
+        queue,
+    ))
 }
 
 /// Access tokens in exchange for the token of a ServiceAccount (RFC 8693).

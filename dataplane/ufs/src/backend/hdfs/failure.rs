@@ -13,13 +13,19 @@ const NO_CREDENTIALS: u32 = 7 << 16;
 const KDC_UNREACHABLE: u32 = 2_529_639_068;
 /// What the library says if it cannot load `libgssapi_krb5`.
 const NO_GSSAPI: &str = "Failed to load libgssapi_krb";
+/// What it says if the DataNodes do not confirm the last block of a file.
+const NOT_COMPLETED: &str = "Failed to complete file in time";
 
 /// The failure of `action`, such as `stat hdfs://namenode/file`.
 pub(super) fn failure(action: &str, error: &HdfsError) -> Failure {
     let (code, retry) = match error {
         HdfsError::FileNotFound(_) => (Code::NotFound, Retry::Never),
-        HdfsError::RPCError(exception, _) | HdfsError::FatalRPCError(exception, _) => {
-            of_exception(exception)
+        HdfsError::AlreadyExists(_) => (Code::AlreadyExists, Retry::Never),
+        HdfsError::OperationFailed(text) if text == NOT_COMPLETED => {
+            (Code::Unavailable, Retry::Backoff)
+        }
+        HdfsError::RPCError(class, message) | HdfsError::FatalRPCError(class, message) => {
+            of_exception(class, message)
         }
         HdfsError::GSSAPIError(_, KDC_UNREACHABLE, _) => (Code::Unavailable, Retry::Never),
         HdfsError::SASLError(_) | HdfsError::GSSAPIError(..) | HdfsError::NoSASLMechanism => {
@@ -40,7 +46,7 @@ pub(super) fn failure(action: &str, error: &HdfsError) -> Failure {
 }
 
 /// By the name of the Java class. Standby servers and those that are starting ask to be asked again.
-fn of_exception(class: &str) -> (Code, Retry) {
+fn of_exception(class: &str, message: &str) -> (Code, Retry) {
     match class.rsplit(['.', '$']).next().unwrap_or_default() {
         "FileNotFoundException" | "ParentNotDirectoryException" => (Code::NotFound, Retry::Never),
         "AccessControlException"
@@ -48,7 +54,25 @@ fn of_exception(class: &str) -> (Code, Retry) {
         | "InvalidToken"
         | "SaslException"
         | "GSSException" => (Code::PermissionDenied, Retry::Never),
+        "DSQuotaExceededException"
+        | "NSQuotaExceededException"
+        | "QuotaByStorageTypeExceededException" => (Code::QuotaExceeded, Retry::Never),
+        "MaxDirectoryItemsExceededException" => (Code::NoSpace, Retry::Never),
+        "PathComponentTooLongException" => (Code::NameTooLong, Retry::Never),
+        "PathIsNotEmptyDirectoryException" => (Code::NotEmpty, Retry::Never),
+        // These have no class of their own.
+        "IOException" if message.contains("directory is not empty") => {
+            (Code::NotEmpty, Retry::Never)
+        }
+        "IOException" if message.contains("must both be directories") => {
+            (Code::AlreadyExists, Retry::Never)
+        }
+        "IOException" if message.contains("datanode(s) running") => {
+            (Code::Unavailable, Retry::Backoff)
+        }
         "StandbyException"
+        | "LeaseExpiredException"
+        | "NotReplicatedYetException"
         | "RetriableException"
         | "ObserverRetryOnActiveException"
         | "SafeModeException"
@@ -60,7 +84,9 @@ fn of_exception(class: &str) -> (Code, Retry) {
 /// In one line: messages of Java go on with the stack.
 fn reason(error: &HdfsError) -> String {
     let text = match error {
-        HdfsError::RPCError(_, message) | HdfsError::FatalRPCError(_, message) => message.clone(),
+        HdfsError::AlreadyExists(message)
+        | HdfsError::RPCError(_, message)
+        | HdfsError::FatalRPCError(_, message) => message.clone(),
         HdfsError::IOError(error) => error.to_string(),
         HdfsError::GSSAPIError(status, _, message) => of_kerberos(status.raw(), message),
         HdfsError::OperationFailed(text) if text == NO_GSSAPI => {

@@ -1,6 +1,9 @@
 //! Lists directories and trees.
 
-use super::tree::{Tree, object};
+use super::{
+    staged::is_abandoned,
+    tree::{Tree, is_staged, object},
+};
 use crate::{
     error::{Error, Result},
     retry::Attempts,
@@ -77,7 +80,7 @@ impl Directory {
                 Ok(true)
             };
             match tree.namenodes.request(&action, request).await {
-                Ok(more) => return Ok((page, more)),
+                Ok(more) => return Ok((without_staged(tree, page).await, more)),
                 Err(failure) => {
                     self.entries = None;
                     attempts.next(&tree.namenodes.policy, failure).await?;
@@ -86,6 +89,21 @@ impl Directory {
             }
         }
     }
+}
+
+/// Hides unfinished uploads. A writable mount also deletes those that killed processes have left.
+async fn without_staged(tree: &Tree, mut entries: Vec<FileStatus>) -> Vec<FileStatus> {
+    let staged: Vec<_> = entries.extract_if(.., |it| is_staged(&it.path)).collect();
+    for file in staged {
+        if tree.is_writable
+            && is_abandoned(&file)
+            && let Err(error) = tree.delete(&file.path).await
+        {
+            tracing::warn!(%error, "cannot delete an abandoned upload");
+            break;
+        }
+    }
+    entries
 }
 
 type Listed = (Directory, Result<(Vec<FileStatus>, bool)>);

@@ -20,8 +20,11 @@ mod failure;
 mod listing;
 mod namenodes;
 mod reading;
+mod staged;
 mod store;
 mod tree;
+mod uploads;
+mod writer;
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::hdfs::STORE,

@@ -149,7 +149,6 @@ impl Version {
     }
 
     fn stale(&self) -> Failure {
-        let text = format!("{} has changed", self.uri());
-        Failure::permanent(Error::new(Code::Stale, text))
+        Failure::permanent(self.tree.changed(&self.path))
     }
 }

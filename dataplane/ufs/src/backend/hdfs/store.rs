@@ -4,12 +4,14 @@ use super::{
     listing::list,
     reading::Reading,
     tree::{Tree, object},
+    uploads::Uploads,
 };
 use crate::{
     error::{Error, Result},
     location::Location,
     options::Options,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
+    writer::StoreWriter,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,7 +21,8 @@ use std::{ops::Range, sync::Arc};
 
 /// A directory of HDFS.
 pub(super) struct HdfsStore {
-    tree: Arc<Tree>,
+    pub(super) tree: Arc<Tree>,
+    pub(super) uploads: Uploads,
     /// Maximum number of directories that are listed at a time.
     list_parallel: usize,
 }
@@ -29,6 +32,7 @@ impl HdfsStore {
     pub(super) fn new(location: &Location, options: &Options) -> Result<HdfsStore> {
         Ok(HdfsStore {
             tree: Arc::new(Tree::new(location, options)?),
+            uploads: Uploads::default(),
             list_parallel: options.number("list_parallel") as usize,
         })
     }
@@ -104,6 +108,10 @@ impl UnderStore for HdfsStore {
 
     async fn alive(&self) -> Result<()> {
         self.tree.check_root().await
+    }
+
+    fn writer(&self) -> Option<&dyn StoreWriter> {
+        Some(self)
     }
 
     fn requests(&self) -> Requests {

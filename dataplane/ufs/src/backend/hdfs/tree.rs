@@ -6,13 +6,18 @@ use crate::{
     error::{Error, Result},
     location::Location,
     options::Options,
-    retry::Attempts,
+    retry::{Attempts, Failure},
     under_store::Object,
+    writer::Precondition,
 };
 use forebay_types::{Code, Fingerprint};
-use hdfs_native::client::FileStatus;
+use forebay_ufs_spec::{WRITE, WRITE_OFF};
+use hdfs_native::{Client, client::FileStatus};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+
+/// How the names of files start that are being written. No key has such a name.
+pub(super) const STAGED_PREFIX: &str = ".forebay-upload-";
 
 /// The directory that a URI names, and everything below.
 pub(super) struct Tree {
@@ -21,14 +26,28 @@ pub(super) struct Tree {
     host: String,
     /// Path of the directory, without a `/` at its end.
     root: String,
+    /// Whether the mount allows changes.
+    pub(super) is_writable: bool,
     pub(super) counter: Counter,
-    /// Limits concurrent reads.
+    /// Limits concurrent reads and writes.
     pub(super) connections: Arc<Semaphore>,
 }
 
 /// Whether a segment of a path can be the name of a file or directory.
 pub(super) fn is_name(segment: &str) -> bool {
     !matches!(segment, "" | "." | "..")
+}
+
+/// Whether a path names a file that is being written, or was when its writer was killed.
+pub(super) fn is_staged(path: &str) -> bool {
+    let name = path.rsplit('/').next();
+    name.is_some_and(|name| name.starts_with(STAGED_PREFIX))
+}
+
+/// The path of `name` in the directory of `path`.
+pub(super) fn sibling(path: &str, name: &str) -> String {
+    let (directory, _) = path.rsplit_once('/').unwrap_or_default();
+    format!("{directory}/{name}")
 }
 
 impl Tree {
@@ -39,6 +58,9 @@ impl Tree {
             namenodes: NameNodes::new(location, options)?,
             host: location.root(),
             root: format!("{slash}{root}"),
+            is_writable: options
+                .text(WRITE.key)
+                .is_some_and(|mode| mode != WRITE_OFF),
             counter: Counter::default(),
             connections: Arc::new(Semaphore::new(options.number("connections") as usize)),
         })
@@ -47,7 +69,7 @@ impl Tree {
     /// The path of a key; `None` if no path can have it.
     pub(super) fn path(&self, key: &[u8]) -> Option<String> {
         let key = std::str::from_utf8(key).ok()?;
-        let names = key.split('/').all(is_name);
+        let names = key.split('/').all(is_name) && !key.contains(':') && !is_staged(key);
         names.then(|| format!("{}/{key}", self.root))
     }
 
@@ -66,19 +88,134 @@ impl Tree {
         format!("{}{}", self.host, path.escape_debug())
     }
 
-    /// The file or directory at `path`.
-    pub(super) async fn status(&self, path: &str) -> Result<Option<FileStatus>> {
-        let action = format!("stat {}", self.uri(path));
+    /// Sends a request that can be repeated. `verb` and `path` are for messages.
+    pub(super) async fn request<T, F>(
+        &self,
+        verb: &str,
+        path: &str,
+        request: impl Fn(Client) -> F + Send + Sync,
+    ) -> Result<T>
+    where
+        F: Future<Output = hdfs_native::Result<T>> + Send,
+    {
+        let action = format!("{verb} {}", self.uri(path));
         let mut attempts = Attempts::default();
         loop {
-            let request =
-                |client: hdfs_native::Client| async move { client.get_file_info(path).await };
-            match self.namenodes.request(&action, request).await {
-                Ok(status) => return Ok(Some(status)),
-                Err(failure) if failure.error.code == Code::NotFound => return Ok(None),
+            let failure = match self.namenodes.request(&action, &request).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            attempts.next(&self.namenodes.policy, failure).await?;
+            self.counter.retried();
+        }
+    }
+
+    /// The same for a change.
+    pub(super) async fn change<T, F>(
+        &self,
+        verb: &str,
+        path: &str,
+        request: impl Fn(Client) -> F + Send + Sync,
+    ) -> Result<T>
+    where
+        F: Future<Output = hdfs_native::Result<T>> + Send,
+    {
+        self.counter.write();
+        self.request(verb, path, request).await
+    }
+
+    /// Sends a change whose conditions must be checked again before a retry.
+    pub(super) async fn change_once<T, F>(
+        &self,
+        verb: &str,
+        path: &str,
+        request: impl FnOnce(Client) -> F + Send,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = hdfs_native::Result<T>> + Send,
+    {
+        self.counter.write();
+        let action = format!("{verb} {}", self.uri(path));
+        self.namenodes.request(&action, request).await
+    }
+
+    /// The file or directory at `path`.
+    pub(super) async fn status(&self, path: &str) -> Result<Option<FileStatus>> {
+        let request = |client: Client| async move { client.get_file_info(path).await };
+        match self.request("stat", path, request).await {
+            Err(error) if error.code == Code::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    pub(super) async fn file(&self, path: &str) -> Result<Option<FileStatus>> {
+        Ok(self.status(path).await?.filter(|status| !status.isdir))
+    }
+
+    /// The file at `path`, which must have this version.
+    pub(super) async fn expect(&self, path: &str, version: &Fingerprint) -> Result<FileStatus> {
+        let found = self.file(path).await?;
+        let found = found.filter(|found| fingerprint(found) == *version);
+        found.ok_or_else(|| self.changed(path))
+    }
+
+    pub(super) fn changed(&self, path: &str) -> Error {
+        Error::new(Code::Stale, format!("{} has changed", self.uri(path)))
+    }
+
+    /// Renames a file that has just been seen in this version, which it keeps.
+    pub(super) async fn rename(
+        &self,
+        from: &str,
+        version: &Fingerprint,
+        to: &str,
+        condition: &Precondition,
+    ) -> Result<()> {
+        let mut attempts = Attempts::default();
+        loop {
+            if let Precondition::Version(replaced) = condition {
+                self.expect(to, replaced).await?;
+            }
+            let replaces = *condition != Precondition::Absent;
+            let rename = |client: Client| async move { client.rename(from, to, replaces).await };
+            match self.change_once("write", to, rename).await {
+                Ok(()) => return Ok(()),
+                Err(failure) if failure.error.code == Code::AlreadyExists => {
+                    return Err(self.changed(to));
+                }
                 Err(failure) => attempts.next(&self.namenodes.policy, failure).await?,
             }
-            self.counter.retried();
+            match self.expect(from, version).await {
+                Ok(_) => self.counter.retried(),
+                // Perhaps only the response was lost.
+                Err(error) if error.code == Code::Stale => {
+                    return self.expect(to, version).await.map(drop);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Deletes a file or an empty directory, if it exists.
+    pub(super) async fn delete(&self, path: &str) -> Result<()> {
+        let delete = |client: Client| async move { client.delete(path, false).await };
+        match self.change("delete", path, delete).await {
+            Err(error) if error.code != Code::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates a directory and those above it, but never that of the mount: all files would seem deleted.
+    pub(super) async fn create_directory(&self, path: &str) -> Result<()> {
+        self.check_root().await.map_err(Error::into_unavailable)?;
+        let create = |client: Client| async move { client.mkdirs(path, 0o755, true).await };
+        self.change("create", path, create).await
+    }
+
+    pub(super) async fn create_parent(&self, path: &str) -> Result<()> {
+        match path.rsplit_once('/') {
+            Some((parent, _)) if !parent.is_empty() => self.create_directory(parent).await,
+            _ => Ok(()),
         }
     }
 

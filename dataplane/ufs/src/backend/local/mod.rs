@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 mod api;
 mod file;
+mod inotify;
 mod reading;
 mod store;
 mod threads;

@@ -2,6 +2,7 @@
 
 use super::{
     file::{failed, file_system, has_entries, is_absent, object, open_directory, usable},
+    inotify::Inotify,
     reading::Reading,
     threads::{Threads, ended_early},
     walk::Walk,
@@ -9,6 +10,7 @@ use super::{
 use crate::{
     counter::Counter,
     error::{Error, Result},
+    events::ChangeSource,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
@@ -25,7 +27,7 @@ use std::{
     ops::Range,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -47,6 +49,8 @@ pub struct LocalStore {
     asking: Arc<Semaphore>,
     /// The file system on which the root last had entries.
     file_system: Arc<Mutex<Option<String>>>,
+    /// Set when events are first asked for.
+    pub(super) inotify: Arc<OnceLock<Arc<Inotify>>>,
 }
 
 impl LocalStore {
@@ -59,6 +63,7 @@ impl LocalStore {
             publishing: Arc::default(),
             asking: Arc::new(Semaphore::new(1)),
             file_system: Arc::default(),
+            inotify: Arc::default(),
         }
     }
 
@@ -129,6 +134,7 @@ impl UnderStore for LocalStore {
             // Once the stream and with it the receiver is dropped, the next send ends the walk.
             let walk = spawn_blocking(move || {
                 let _permit = permit;
+                store.watch(&prefix);
                 let mut walk = Walk::new(store.open_root()?, store.root.clone(), depth, sender);
                 walk.run(&directory, prefix)?;
                 store.prove(walk.root())
@@ -155,6 +161,7 @@ impl UnderStore for LocalStore {
         threads
             .run(move || {
                 let path = store.path(&key)?;
+                store.watch(&key);
                 let root = store.open_root()?;
                 match rustix::fs::statat(&root, OsStr::from_bytes(&key), AtFlags::empty()) {
                     Ok(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile => {
@@ -180,6 +187,7 @@ impl UnderStore for LocalStore {
             let Ok(path) = store.path(&key) else {
                 return Ok(false);
             };
+            store.watch(&key);
             let root = store.open_root()?;
             match rustix::fs::statat(&root, OsStr::from_bytes(&key), AtFlags::empty()) {
                 Ok(stat) => Ok(FileType::from_raw_mode(stat.st_mode) == FileType::Directory),
@@ -255,6 +263,10 @@ impl UnderStore for LocalStore {
     }
 
     fn writer(&self) -> Option<&dyn StoreWriter> {
+        Some(self)
+    }
+
+    fn changes(&self) -> Option<&dyn ChangeSource> {
         Some(self)
     }
 

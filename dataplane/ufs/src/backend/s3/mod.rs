@@ -4,6 +4,7 @@ use crate::{
     descriptor::Descriptor,
     environment,
     error::{Error, Result},
+    events::Scope,
     http::{
         client::Client,
         endpoint::{self, Endpoint},
@@ -27,6 +28,7 @@ mod credentials;
 pub(super) mod listing;
 mod protocol;
 mod sign;
+mod sqs;
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::s3::STORE,
@@ -43,10 +45,18 @@ fn open(
         None => environment::of_process(),
     };
     let service = Service::find(location, options, environment, credentials)?;
+    let open_queue = |url| sqs::Sqs::open(url, Scope::at(location), &service);
+    let queue = options.queue().map(open_queue).transpose()?;
     let region = service.region.clone();
     let route = Arc::new(service).route(&region)?;
     let list_parallel = options.number("list_parallel") as usize;
-    Ok(ObjectStore::open(location, options, route, list_parallel))
+    Ok(ObjectStore::open(
+        location,
+        options,
+        route,
+        list_parallel,
+        queue,
+    ))
 }
 
 /// Where a bucket is, and what requests to it need.

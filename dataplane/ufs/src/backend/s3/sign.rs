@@ -23,6 +23,7 @@ const PAYER: HeaderName = HeaderName::from_static("x-amz-request-payer");
 
 /// Signs requests to one host and region.
 pub(crate) struct Signer {
+    service: &'static str,
     region: String,
     /// The Host header.
     host: String,
@@ -57,11 +58,17 @@ impl Signer {
         requester_pays: bool,
     ) -> Signer {
         Signer {
+            service: "s3",
             region: region.into(),
             host: host.into(),
             requester_pays,
             derived: Mutex::default(),
         }
+    }
+
+    /// The same for another service than S3.
+    pub(crate) fn for_service(self, service: &'static str) -> Signer {
+        Signer { service, ..self }
     }
 
     /// Adds the headers that sign `method path?query` with this body at `now`. Content-MD5 and headers that begin with
@@ -154,10 +161,15 @@ impl Signer {
             utc.minute(),
             utc.second()
         );
-        let scope = format!("{day}/{}/s3/aws4_request", self.region);
+        let scope = format!("{day}/{}/{}/aws4_request", self.region, self.service);
         let key = match before {
             Some(before) if before.day == day => before.key.clone(),
-            _ => day_key(&credential.secret_access_key, &day, &self.region),
+            _ => day_key(
+                &credential.secret_access_key,
+                &day,
+                &self.region,
+                self.service,
+            ),
         };
         let mut token = None;
         if let Some(text) = &credential.session_token {
@@ -215,13 +227,13 @@ fn push_signed_headers(
     Ok(names)
 }
 
-fn day_key(secret: &str, day: &str, region: &str) -> hmac::Key {
+fn day_key(secret: &str, day: &str, region: &str, service: &str) -> hmac::Key {
     let step = |key: &[u8], data: &str| {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), data.as_bytes())
     };
     let key = step(format!("AWS4{secret}").as_bytes(), day);
     let key = step(key.as_ref(), region);
-    let key = step(key.as_ref(), "s3");
+    let key = step(key.as_ref(), service);
     let key = step(key.as_ref(), "aws4_request");
     hmac::Key::new(hmac::HMAC_SHA256, key.as_ref())
 }

@@ -1,5 +1,6 @@
 mod conditions;
 mod objects;
+mod stores;
 
 use super::*;
 use crate::plan::{condition, dataset::mount::Row, object::Kind};
@@ -170,6 +171,10 @@ impl Case {
             key: Some(&seal_key()),
             secrets: &self.secrets,
             tokens: &BTreeMap::new(),
+            webhook: Some(&events::Endpoint {
+                namespace: "system".to_owned(),
+                authority: "PEM".to_owned(),
+            }),
             is_upgrading: false,
             attempts: &self.attempts,
             volume: self.volume.as_ref(),

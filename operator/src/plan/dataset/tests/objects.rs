@@ -187,7 +187,7 @@ fn deletion_does_not_wait_forever_for_unmounting() {
     };
     let outcome = Outcome::Running {
         since: at(999),
-        failures: 0,
+        previous: None,
     };
     let wanted = Wanted::new("/ns/d", &one().spec.mounts[0], None);
     let attempt = Attempt {

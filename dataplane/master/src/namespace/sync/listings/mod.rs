@@ -11,6 +11,7 @@ use super::{
     comparisons::Comparisons,
     context::{Context, VOID_PAUSE},
     diff::{Diff, Existing, Loss, Protection, protected},
+    events::{Reserved, Unlocked},
     failures::DirectoryFailures,
     find::find,
     naming::name_page,
@@ -25,7 +26,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use forebay_meta::{Command, Meta, UfsEntry, UfsKind};
+use forebay_meta::{Command, DirState, Meta, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileKind, Ino, Name};
 use forebay_ufs::{Depth, ListPage, UnderStore};
@@ -115,9 +116,10 @@ impl Listings {
                     listings.list_tree(dir, tree, begun, &progress).await?;
                     return Ok(true);
                 }
-                let mount = listings.context.dir_state(dir)?.mount;
+                let (moment, state) = listings.context.begin_in(dir)?;
                 let begun = Begun {
-                    moment: listings.context.begin(mount),
+                    moment,
+                    unlocked: listings.unlocked(&state, &state.prefix),
                     started_ns: now_ns(),
                     pages: match listings.first_pages(dir, &progress).await {
                         Ok(Some(pages)) => Some(pages),
@@ -186,9 +188,12 @@ impl Listings {
         let alone = (!is_first).then(|| progress.while_waiting_for(lock.write()));
         let alone = OptionFuture::from(alone).await;
         let result = loop {
-            let begun = match listed.take() {
-                Some(begun) => begun,
-                None => Begun::now(self.context.begin_in(dir)?.0),
+            let begun = if let Some(begun) = listed.take() {
+                begun
+            } else {
+                let (moment, state) = self.context.begin_in(dir)?;
+                let unlocked = is_first.then(|| self.unlocked(&state, &state.prefix));
+                Begun::now(moment, unlocked.flatten())
             };
             let moment = begun.moment.clone();
             match self.synchronize(dir, begun, !is_first, progress).await {
@@ -208,6 +213,11 @@ impl Listings {
             }
         }
         result
+    }
+
+    /// Has events about keys with a prefix applied again when the result is dropped.
+    fn unlocked(&self, dir: &DirState, prefix: &Bytes) -> Option<Unlocked> {
+        Some(self.context.events(dir)?.begin_unlocked(prefix.clone()))
     }
 
     fn record_success(&self, dir: Ino, changes: &EntryChanges, begun: Instant) {
@@ -241,6 +251,7 @@ impl Listings {
             moment,
             started_ns,
             pages,
+            unlocked: _until_committed,
         } = begun;
         // Its pages may be those of another prefix.
         check(moment.as_ref())?;
@@ -250,6 +261,7 @@ impl Listings {
             prefix: state.prefix.clone(),
             guard: protected(&path, rows.iter().map(|(_, m)| m.spec.path.as_str())),
             empty: state.synced_ns.is_none() && self.context.meta.is_shorter(dir, 0)?,
+            reserved: Reserved::of(&self.context.meta, state.mount),
             store: store.clone(),
             progress,
         };
@@ -346,7 +358,11 @@ impl Listings {
         let mut diff = Diff::new(prefix.clone(), listing.guard.clone());
         while let Some(page) = pages.next().await {
             listing.progress.record();
-            let named = name_page(prefix, page?);
+            let mut page = page?;
+            if let Some(reserved) = &listing.reserved {
+                reserved.remove_from(&mut page);
+            }
+            let named = name_page(prefix, page);
             let mut changed = Vec::new();
             if listing.empty {
                 diff.take(named, |_| Ok::<_, Error>(Existing::Absent), &mut changed)?;
@@ -357,6 +373,8 @@ impl Listings {
                     Ok::<_, Error>((diff, changed))
                 })
                 .await??;
+                let found = changed.iter().map(|entry| (&entry.name, Some(&entry.kind)));
+                self.context.expect_events(dir, pipeline.moment(), found)?;
             }
             for entry in changed {
                 batch.add(entry, pipeline).await?;
@@ -384,6 +402,8 @@ impl Listings {
         while let Some(mut names) = self.names_after(dir, &mut after).await? {
             names.retain(|name| is_gone(diffs, name));
             if !names.is_empty() {
+                let gone = names.iter().map(|name| (name, None));
+                self.context.expect_events(dir, pipeline.moment(), gone)?;
                 pipeline.push(self.context.removal(dir, names)?).await?;
             }
         }
@@ -430,14 +450,16 @@ impl Listings {
 /// A listing that has begun.
 struct Begun {
     moment: Option<Moment>,
+    unlocked: Option<Unlocked>,
     started_ns: i64,
     /// All of it, if the under store has already sent it.
     pages: Option<Vec<ListPage>>,
 }
 
 impl Begun {
-    fn now(moment: Option<Moment>) -> Begun {
+    fn now(moment: Option<Moment>, unlocked: Option<Unlocked>) -> Begun {
         Begun {
+            unlocked,
             moment,
             started_ns: now_ns(),
             pages: None,
@@ -451,6 +473,7 @@ struct Listing<'a> {
     guard: BTreeMap<Name, Protection>,
     /// The metadata has no names there yet.
     empty: bool,
+    reserved: Option<Reserved>,
     store: Arc<dyn UnderStore>,
     progress: &'a Progress,
 }
@@ -460,7 +483,8 @@ fn is_gone(diffs: &[Diff], name: &Name) -> bool {
     diffs.iter().all(|diff| diff.is_gone(name))
 }
 
-fn existing(meta: &Meta, dir: Ino, name: &Name) -> Result<Existing> {
+/// What the metadata has under a name.
+pub(super) fn existing(meta: &Meta, dir: Ino, name: &Name) -> Result<Existing> {
     match meta.lookup(dir, name)? {
         None => Ok(Existing::Absent),
         Some(attr) if attr.kind == FileKind::Directory => Ok(Existing::Directory),

@@ -29,6 +29,7 @@ impl Begun {
     fn part(&self, page: ListPage) -> Begun {
         Begun {
             moment: self.moment.clone(),
+            unlocked: self.unlocked.clone(),
             started_ns: self.started_ns,
             pages: Some(vec![page]),
         }
@@ -59,7 +60,7 @@ impl Listings {
         else {
             return Ok(None);
         };
-        let begun = Arc::new(Begun::now(moment));
+        let begun = Arc::new(Begun::now(moment, self.unlocked(&state, &state.prefix)));
         match self
             .context
             .mounts
@@ -95,7 +96,7 @@ impl Listings {
         let Some(mount) = state.mount else {
             return Ok(0);
         };
-        let begun = Begun::now(moment);
+        let begun = Begun::now(moment, self.unlocked(&state, &Bytes::new()));
         let after = state.prefix.strip_suffix(b"/").unwrap_or_default();
         let store = self.context.mounts.store(mount)?;
         let Some(mut range) = store.page_after(after).await? else {

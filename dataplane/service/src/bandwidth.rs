@@ -1,4 +1,4 @@
-//! Limits the rate at which files are loaded.
+//! Limits the rate at which files are loaded or copied.
 
 use parking_lot::Mutex;
 use std::time::Duration;

@@ -1,0 +1,77 @@
+//! `forebay fs move`.
+
+use super::transfer::{follow, is_running, price, price_line};
+use crate::{
+    cluster::{Target, shown},
+    failure::Failure,
+    jobs::explain,
+    output,
+};
+use forebay_proto::v1::{MoveRequest, MoveStatus, job::State};
+
+pub(super) async fn run(target: &Target, dry_run: bool, json: bool) -> Result<(), Failure> {
+    let mut status = None;
+    let job = follow(json, async || {
+        let ask = || {
+            let mut admin = target.master.admin();
+            let request = MoveRequest {
+                path: target.path.clone(),
+                start: status.is_none(),
+                dry_run,
+            };
+            async move { admin.r#move(request).await }
+        };
+        let answer = target
+            .master
+            .retrying("move", ask)
+            .await
+            .map_err(explain)?
+            .into_inner();
+        status = Some(answer.status.unwrap_or_default());
+        Ok(answer.job.unwrap_or_default())
+    })
+    .await?;
+    match job.state() {
+        State::Done | State::Watching => {}
+        _ if is_running(&job) => {
+            return Err(Failure::run(format!("interrupted; job {} goes on", job.id)));
+        }
+        State::Cancelled => return Err(Failure::run(format!("job {} was cancelled", job.id))),
+        _ => return Err(Failure::run(shown(job.error.as_bytes()))),
+    }
+    let MoveStatus {
+        to,
+        files_left,
+        bytes_left,
+        sources_kept,
+        sources_due,
+        files_hidden,
+        ..
+    } = status.unwrap_or_default();
+    let done = job.progress.unwrap_or_default();
+    if json {
+        let line = serde_json::json!({
+            "to": to, "dry_run": dry_run, "files": done.files_done, "bytes": done.bytes_done, "files_failed": done.files_failed,
+            "files_left": files_left, "bytes_left": bytes_left, "dollars_left": price(files_left, bytes_left),
+            "sources_kept": sources_kept, "sources_due": sources_due, "files_hidden": files_hidden,
+        });
+        println!("{line}");
+    } else if dry_run {
+        let size = output::size(bytes_left);
+        println!(
+            "the next run copies {files_left} files, {size} to the {to} store, and deletes {sources_due} sources of earlier copies"
+        );
+        println!("{}", price_line(files_left, bytes_left));
+    } else {
+        let (files, size) = (done.files_done, output::size(done.bytes_done));
+        println!(
+            "moved {files} files, {size} to the {to} store; {files_left} left, {sources_kept} sources kept, {files_hidden} hidden"
+        );
+    }
+    match done.files_failed {
+        0 => Ok(()),
+        failed => Err(Failure::run(format!(
+            "{failed} files could not be moved; the next run tries them again"
+        ))),
+    }
+}

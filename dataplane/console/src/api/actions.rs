@@ -1,0 +1,119 @@
+//! Sync, load and free. None of them changes a spec or an under store.
+
+use super::Result;
+use crate::{
+    query::Query,
+    scope::{Cluster, Refusal, Scope},
+    tables::format::{count, size},
+    text::shown,
+    views::Message,
+};
+use bytes::Bytes;
+use forebay_proto::v1::{LoadRequest, PathRequest};
+use forebay_service::audit::Entry;
+use http::StatusCode;
+use std::time::Duration;
+use tokio::{sync::Semaphore, time::timeout};
+
+/// Actions that are under way in this process.
+static RUNNING: Semaphore = Semaphore::const_new(32);
+/// A longer one goes on after its answer.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy)]
+pub(crate) enum Action {
+    Sync,
+    Load,
+    Free,
+}
+
+pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<Message> {
+    let (path, metadata_only) = (scope.path(query)?, query.bytes("metadata_only") == b"true");
+    let cluster = scope.around(&path)?.0.clone();
+    let busy = |_| {
+        Refusal::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "32 actions are under way: wait for one, or use a WarmupPolicy",
+        )
+    };
+    let turn = RUNNING.try_acquire().map_err(busy)?;
+    let name = match action {
+        Action::Sync => "sync",
+        Action::Load => "load",
+        Action::Free => "free",
+    };
+    let entry = Entry::new(&scope.who, name, shown(&path));
+    let task = tokio::spawn(async move {
+        let done = perform(&cluster, action, path, metadata_only).await;
+        entry.close(&done.as_ref().map_err(|refusal| &refusal.message));
+        drop(turn);
+        done
+    });
+    let message = match timeout(PATIENCE, task).await {
+        Ok(done) => done.map_err(|_| {
+            Refusal::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "the console is stopping: try again",
+            )
+        })??,
+        Err(_) => format!("the {name} goes on in the background"),
+    };
+    Ok(Message { message })
+}
+
+async fn perform(
+    cluster: &Cluster,
+    action: Action,
+    path: Bytes,
+    metadata_only: bool,
+) -> Result<String> {
+    let (mut admin, below) = (
+        cluster.admin()?,
+        PathRequest {
+            path: path.clone(),
+            recursive: true,
+        },
+    );
+    Ok(match action {
+        Action::Sync => {
+            let done = admin.sync(below).await?.into_inner();
+            format!(
+                "synced: {} added, {} changed, {} removed",
+                count(done.added),
+                count(done.changed),
+                count(done.removed)
+            )
+        }
+        Action::Free => {
+            let done = admin.free(below).await?.into_inner();
+            format!("freed {} files, {}", count(done.files), size(done.bytes))
+        }
+        Action::Load => {
+            let mut updates = admin
+                .load(LoadRequest {
+                    path,
+                    include: Vec::new(),
+                    metadata_only,
+                })
+                .await?
+                .into_inner();
+            let early = || {
+                Refusal::new(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "the leader has ended the load early: start it again",
+                )
+            };
+            loop {
+                let done = updates.message().await?.ok_or_else(early)?;
+                if done.finished {
+                    break format!(
+                        "loaded {} files, {}; {} failed",
+                        count(done.files_done),
+                        size(done.bytes_done),
+                        count(done.files_failed)
+                    );
+                }
+            }
+        }
+    })
+}

@@ -1,0 +1,163 @@
+//! Why a file, or the volumes of a pod, are as fast or slow as they are.
+
+use super::{
+    Result,
+    snapshot::{Detail, Snapshot},
+};
+use crate::{
+    query::{Query, encode},
+    scope::{Cluster, Refusal, Scope},
+    tables::format::{ago, percent, size, sources},
+    text::shown,
+    views::{Explained, Place},
+};
+use forebay_proto::v1::{ExplainRequest, activity_response::WorkerActivity, explanation};
+use forebay_types::mount_option::{WRITE, WRITE_OFF};
+use http::StatusCode;
+
+/// The first Linux with FUSE passthrough.
+const PASSTHROUGH_SINCE: [u32; 2] = [6, 9];
+
+pub(crate) async fn explain(scope: &Scope, query: &Query) -> Result<Explained> {
+    if !query.bytes("pod").is_empty() {
+        return pod(scope, &query.text("pod")).await;
+    }
+    let path = scope.path(query)?;
+    let request = ExplainRequest { path: path.clone() };
+    let found = scope
+        .around(&path)?
+        .0
+        .insight()?
+        .explain(request)
+        .await?
+        .into_inner();
+    let uri = shown(found.uri.as_bytes());
+    Ok(Explained {
+        subject: shown(&path),
+        id: encode(&path),
+        summary: match found.compared_ns {
+            0 => format!("{}, in {uri}", size(found.size)),
+            time_ns => format!("{}, compared with {uri} {}", size(found.size), ago(time_ns)),
+        },
+        rule: shown(found.rule.as_bytes()),
+        places: found
+            .places
+            .iter()
+            .map(|it| place(it, found.size))
+            .collect(),
+        advice: shown(found.advice.as_bytes()),
+    })
+}
+
+fn place(place: &explanation::Place, size: u64) -> Place {
+    let share = match place.cached_bytes {
+        0 => "not cached".to_owned(),
+        bytes if bytes >= size => format!("{}, complete", place.medium),
+        bytes => format!("{}, {} cached", place.medium, percent(bytes, size)),
+    };
+    let facts = [
+        place.is_home.then_some("home"),
+        Some(share.as_str()),
+        place.is_pinned.then_some("pinned"),
+    ];
+    let colon = if place.obstacle.is_empty() { "" } else { ": " };
+    let state = format!(
+        "{}{colon}{}",
+        facts.into_iter().flatten().collect::<Vec<_>>().join(", "),
+        place.obstacle
+    );
+    Place {
+        name: shown(place.worker.as_bytes()),
+        state: shown(state.as_bytes()),
+    }
+}
+
+/// `typed`: its name, or `NAMESPACE/NAME`.
+async fn pod(scope: &Scope, typed: &str) -> Result<Explained> {
+    let (namespace, name) = typed.split_once('/').unwrap_or((&scope.namespace, typed));
+    let (mut explained, mut advice) = (Explained::default(), None);
+    for cluster in &scope.clusters {
+        for dataset in &cluster.datasets {
+            for pod in &dataset.pods {
+                if pod.namespace != namespace || pod.name != name {
+                    continue;
+                }
+                let one = [Cluster {
+                    leader: cluster.leader.clone(),
+                    datasets: vec![dataset.clone()],
+                    ..Cluster::default()
+                }];
+                let snapshot = Snapshot::complete(&one, Detail::Workers).await?.remove(0);
+                let mut modes = snapshot.datasets[0]
+                    .mounts
+                    .iter()
+                    .filter_map(|(mount, _)| mount.options.get(WRITE));
+                let worker = snapshot
+                    .activity
+                    .workers
+                    .iter()
+                    .find(|worker| worker.node == pod.node);
+                let (state, hint) = volume(worker, modes.any(|mode| mode != WRITE_OFF));
+                (explained.subject, explained.summary) =
+                    (format!("pod/{name}"), format!("on node {}", pod.node));
+                explained.places.push(Place {
+                    name: pod.claim.clone(),
+                    state: format!("Dataset {}; {state}", dataset.title()),
+                });
+                advice = advice.or(hint);
+            }
+        }
+    }
+    if explained.places.is_empty() {
+        return Err(Refusal::new(
+            StatusCode::NOT_FOUND,
+            "no such pod mounts a Dataset that you may see: check its name and the namespace",
+        ));
+    }
+    advice
+        .unwrap_or("Nothing to do: its node has a worker, which caches what the pod reads.")
+        .clone_into(&mut explained.advice);
+    Ok(explained)
+}
+
+/// How a node serves a Dataset, and advice if that could be better.
+fn volume(worker: Option<&WorkerActivity>, is_writable: bool) -> (String, Option<&'static str>) {
+    let Some(worker) = worker else {
+        let advice = "Every byte crosses the network; run the pod on a node with a worker, or widen the node selector of the workers.";
+        return ("the node has no worker".to_owned(), Some(advice));
+    };
+    let release = worker.facts.as_ref().map_or("", |facts| &facts.kernel);
+    let version = release
+        .split(|c: char| !c.is_ascii_digit())
+        .take(2)
+        .filter_map(|number| number.parse::<u32>().ok());
+    let is_old = !release.is_empty() && version.lt(PASSTHROUGH_SINCE);
+    let passthrough = match shown(release.as_bytes()) {
+        release if release.is_empty() => "it does not answer".to_owned(),
+        release if is_old => format!("no passthrough in Linux {release}"),
+        _ if is_writable => "passthrough only for read-only volumes".to_owned(),
+        release => format!("passthrough with Linux {release}"),
+    };
+    let bytes @ [node, peers, store] = sources(&worker.traffic.unwrap_or_default());
+    let [of_node, of_peers, of_store] =
+        bytes.map(|part| percent(part, node.saturating_add(peers).saturating_add(store)));
+    let advice = if store > node.max(peers) {
+        Some(
+            "Most bytes come from the store; warm the Dataset up, and see 'usage' for what a larger cache would give.",
+        )
+    } else if peers > node {
+        Some(
+            "Most bytes come from other nodes; if the files are read often, warm them up on every node.",
+        )
+    } else {
+        is_old.then_some(
+            "The files are cached on its node; Linux 6.9 or later would read them faster.",
+        )
+    };
+    (
+        format!(
+            "the node has a worker, {passthrough}; bytes from the node {of_node}, from peers {of_peers}, from the store {of_store}"
+        ),
+        advice,
+    )
+}

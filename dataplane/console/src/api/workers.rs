@@ -1,0 +1,182 @@
+//! Workers, what they are busy with, and jobs.
+
+use super::{
+    Result, now_ns, paged,
+    snapshot::{Detail, Snapshot},
+};
+use crate::{
+    query::Query,
+    scope::Scope,
+    text::shown,
+    views::{JobRow, Paged, TierRow, Top, TopRow, WorkerRow},
+};
+use forebay_proto::v1::{
+    JobProgress, JobsRequest, Traffic, activity_response::WorkerActivity, job::State,
+};
+use std::{cmp::Reverse, collections::HashMap};
+
+/// The jobs whose subject and errors are all within one mount. Only those are shown to a tenant.
+const OF_ONE_MOUNT: [&str; 7] = [
+    "load",
+    "warm-up",
+    "follow",
+    "rename",
+    "replicate",
+    "move",
+    "survey",
+];
+
+fn name(worker: &WorkerActivity) -> String {
+    if worker.node.is_empty() {
+        format!("{:016x}", worker.id)
+    } else {
+        worker.node.clone()
+    }
+}
+
+pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<WorkerRow>> {
+    let whole: Vec<_> = scope
+        .clusters
+        .iter()
+        .filter(|cluster| cluster.is_whole)
+        .cloned()
+        .collect();
+    let mut rows = Vec::new();
+    for snapshot in Snapshot::complete(&whole, Detail::Workers).await? {
+        let mut drains = snapshot
+            .cluster
+            .admin()?
+            .jobs(JobsRequest {})
+            .await?
+            .into_inner()
+            .jobs;
+        drains.retain(|job| {
+            job.kind == "drain"
+                && !matches!(job.state(), State::Done | State::Failed | State::Cancelled)
+        });
+        let live: HashMap<_, _> = snapshot
+            .activity
+            .workers
+            .iter()
+            .map(|it| (it.id, it))
+            .collect();
+        for report in snapshot.workers {
+            let worker = report.worker.unwrap_or_default();
+            let active = live.get(&worker.id).copied();
+            let name = active.map_or_else(|| format!("{:016x}", worker.id), name);
+            let state = match drains
+                .iter()
+                .find(|job| job.subject == name || job.subject == worker.address)
+            {
+                _ if active.is_none() => "missing",
+                _ if report.tiers.iter().any(|tier| !tier.fault.is_empty()) => "faulty",
+                Some(job) if job.state() == State::Watching => "drained",
+                Some(_) => "draining",
+                None => "ready",
+            };
+            let tiers = report.tiers.into_iter().map(|tier| TierRow {
+                medium: shown(tier.medium.as_bytes()),
+                used_bytes: tier.used,
+                quota_bytes: tier.quota,
+                fault: shown(tier.fault.as_bytes()),
+            });
+            rows.push(WorkerRow {
+                name,
+                cluster: snapshot.cluster.name.clone(),
+                state: state.to_owned(),
+                tiers: tiers.collect(),
+                scrub: match active.and_then(|it| it.facts.as_ref()) {
+                    Some(facts) if facts.is_scrubbing => "running".to_owned(),
+                    Some(facts) => format!("{} passes", facts.scrubs),
+                    None => "unknown".to_owned(),
+                },
+                corrupt_pages: report.counters.unwrap_or_default().corrupt_pages,
+                traffic: active.and_then(|it| it.traffic).unwrap_or_default(),
+            });
+        }
+    }
+    rows.sort_by_cached_key(|row| (row.state == "ready", row.name.clone()));
+    paged(rows, query)
+}
+
+pub(crate) async fn top(scope: &Scope) -> Result<Top> {
+    let mut top = Top {
+        time_ns: now_ns(),
+        ..Top::default()
+    };
+    for Snapshot {
+        cluster,
+        datasets,
+        activity,
+        ..
+    } in Snapshot::complete(&scope.clusters, Detail::Workers).await?
+    {
+        top.datasets.extend(datasets.iter().map(|it| TopRow {
+            name: it.dataset.title(),
+            traffic: it.traffic,
+        }));
+        let workers = activity.workers.iter().map(|it| TopRow {
+            name: name(it),
+            traffic: it.traffic.unwrap_or_default(),
+        });
+        top.workers
+            .extend(workers.filter(|row| cluster.is_whole || row.traffic != Traffic::default()));
+        top.files.extend(activity.files.iter().map(|file| TopRow {
+            name: shown(&file.path),
+            traffic: Traffic {
+                opens: file.opens,
+                bytes_opened: file.opens.saturating_mul(file.size),
+                ..Traffic::default()
+            },
+        }));
+    }
+    Ok(top)
+}
+
+pub(super) fn job_row(started_ns: i64, progress: &JobProgress) -> JobRow {
+    JobRow {
+        started_ns,
+        files_done: progress.files_done,
+        files_total: progress.files_total,
+        bytes_done: progress.bytes_done,
+        errors: progress
+            .failures
+            .iter()
+            .map(|it| format!("{}: {}", shown(&it.path), shown(it.reason.as_bytes())))
+            .collect(),
+        ..JobRow::default()
+    }
+}
+
+pub(crate) async fn jobs(scope: &Scope, query: &Query) -> Result<Paged<JobRow>> {
+    let mut rows = Vec::new();
+    for cluster in &scope.clusters {
+        let (jobs, find) = (
+            cluster
+                .admin()?
+                .jobs(JobsRequest {})
+                .await?
+                .into_inner()
+                .jobs,
+            cluster.finder(),
+        );
+        for job in jobs {
+            let is_own = OF_ONE_MOUNT.contains(&&*job.kind)
+                && find(&String::from_utf8_lossy(&job.subject)).is_some();
+            if cluster.is_whole || is_own {
+                let state = job.state().as_str_name().to_ascii_lowercase();
+                let mut row = job_row(job.started_ns, &job.progress.unwrap_or_default());
+                row.errors
+                    .extend((!job.error.is_empty()).then(|| shown(job.error.as_bytes())));
+                rows.push(JobRow {
+                    kind: job.kind,
+                    subject: shown(&job.subject),
+                    state,
+                    ..row
+                });
+            }
+        }
+    }
+    rows.sort_by_key(|row| Reverse(row.started_ns));
+    paged(rows, query)
+}

@@ -1,0 +1,262 @@
+//! The web pages. maud escapes every value, and nothing here bypasses that.
+
+mod chart;
+mod parts;
+
+use crate::{
+    query::Query,
+    tables::{
+        self,
+        format::{count, dollars, percent, size},
+    },
+    views::{
+        DatasetDetails, DatasetRow, Explained, Files, JobRow, Minute, Overview, Paged, Usage,
+        WorkerRow,
+    },
+};
+use chart::Chart;
+use forebay_proto::v1::Traffic;
+use http::StatusCode;
+use maud::{Markup, html};
+use parts::{actions, page, pager, problems, table, tile};
+
+/// Datasets in the overview.
+const BUSIEST: usize = 8;
+const NO_DATASETS: &str = "No Datasets here. Create one, or mount a store with 'forebay fs mount'.";
+
+pub(crate) fn refusal(status: StatusCode, message: &str) -> Markup {
+    let title = status.canonical_reason().unwrap_or("Error");
+    page(
+        title,
+        status.is_server_error(),
+        &html! { h1 { (title) } },
+        &html! { p.problem { (message) } },
+    )
+}
+
+/// The tiles and charts of the last hour, after a tile about the cache.
+fn last_hour(cached: &Markup, history: &[Minute]) -> Markup {
+    let hour: Traffic = history.iter().map(|minute| minute.traffic).sum();
+    html! {
+        div.tiles {
+            (cached)
+            (tile("Hit ratio", &percent(hour.opens_whole, hour.opens), &format!("of {} opens, last hour", count(hour.opens))))
+            (tile("Opened", &size(hour.bytes_opened), "sizes of these files"))
+            (tile("From stores", &size(hour.bytes_from_store), &format!("in {} requests", count(hour.requests()))))
+        }
+        (chart::traffic(history))
+    }
+}
+
+pub(crate) fn overview(view: &Overview, query: &Query) -> Markup {
+    let capacity = view
+        .capacity_bytes
+        .map(|all| format!("{} of {}", percent(view.cached_bytes, all), size(all)));
+    let busiest = &view.datasets.rows[..view.datasets.rows.len().min(BUSIEST)];
+    let body = html! {
+        @if view.problems.total == 0 { p.healthy { strong { "Healthy." } " Nothing needs your attention." } }
+        (problems(&view.problems.rows))
+        (pager(&view.problems, query))
+        (last_hour(&tile("Cached", &size(view.cached_bytes), capacity.as_deref().unwrap_or("with every copy")), &view.history))
+        h2 { "Datasets" @if view.datasets.total > BUSIEST { a href="datasets" { "All " (count(view.datasets.total as u64)) } } }
+        (table(&tables::datasets(busiest), NO_DATASETS))
+    };
+    page("Overview", true, &html! { h1 { "Overview" } }, &body)
+}
+
+pub(crate) fn datasets(view: &Paged<DatasetRow>, query: &Query) -> Markup {
+    let name = query.text("name");
+    let head = html! {
+        h1 { "Datasets" }
+        form role="search" {
+            input type="search" name="name" value=(name) placeholder="Part of a name" aria-label="Part of a name";
+            button { "Filter" }
+        }
+    };
+    let empty = if name.is_empty() {
+        NO_DATASETS
+    } else {
+        "No Dataset has such a name."
+    };
+    page(
+        "Datasets",
+        true,
+        &head,
+        &html! { (table(&tables::datasets(&view.rows), empty)) (pager(view, query)) },
+    )
+}
+
+pub(crate) fn dataset(view: &DatasetDetails, query: &Query) -> Markup {
+    let DatasetRow {
+        name,
+        id,
+        bytes,
+        files,
+        unique_bytes,
+        is_listed,
+        ..
+    } = &view.summary;
+    let note = format!(
+        "of {} in {} {}files",
+        size(*bytes),
+        count(*files),
+        if *is_listed { "" } else { "listed " }
+    );
+    let head = html! { h1 { (name) } div.tools { a.button href={ "files?path=" (id) } { "Files" } (actions(id)) } };
+    let body = html! {
+        (problems(&view.problems))
+        (last_hour(&tile("Cached", &percent(*unique_bytes, *bytes), &note), &view.history))
+        h2 { "Mounts" }
+        @if view.mounts.is_empty() { p.card.empty { "Nothing is mounted yet." } }
+        @for mount in &view.mounts {
+            dl.card {
+                dt { "Path" } dd { code { (mount.path) } }
+                dt { "Store" } dd { code { (mount.uri) } }
+                @for (name, fact) in &mount.facts { dt { (name) } dd { (fact) } }
+            }
+        }
+        @if view.pods.total > 0 { h2 { "Pods" } (table(&tables::pods(&view.pods.rows), "")) (pager(&view.pods, query)) }
+        @if !view.warmups.is_empty() { h2 { "Warm-ups" } (table(&tables::jobs(&view.warmups), "")) }
+    };
+    page("Datasets", true, &head, &body)
+}
+
+fn files_head(view: &Files, query: &Query) -> Markup {
+    html! {
+        h1.crumbs {
+            a href="files" { "Files" }
+            @for (name, id) in &view.above { span aria-hidden="true" { "›" } a href={ "files?path=" (id) } { (name) } }
+        }
+        @if !view.above.is_empty() { div.tools { (actions(&view.id)) } }
+        form.wide action="search" role="search" {
+            input type="hidden" name="path" value=(query.text("path"));
+            input type="search" name="q" value=(query.text("q")) placeholder="Part of a name, or *.parquet" aria-label="Name";
+            input name="min_size" value=(query.text("min_size")) placeholder="At least: 10MiB" aria-label="Minimum size";
+            input name="newer_than" value=(query.text("newer_than")) placeholder="Newer than: 7d" aria-label="Maximum age";
+            button.primary { "Search" }
+        }
+    }
+}
+
+fn more(view: &Files, query: &Query, label: &str) -> Markup {
+    html! { @if !view.cursor.is_empty() { nav.pager aria-label="Pages" { a.button href=(query.with("cursor", &view.cursor)) { (label) } } } }
+}
+
+pub(crate) fn files(view: &Files, query: &Query) -> Markup {
+    let empty = if view.above.is_empty() {
+        NO_DATASETS
+    } else {
+        "This directory is empty."
+    };
+    page(
+        "Files",
+        false,
+        &files_head(view, query),
+        &html! { (table(&tables::files(&view.entries), empty)) (more(view, query, "Next")) },
+    )
+}
+
+pub(crate) fn search(view: &Files, query: &Query) -> Markup {
+    let body = html! {
+        p.note { (count(view.entries.len() as u64)) " found among " (count(view.scanned)) " names, without a request to a store." }
+        @if view.unlisted > 0 {
+            p.advice {
+                "Files may be missing. Directories that were never listed: " (count(view.unlisted)) ". Listing them costs at least "
+                (dollars(view.listing_dollars)) ". "
+                @if view.above.is_empty() { "Search in one Dataset to list it." } @else {
+                    button data-action={ "load?metadata_only=true&path=" (view.id) } { "List them" }
+                }
+            }
+        }
+        (table(&tables::files(&view.entries), if view.cursor.is_empty() { "No name matches." } else { "No name matches so far." }))
+        (more(view, query, "Search further"))
+    };
+    page("Files", false, &files_head(view, query), &body)
+}
+
+pub(crate) fn explain(view: &Explained) -> Markup {
+    let head = html! {
+        h1 { (view.subject) }
+        @if let Some((directory, _)) = view.id.rsplit_once('/') {
+            div.tools { a.button href={ "files?path=" (directory) } { "Directory" } (actions(&view.id)) }
+        }
+    };
+    let body = html! {
+        p.note { (view.summary) }
+        p.advice { (view.advice) }
+        dl.card {
+            @if !view.rule.is_empty() { dt { "Cache rule" } dd { code { (view.rule) } } }
+            @for place in &view.places { dt { (place.name) } dd { (place.state) } }
+        }
+    };
+    page("Files", false, &head, &body)
+}
+
+pub(crate) fn workers(view: &Paged<WorkerRow>, query: &Query) -> Markup {
+    let empty =
+        "No workers to show. On Kubernetes, they show in the namespace of their CacheCluster.";
+    page(
+        "Workers",
+        true,
+        &html! { h1 { "Workers" } },
+        &html! { (table(&tables::workers(&view.rows), empty)) (pager(view, query)) },
+    )
+}
+
+pub(crate) fn jobs(view: &Paged<JobRow>, query: &Query) -> Markup {
+    let empty = "No jobs. Loads, warm-ups, copies and moves show here.";
+    page(
+        "Jobs",
+        true,
+        &html! { h1 { "Jobs" } },
+        &html! { (table(&tables::jobs(&view.rows), empty)) (pager(view, query)) },
+    )
+}
+
+pub(crate) fn usage(view: &Usage, query: &Query) -> Markup {
+    let since = |days: usize| query.with("since", &format!("{days}d"));
+    let head = html! {
+        h1 { "Usage" }
+        div.tools {
+            @for days in [7, 30, 90] {
+                a.button href=(since(days)) aria-current=[(days == view.days.len()).then_some("true")] { (days) " days" }
+            }
+            a.button href={ "usage.csv" (since(view.days.len())) } download { "CSV" }
+        }
+    };
+    let chart = Chart {
+        title: "Dollars per day",
+        series: [("Spent", "third"), ("Saved at most", "first")],
+        bars: view
+            .days
+            .iter()
+            .map(|day| {
+                (
+                    day.name.clone(),
+                    [day.spent_dollars, day.saved_at_most_dollars.max(0.0)],
+                )
+            })
+            .collect(),
+        format: dollars,
+        axis: chart::decimal,
+    };
+    let (total, traffic) = (&view.total, view.total.traffic);
+    let body = html! {
+        div.tiles {
+            (tile("Spent", &dollars(total.spent_dollars), "on requests and egress"))
+            (tile("Saved at most", &dollars(total.saved_at_most_dollars), "if each open reads a whole file"))
+            (tile("Opened", &size(traffic.bytes_opened), &format!("in {} opens", count(traffic.opens))))
+            (tile("From stores", &size(traffic.bytes_from_store), &format!("in {} requests", count(traffic.requests()))))
+        }
+        (chart.draw())
+        @if view.namespaces.len() > 1 { h2 { "By namespace" } (table(&tables::usage("Namespace", &view.namespaces), "")) }
+        h2 { "By Dataset" }
+        (table(&tables::usage("Dataset", &view.datasets.rows), NO_DATASETS))
+        (pager(&view.datasets, query))
+        h2 { "Would a larger cache help?" }
+        (table(&tables::predictions(&view.predictions), "No file was opened since the workers started."))
+        h2 { "Cached and never read" }
+        (table(&tables::unread(&view.unread), "Every cached Dataset was read in the last 30 days."))
+    };
+    page("Usage", false, &head, &body)
+}

@@ -1,0 +1,289 @@
+//! Arranges views as tables, which pages and terminals draw in their own ways.
+
+pub mod format;
+
+use crate::{
+    scope::Pod,
+    views::{DatasetRow, FileRow, JobRow, Prediction, Unread, UsageRow, WorkerRow},
+};
+use format::{ago, count, dollars, percent, size};
+
+pub struct Table {
+    pub columns: Vec<&'static str>,
+    pub rows: Vec<Vec<Cell>>,
+}
+
+#[derive(Default)]
+pub struct Cell {
+    pub text: String,
+    pub style: Style,
+    /// Further lines.
+    pub notes: Vec<String>,
+}
+
+#[derive(Default, PartialEq)]
+pub enum Style {
+    #[default]
+    Text,
+    Number,
+    Code,
+    /// With its relative URL.
+    Link(String),
+    /// With its share, from 0 to 1.
+    Meter(f64),
+    /// The text is a state, such as `ready`.
+    State,
+}
+
+fn cell(style: Style, text: impl Into<String>) -> Cell {
+    Cell {
+        text: text.into(),
+        style,
+        notes: Vec::new(),
+    }
+}
+
+fn text(text: impl Into<String>) -> Cell {
+    cell(Style::Text, text)
+}
+
+fn number(text: String) -> Cell {
+    cell(Style::Number, text)
+}
+
+fn meter(part: u64, whole: u64) -> Cell {
+    cell(
+        Style::Meter(part as f64 / whole.max(1) as f64),
+        percent(part, whole),
+    )
+}
+
+fn table<T, const N: usize>(
+    columns: [&'static str; N],
+    rows: &[T],
+    cells: impl Fn(&T) -> [Cell; N],
+) -> Table {
+    Table {
+        columns: columns.into(),
+        rows: rows.iter().map(|row| cells(row).into()).collect(),
+    }
+}
+
+pub(crate) fn datasets(rows: &[DatasetRow]) -> Table {
+    table(
+        [
+            "Dataset",
+            "State",
+            "Cached",
+            "Size",
+            "Files",
+            "Hit ratio",
+            "Opened",
+            "From store",
+        ],
+        rows,
+        |row| {
+            let more = if row.is_listed { "" } else { "+" };
+            [
+                cell(Style::Link(format!("dataset?path={}", row.id)), &row.name),
+                cell(
+                    Style::State,
+                    if row.problems == 0 {
+                        "ready"
+                    } else {
+                        "problem"
+                    },
+                ),
+                meter(row.unique_bytes, row.bytes),
+                number(size(row.bytes) + more),
+                number(count(row.files) + more),
+                number(percent(row.traffic.opens_whole, row.traffic.opens)),
+                number(size(row.traffic.bytes_opened)),
+                number(size(row.traffic.bytes_from_store)),
+            ]
+        },
+    )
+}
+
+pub(crate) fn files(rows: &[FileRow]) -> Table {
+    let mut table = table(["Name", "Size", "Modified", "Cached"], rows, |row| {
+        let (page, slash) = if row.is_directory {
+            ("files", "/")
+        } else {
+            ("explain", "")
+        };
+        let of_file = |text| {
+            number(if row.is_directory {
+                String::new()
+            } else {
+                text
+            })
+        };
+        [
+            cell(
+                Style::Link(format!("{page}?path={}", row.id)),
+                format!("{}{slash}", row.name),
+            ),
+            of_file(size(row.size)),
+            of_file(ago(row.mtime_ns)),
+            row.cached_bytes
+                .filter(|_| !row.is_directory)
+                .map(|bytes| meter(bytes, row.size))
+                .unwrap_or_default(),
+        ]
+    });
+    table
+        .columns
+        .pop_if(|_| rows.iter().all(|row| row.cached_bytes.is_none()));
+    table
+}
+
+pub(crate) fn pods(rows: &[Pod]) -> Table {
+    table(["Pod", "Claim", "Node"], rows, |pod| {
+        [
+            cell(
+                Style::Link(format!("explain?pod={}/{}", pod.namespace, pod.name)),
+                &pod.name,
+            ),
+            text(&pod.claim),
+            text(&pod.node),
+        ]
+    })
+}
+
+pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
+    table(
+        [
+            "Worker",
+            "State",
+            "Tiers",
+            "Hit ratio",
+            "From peers",
+            "From store",
+            "Scrub",
+        ],
+        rows,
+        |row| {
+            let tiers = || row.tiers.iter();
+            let notes = tiers().map(|it| {
+                format!(
+                    "{} {} of {} {}",
+                    it.medium,
+                    size(it.used_bytes),
+                    size(it.quota_bytes),
+                    it.fault
+                )
+            });
+            [
+                Cell {
+                    notes: vec![row.cluster.clone()],
+                    ..text(&row.name)
+                },
+                cell(Style::State, &row.state),
+                Cell {
+                    notes: notes.collect(),
+                    ..meter(
+                        tiers().map(|it| it.used_bytes).sum(),
+                        tiers().map(|it| it.quota_bytes).sum(),
+                    )
+                },
+                number(percent(row.traffic.opens_whole, row.traffic.opens)),
+                number(size(row.traffic.bytes_from_peers)),
+                number(size(row.traffic.bytes_from_store)),
+                Cell {
+                    notes: vec![format!("{} corrupt pages", count(row.corrupt_pages))],
+                    ..number(row.scrub.clone())
+                },
+            ]
+        },
+    )
+}
+
+pub(crate) fn jobs(rows: &[JobRow]) -> Table {
+    table(
+        [
+            "Subject", "Kind", "State", "Progress", "Files", "Size", "Started",
+        ],
+        rows,
+        |row| {
+            [
+                Cell {
+                    notes: row.errors.iter().take(5).cloned().collect(),
+                    ..text(&row.subject)
+                },
+                text(&row.kind),
+                cell(Style::State, &row.state),
+                meter(row.files_done, row.files_total),
+                number(count(row.files_done)),
+                number(size(row.bytes_done)),
+                number(ago(row.started_ns)),
+            ]
+        },
+    )
+}
+
+/// `first` names what the rows are of.
+pub fn usage(first: &'static str, rows: &[UsageRow]) -> Table {
+    table(
+        [
+            first,
+            "Opens",
+            "Opened",
+            "From store",
+            "Requests",
+            "Cached GiB·h",
+            "Spent",
+            "Saved at most",
+        ],
+        rows,
+        |row| {
+            [
+                text(&row.name),
+                number(count(row.traffic.opens)),
+                number(size(row.traffic.bytes_opened)),
+                number(size(row.traffic.bytes_from_store)),
+                number(count(row.traffic.requests())),
+                number(format!(
+                    "{:.2}",
+                    row.cached_byte_hours as f64 / f64::from(1 << 30)
+                )),
+                number(dollars(row.spent_dollars)),
+                number(dollars(row.saved_at_most_dollars)),
+            ]
+        },
+    )
+}
+
+pub fn unread(rows: &[Unread]) -> Table {
+    table(
+        ["Never read", "Cached", "Days", "Rule that frees it"],
+        rows,
+        |row| {
+            [
+                text(&row.name),
+                number(size(row.cached_bytes)),
+                number(row.days.to_string()),
+                cell(Style::Code, &row.remedy),
+            ]
+        },
+    )
+}
+
+pub fn predictions(rows: &[Prediction]) -> Table {
+    table(
+        ["Cache size", "Cluster", "Opens without a fetch"],
+        rows,
+        |row| {
+            let size = if row.percent == 100 {
+                "as now".to_owned()
+            } else {
+                format!("{} ×", f64::from(row.percent) / 100.0)
+            };
+            [
+                text(size),
+                text(&row.cluster),
+                meter((row.hit_ratio * 1e4) as u64, 10_000),
+            ]
+        },
+    )
+}

@@ -1,0 +1,154 @@
+//! Why a file is cached where it is, and what to do about it.
+
+use super::browse::cached;
+use crate::{
+    error::{Error, Result},
+    jobs::location::homes,
+    leader::term::LeaderTerm,
+    workers::usage::WorkerUsage,
+};
+use forebay_proto::v1::{Explanation, explanation::Place};
+use forebay_types::{ByteSize, Code, FileKind, Medium, caching::CacheSettings, policy::is_within};
+use std::{cmp::Reverse, time::Instant};
+
+const PLACES: usize = 32;
+
+pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanation> {
+    let (found, meta) = (term.namespace.resolve(path).await?, term.namespace.meta());
+    if found.attr.kind == FileKind::Directory {
+        return Err(Error::new(Code::IsDirectory, "is a directory: name a file")
+            .context(String::from_utf8_lossy(path)));
+    }
+    let file = term.namespace.file(found.attr.ino, true)?;
+    let spec = meta
+        .mount(file.mount)
+        .ok_or_else(|| Error::new(Code::NotFound, "its mount was removed"))?
+        .spec;
+    let settings = CacheSettings::of(&spec).unwrap_or_default();
+    let mut sharing = meta.mounts();
+    sharing.retain(|(_, row)| is_within(row.spec.path.as_bytes(), settings.root.as_bytes()));
+    let (homes, mut held) = (homes(&term.fleet, &file), cached(term, vec![file.id]).await);
+    let mut places = Vec::new();
+    for worker in term.workers().usage_by_worker(
+        |mount| sharing.iter().any(|(id, _)| id.0 == mount),
+        Instant::now(),
+    ) {
+        let answer = held
+            .remove(&worker.info.id)
+            .map(|mut files| files.pop().unwrap_or_default());
+        let obstacle = match &answer {
+            None => Some("the worker does not answer; check its log".to_owned()),
+            Some(held) if held.cached_bytes >= file.size() => None,
+            Some(_) => obstacle(&worker, &settings, meta.policy().is_some()),
+        };
+        let (held, is_home) = (answer.unwrap_or_default(), homes.contains(&worker.info.id));
+        if is_home || held.cached_bytes > 0 || obstacle.is_some() {
+            places.push(Place {
+                worker: worker
+                    .node
+                    .unwrap_or_else(|| format!("{:016x}", worker.info.id.0)),
+                is_home,
+                medium: held.medium,
+                cached_bytes: held.cached_bytes,
+                is_pinned: held.pinned,
+                obstacle: obstacle.unwrap_or_default(),
+            });
+        }
+    }
+    places.sort_by_key(|place| Reverse((place.is_home, place.cached_bytes)));
+    let advice = if spec.is_scratch() {
+        "It is a scratch file, which only the worker that wrote it has; copy it to a store to keep it safe.".to_owned()
+    } else if term.namespace.sync().stale_since_ns(file.mount).is_some() {
+        "Its store is unreachable, so only cached parts can be read; check the endpoint and the network.".to_owned()
+    } else if settings.treatment(&file.key, file.size()).is_admitted {
+        advice(file.size(), &places)
+    } else {
+        "Its rule keeps it out of the cache, so each reader fetches it; remove admit=false to cache it.".to_owned()
+    };
+    places.truncate(PLACES);
+    Ok(Explanation {
+        uri: spec.uri.clone(),
+        compared_ns: meta
+            .dir_state(found.parent)?
+            .and_then(|dir| dir.synced_ns)
+            .unwrap_or(0),
+        rule: settings
+            .rule(&file.key, file.size())
+            .map(ToString::to_string)
+            .unwrap_or_default(),
+        places,
+        advice,
+        size: file.size(),
+    })
+}
+
+/// What keeps a worker from caching more of a mount, with the remedy.
+fn obstacle(worker: &WorkerUsage, settings: &CacheSettings, has_operator: bool) -> Option<String> {
+    // Eviction keeps the usage a little below its limit.
+    let is_near = |used: u64, limit: u64| used >= limit / 5 * 4;
+    let setting = |name| {
+        if has_operator {
+            format!("spec.cache.{name}")
+        } else {
+            format!("cache_{name}")
+        }
+    };
+    let allowed = worker.tiers.iter().filter(|tier| {
+        tier.medium
+            .parse::<Medium>()
+            .is_ok_and(|it| settings.media.contains(it))
+    });
+    let (usable, faulty): (Vec<_>, Vec<_>) = allowed.partition(|tier| tier.fault.is_empty());
+    Some(if usable.is_empty() && faulty.is_empty() {
+        format!(
+            "it has no tier of the allowed media; change {}",
+            setting("media")
+        )
+    } else if usable.is_empty() {
+        "its tiers are out of service; check their disks".to_owned()
+    } else if let Some(quota) = settings
+        .quota
+        .filter(|quota| is_near(worker.cached_bytes, *quota))
+    {
+        format!(
+            "the Dataset is at its quota of {}; raise {}",
+            ByteSize(quota),
+            setting("quota")
+        )
+    } else if worker.at_cache_limit {
+        "the namespace is at its limit of cached bytes; ask the owner of the CacheCluster to raise it".to_owned()
+    } else if usable.iter().all(|tier| is_near(tier.used, tier.quota)) {
+        "its cache is full; pin the file, raise its priority, or enlarge the tiers".to_owned()
+    } else {
+        return None;
+    })
+}
+
+fn advice(size: u64, places: &[Place]) -> String {
+    let cached = places
+        .iter()
+        .map(|place| place.cached_bytes)
+        .fold(0, u64::saturating_add);
+    let hindered = places
+        .iter()
+        .find(|place| place.is_home && !place.obstacle.is_empty());
+    match hindered {
+        _ if size == 0 => "It is empty, and needs no cache.".to_owned(),
+        _ if places.is_empty() => {
+            "No worker is running, so it cannot be read; start one.".to_owned()
+        }
+        _ if places.iter().any(|place| place.cached_bytes >= size) => {
+            "Nothing to do: it is cached, and is read fastest on a node that has all of it."
+                .to_owned()
+        }
+        Some(place) => format!(
+            "It may not stay cached on {}: {}.",
+            place.worker, place.obstacle
+        ),
+        None if cached == 0 => {
+            "Its next reader waits for the store; load it ahead to avoid that.".to_owned()
+        }
+        None => "No worker has all of it; load it if its readers need more than the cached parts."
+            .to_owned(),
+    }
+}

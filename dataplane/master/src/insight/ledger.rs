@@ -1,0 +1,182 @@
+//! Collects the traffic of workers and of the leader, and commits it once an hour.
+
+use super::{
+    books::{Books, Reading, day_of},
+    metrics::{Exporter, Figures},
+};
+use crate::{
+    error::{Error, Result, blocking},
+    jobs::context::JobContext,
+    namespace::mounts::Mounts,
+    raft::proposer::now_ns,
+};
+use forebay_meta::{Command, DailyUsage};
+use forebay_proto::v1::{
+    DailyUsageRequest, DailyUsageResponse, Traffic, daily_usage_response::Row,
+};
+use forebay_types::Level;
+use parking_lot::{Mutex, MutexGuard};
+use std::{
+    collections::BTreeSet,
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+const READ_INTERVAL: Duration = Duration::from_secs(5);
+const COMMIT_INTERVAL: Duration = Duration::from_hours(1);
+/// Rows of a command, …
+const BATCH: usize = 1_000;
+/// … and after how many an answer ends with its day.
+const PAGE: usize = 10_000;
+
+pub(crate) struct Ledger {
+    context: JobContext,
+    mounts: Arc<Mounts>,
+    books: Mutex<Books>,
+    /// Exclusive while rows are neither in the books nor in the tables.
+    committing: tokio::sync::RwLock<()>,
+}
+
+impl Ledger {
+    pub(crate) fn new(context: JobContext, mounts: Arc<Mounts>) -> Ledger {
+        Ledger {
+            context,
+            mounts,
+            books: Mutex::new(Books::new(now_ns())),
+            committing: tokio::sync::RwLock::default(),
+        }
+    }
+
+    /// Never ends.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let (mut committed, mut exporter) = (
+            Instant::now(),
+            Exporter::new(self.context.metrics.datasets.clone()),
+        );
+        loop {
+            sleep(READ_INTERVAL).await;
+            self.export(&mut exporter);
+            if committed.elapsed() >= COMMIT_INTERVAL {
+                committed = Instant::now();
+                if let Err(error) = self.commit().await {
+                    tracing::warn!(%error, "cannot record the usage of the last hour");
+                }
+            }
+        }
+    }
+
+    /// The books, with everything that was reported so far.
+    pub(super) fn books(&self) -> MutexGuard<'_, Books> {
+        let (workers, rows) = (self.context.fleet.workers(), self.mounts.rows());
+        let (mut traffic, usage) = (workers.take_traffic(), workers.usage(Instant::now()));
+        self.mounts.requests.take(|mount, new| {
+            *traffic.entry(mount).or_default() += Traffic {
+                bytes_from_store: new.bytes,
+                gets: new.read,
+                heads: new.stat,
+                lists: new.list,
+                writes: new.write,
+                ..Traffic::default()
+            };
+        });
+        let readings = rows.iter().map(|(mount, row)| Reading {
+            mount: *mount,
+            spec: &row.spec,
+            traffic: traffic.remove(mount).unwrap_or_default(),
+            cached_bytes: usage.get(mount).map_or(0, |usage| usage.cached),
+        });
+        let mut books = self.books.lock();
+        books.add(&readings.collect::<Vec<_>>(), now_ns());
+        books
+    }
+
+    fn export(&self, exporter: &mut Exporter) {
+        let (totals, meta) = (self.books().totals.clone(), self.context.namespace.meta());
+        let usage = self.context.fleet.workers().usage(Instant::now());
+        let mounts = self.mounts.rows().into_iter().map(|(mount, row)| {
+            let listed = meta.usage(mount).unwrap_or_default();
+            let figures = Figures {
+                traffic: totals.get(&mount).copied().unwrap_or_default(),
+                sizes: [
+                    listed.files,
+                    listed.bytes,
+                    usage.get(&mount).map_or(0, |usage| usage.cached),
+                ],
+            };
+            (row.spec.path.clone(), figures)
+        });
+        exporter.export(mounts, meta.policy().is_some());
+    }
+
+    /// A failed command is not repeated, because it may have taken effect.
+    pub(crate) async fn commit(&self) -> Result<()> {
+        if self.context.proposer.level() < Level::V0_3 {
+            return Ok(());
+        }
+        let _alone = self.committing.write().await;
+        let rows = self.books().close_days();
+        for rows in rows.chunks(BATCH) {
+            self.context
+                .proposer
+                .propose(Command::AddUsage(rows.to_vec()))
+                .await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn daily(&self, request: DailyUsageRequest) -> Result<DailyUsageResponse> {
+        let _stable = self.committing.read().await;
+        let (open, meta) = (
+            self.books().open_days(),
+            self.context.namespace.meta().clone(),
+        );
+        let read = move || {
+            let paths: BTreeSet<_> = request.paths.iter().map(String::as_str).collect();
+            let is_wanted = |row: &DailyUsage| {
+                Path::new(&row.path)
+                    .ancestors()
+                    .any(|it| paths.contains(&*it.to_string_lossy()))
+            };
+            let [first, last] = [paths.first(), paths.last()]
+                .map(|path| path.map_or(&b""[..], |path| path.as_bytes()));
+            let prefix = &first[..first.iter().zip(last).take_while(|(a, b)| a == b).count()];
+            let (today, mut answer) = (day_of(now_ns()), DailyUsageResponse::default());
+            for day in request
+                .since_day
+                .max(today.saturating_sub(DailyUsage::KEPT))..=today
+            {
+                if answer.rows.len() >= PAGE {
+                    answer.next_day = Some(day);
+                    break;
+                }
+                let rows = meta
+                    .daily_usage(day, prefix)?
+                    .into_iter()
+                    .chain(open.iter().filter(|row| row.day == day).cloned());
+                answer.rows.extend(rows.filter(is_wanted).map(to_wire));
+            }
+            Ok::<_, Error>(answer)
+        };
+        blocking(read).await?
+    }
+}
+
+fn to_wire(
+    DailyUsage {
+        day,
+        path,
+        uri,
+        cached_byte_hours,
+        counts,
+    }: DailyUsage,
+) -> Row {
+    Row {
+        path,
+        uri,
+        day,
+        traffic: Some(Traffic::from_counts(counts)),
+        cached_byte_hours,
+    }
+}

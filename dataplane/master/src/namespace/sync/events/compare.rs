@@ -1,0 +1,259 @@
+//! Compares the names of one directory that events have pointed at. Only answers of the store reach the journal.
+
+use super::{
+    hints::{Hint, Hints},
+    subscription::Subscription,
+};
+use crate::{
+    error::{Error, Result},
+    namespace::{
+        sync::{
+            Sync, comparisons::Key, context::VOID_PAUSE, diff::Existing, find::find,
+            listings::existing,
+        },
+        through::WriteThrough,
+    },
+    raft::{proposer::Pipeline, watch::Hub},
+};
+use forebay_meta::{Command, DirState, Invalidated, UfsEntry, UfsKind};
+use forebay_types::{Code, Ino, MountId, Name};
+use forebay_ufs::UnderStore;
+use forebay_ufs_spec::{hdfs, local, store_of};
+use futures::future::join_all;
+use std::sync::Arc;
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+
+/// Names of a mount that are looked for at the same time, which leaves connections for lookups.
+const PARALLEL: usize = 64;
+
+/// Names of one command.
+const BATCH: usize = 1_000;
+
+pub(super) struct Comparer {
+    sync: Sync,
+    through: WriteThrough,
+    hub: Arc<Hub>,
+    mount: MountId,
+    /// Requests have prices, and a directory ends with its last object.
+    is_bucket: bool,
+    requests: Semaphore,
+}
+
+/// What is left to do when the directory is no longer locked.
+enum Rest {
+    Listing,
+    /// Known directories that may be gone.
+    Directories(Vec<Name>),
+}
+
+impl Comparer {
+    pub(super) fn new(
+        sync: Sync,
+        through: WriteThrough,
+        hub: Arc<Hub>,
+        subscription: &Subscription,
+    ) -> Comparer {
+        let file_systems = [hdfs::STORE.scheme, local::STORE.scheme];
+        Comparer {
+            sync,
+            through,
+            hub,
+            mount: subscription.mount,
+            is_bucket: store_of(&subscription.spec.uri)
+                .is_some_and(|store| !file_systems.contains(&store.scheme)),
+            requests: Semaphore::new(PARALLEL),
+        }
+    }
+
+    pub(super) async fn compare(&self, dir: Ino, hints: Hints) -> Result<()> {
+        if self.sync.context.mounts.is_writable(Some(self.mount)) {
+            // The events may come from a rename of our own that is still under way.
+            let names: Vec<_> = hints.0.keys().map(|name| (dir, name)).collect();
+            self.through.lock(&names).await;
+        }
+        let rest = loop {
+            match self.compare_locked(dir, &hints).await {
+                Err(error) if error.code == Code::Renaming => sleep(VOID_PAUSE).await,
+                rest => break rest?,
+            }
+        };
+        match rest {
+            Rest::Listing => {
+                self.sync.compare_directory(dir).await?;
+            }
+            Rest::Directories(names) => {
+                for name in names {
+                    // The listing that removes the first one removes the others, too.
+                    if self.sync.context.meta.subdirectory(dir, &name)?.is_some() {
+                        self.sync.compare_name(dir, &name).await?;
+                    }
+                }
+            }
+        }
+        if self.is_bucket && hints.0.values().any(Hint::may_be_removal) {
+            self.prune(dir).await?;
+        }
+        Ok(())
+    }
+
+    /// Alone in the directory, because an older answer of the store must not be committed after a newer one.
+    async fn compare_locked(&self, dir: Ino, hints: &Hints) -> Result<Rest> {
+        let (context, lock) = (&self.sync.context, self.sync.locks.of(dir));
+        let _alone = lock.write().await;
+        let (moment, state) = context.begin_in(dir)?;
+        let is_listed = state.synced_ns.is_some();
+        let (news, directories) = self.news(dir, &state, hints)?;
+        if let Some(length) = news.worth_listing(self.is_bucket).filter(|_| is_listed)
+            && self.sync.is_shorter(dir, length).await?
+        {
+            return Ok(Rest::Listing);
+        }
+        let store = context.mounts.store(self.mount)?;
+        let (mut pipeline, mut failure) = (Pipeline::new(context.proposer.clone(), moment), None);
+        let names: Vec<_> = news.0.into_iter().collect();
+        for names in names.chunks(BATCH) {
+            let answers = join_all(
+                names
+                    .iter()
+                    .map(|(name, hint)| self.ask(&*store, &state, name, hint)),
+            )
+            .await;
+            let (mut entries, mut gone) = (Vec::new(), Vec::new());
+            for ((name, _), answer) in names.iter().cloned().zip(answers) {
+                match (answer, existing(&context.meta, dir, &name)?) {
+                    (Err(error), _) => failure = Some(error),
+                    (Ok(None), Existing::Absent) | (_, Existing::Directory) => {}
+                    (Ok(None), Existing::File(..)) => gone.push(name),
+                    (
+                        Ok(Some(UfsKind::File {
+                            fingerprint,
+                            mtime_ns,
+                        })),
+                        known,
+                    ) if known.is_file(&fingerprint, mtime_ns) => {}
+                    (Ok(Some(kind)), _) => entries.push(UfsEntry { name, kind }),
+                }
+            }
+            if !entries.is_empty() {
+                pipeline
+                    .push(Command::UpsertEntries {
+                        parent: dir,
+                        entries,
+                    })
+                    .await?;
+            }
+            if !gone.is_empty() {
+                pipeline.push(context.removal(dir, gone)?).await?;
+            }
+            if failure
+                .as_ref()
+                .is_some_and(|error| error.code.is_transient())
+            {
+                break;
+            }
+        }
+        let changes = pipeline.drain().await?;
+        context.metrics.changed(&changes);
+        if !is_listed && changes.added > 0 {
+            // The journal reports new names only for listed directories.
+            self.hub.invalidate(&Invalidated {
+                entries: names.into_iter().map(|(name, _)| (dir, name)).collect(),
+                ..Invalidated::default()
+            });
+        }
+        match failure {
+            None => Ok(Rest::Directories(directories)),
+            // The store may list objects but refuse HEAD requests for them.
+            Some(error) if is_listed && !error.code.is_transient() => Ok(Rest::Listing),
+            Some(error) => Err(error),
+        }
+    }
+
+    /// Drops hints that the tree agrees with, or that concern what no client has seen. Returns known directories
+    /// separately.
+    fn news(&self, dir: Ino, state: &DirState, hints: &Hints) -> Result<(Hints, Vec<Name>)> {
+        let (mut news, mut directories) = (Hints::default(), Vec::new());
+        for (name, hint) in &hints.0 {
+            let was_missed = || {
+                self.sync
+                    .comparisons
+                    .compared(&Key::Absent(dir, name.clone()))
+                    .is_some()
+            };
+            match (existing(&self.sync.context.meta, dir, name)?, hint) {
+                (Existing::Directory, Hint::Directory) | (Existing::Absent, Hint::Removed) => {}
+                (Existing::Directory, _) => directories.push(name.clone()),
+                (Existing::Absent, _) if state.synced_ns.is_none() && !was_missed() => {}
+                (Existing::File(known, _), Hint::Written(etag))
+                    if !etag.is_empty() && known.etag.trim_matches('"') == etag => {}
+                _ => news.add(name.clone(), hint.clone()),
+            }
+        }
+        Ok((news, directories))
+    }
+
+    async fn ask(
+        &self,
+        store: &dyn UnderStore,
+        dir: &DirState,
+        name: &Name,
+        hint: &Hint,
+    ) -> Result<Option<UfsKind>> {
+        let _turn = self.requests.acquire().await;
+        let key = [&dir.prefix, name.as_bytes()].concat();
+        if let Some(outage) = self.sync.outages.get(self.mount) {
+            return Err(outage);
+        }
+        // Clients may be waiting for the lock of the directory.
+        let limit = self.sync.context.sync_timeout(dir);
+        let late = |_| {
+            Err(Error::new(
+                Code::Timeout,
+                format!("no answer for {} s", limit.as_secs_f32()),
+            ))
+        };
+        let found = timeout(limit, find_hinted(store, &key, hint))
+            .await
+            .unwrap_or_else(late);
+        if let Some(error) = found
+            .as_ref()
+            .err()
+            .filter(|error| error.code.is_transient())
+        {
+            self.sync.begin_outage(self.mount, error);
+        }
+        found
+    }
+
+    /// Removes a directory that has ended with its last object, and those above that have ended with it.
+    async fn prune(&self, mut dir: Ino) -> Result<()> {
+        let meta = &self.sync.context.meta;
+        while self.sync.is_shorter(dir, 0).await?
+            && let Some((parent, name)) = meta.parent(dir)?
+        {
+            self.sync.compare_name(parent, &name).await?;
+            dir = parent;
+        }
+        Ok(())
+    }
+}
+
+async fn find_hinted(store: &dyn UnderStore, key: &[u8], hint: &Hint) -> Result<Option<UfsKind>> {
+    // No request for a directory of the same name: it would have an event of its own.
+    if matches!(hint, Hint::Written(_)) {
+        match store.stat(key).await {
+            Ok(object) => {
+                return Ok(Some(UfsKind::File {
+                    fingerprint: object.fingerprint,
+                    mtime_ns: object.mtime_ns,
+                }));
+            }
+            Err(error) if error.code.is_transient() => return Err(error.into()),
+            Err(_) => {}
+        }
+    }
+    find(store, key).await
+}

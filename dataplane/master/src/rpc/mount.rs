@@ -1,0 +1,37 @@
+//! Changes a mount on request, unless files would be lost.
+
+use crate::{
+    error::Result,
+    leader::term::LeaderTerm,
+    workers::dirty::{await_stored, require_clean},
+};
+use forebay_service::audit::Entry;
+use forebay_types::{MountId, MountSpec};
+
+pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Result<MountId> {
+    let (path, mut gains_store) = (spec.path.clone(), false);
+    if let Some((id, old)) = term.mounts.at(&path) {
+        if old.spec.is_writable() && (old.spec.uri != spec.uri || !spec.is_writable()) {
+            require_clean(term, &path).await?;
+        }
+        if old.spec.secondary() != spec.secondary() {
+            gains_store = spec.secondary().is_some();
+            if old.spec.uri == spec.uri && old.spec.secondary().is_some() && !old.configured {
+                await_stored(term, &path).await?;
+                term.moves.require_moved(id, &path).await?;
+            }
+        }
+    }
+    let entry = Entry::new(who, "mount", &path);
+    let mounted = term
+        .mounts
+        .mount(&term.context.proposer, &term.upgrade, spec)
+        .await;
+    // Not the message: it may name the URI, and that a secret.
+    entry.close(&mounted.as_ref().map_err(|error| error.code));
+    term.moves.sweep();
+    if gains_store && mounted.is_ok() {
+        term.shutdown.spawn(term.moves.clone().show_both(path));
+    }
+    mounted
+}

@@ -1,0 +1,242 @@
+//! Changes to HDFS. Content is written to a hidden file, which a rename then puts in place.
+//!
+//! The NameNode enforces [`Precondition::Absent`] in that rename. It has no call that depends on the version
+//! of a file, so versions are compared in a request just before the change.
+
+use super::{
+    staged::{Staged, dropped},
+    store::HdfsStore,
+    tree::{fingerprint, is_staged, sibling},
+    uploads::append,
+};
+use crate::{
+    error::{Error, Result},
+    retry::{Attempts, Failure, Retry},
+    writer::{Part, Precondition, StoreWriter, Upload},
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use forebay_types::{Code, Fingerprint};
+use hdfs_native::{Client, client::FileStatus};
+use std::sync::Arc;
+
+impl HdfsStore {
+    /// The path of a key, or of a directory whose prefix ends in `/`.
+    fn target(&self, key: &[u8]) -> Result<String> {
+        let path = self.tree.path(key.strip_suffix(b"/").unwrap_or(key));
+        let path = path.filter(|path| path.split('/').all(|name| name != ".snapshot"));
+        path.ok_or_else(|| {
+            let text = format!(
+                "HDFS cannot store '{}': use names in UTF-8 without ':', other than .snapshot and .forebay-upload-*",
+                key.escape_ascii()
+            );
+            Error::new(Code::InvalidArgument, text)
+        })
+    }
+
+    async fn start_upload(&self, key: &[u8], model: &[u8]) -> Result<Upload> {
+        let model = self.tree.file(&self.target(model)?).await?.map(Arc::new);
+        let id = self
+            .uploads
+            .start(&self.tree, self.target(key)?, model)
+            .await?;
+        Ok(Upload {
+            key: Bytes::copy_from_slice(key),
+            id,
+            mark: String::new(),
+        })
+    }
+
+    /// Deletes the staged files of a directory that has nothing else: listings show it as empty.
+    async fn clear(&self, path: &str) -> Result<()> {
+        let list = |client: Client| async move {
+            let (entries, mut staged) = (client.list_status_iter(path, false), Vec::new());
+            while let Some(FileStatus { path, .. }) = entries.next().await.transpose()? {
+                if !is_staged(&path) {
+                    return Ok(None);
+                }
+                staged.push(path);
+            }
+            Ok(Some(staged))
+        };
+        let staged = match self.tree.request("list", path, list).await {
+            Err(error) if error.code == Code::NotFound => return Ok(()),
+            listed => listed?,
+        };
+        let Some(staged) = staged else {
+            let text = format!("{} is not an empty directory", self.tree.uri(path));
+            return Err(Error::new(Code::NotEmpty, text));
+        };
+        for file in staged {
+            self.tree.delete(&file).await?;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl StoreWriter for HdfsStore {
+    fn check_key(&self, key: &[u8]) -> Result<()> {
+        self.target(key).map(drop)
+    }
+
+    async fn enforces_conditions(&self) -> Result<bool> {
+        Ok(false)
+    }
+
+    async fn creates_exclusively(&self) -> Result<bool> {
+        Ok(true)
+    }
+
+    async fn put(
+        &self,
+        key: &[u8],
+        content: Bytes,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let (tree, target) = (&self.tree, self.target(key)?);
+        let model = match condition {
+            Precondition::Absent => None,
+            Precondition::Version(version) => Some(tree.expect(&target, version).await?),
+        };
+        let (model, mut attempts) = (model.map(Arc::new), Attempts::default());
+        loop {
+            let staged = Staged::create(tree, &target, model.clone()).await?;
+            match async { staged.write(content.clone()).await?.close().await }.await {
+                Ok(staged) => return staged.publish(condition).await,
+                Err(error) if error.code.is_transient() => {
+                    let failure = Failure {
+                        error,
+                        retry: Retry::Backoff,
+                    };
+                    attempts.next(&tree.namenodes.policy, failure).await?;
+                }
+                Err(error) => return Err(error),
+            }
+            tree.counter.retried();
+        }
+    }
+
+    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
+        self.start_upload(key, key).await
+    }
+
+    async fn create_copy(&self, key: &[u8], from: &[u8]) -> Result<Upload> {
+        self.start_upload(key, from).await
+    }
+
+    async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
+        let Some(open) = self.uploads.get(&upload.id) else {
+            return Err(dropped(&self.tree, &self.target(&upload.key)?));
+        };
+        open.write(number, content).await?;
+        let id = number.to_string();
+        Ok(Part { number, id })
+    }
+
+    async fn complete_upload(
+        &self,
+        upload: &Upload,
+        parts: &[Part],
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let Some(open) = self.uploads.remove(&upload.id) else {
+            return Err(dropped(&self.tree, &self.target(&upload.key)?));
+        };
+        open.finish(parts.len()).await?.publish(condition).await
+    }
+
+    async fn abort_upload(&self, upload: &Upload) -> Result<()> {
+        self.uploads.remove(&upload.id);
+        if upload.id.contains('/') || !is_staged(&upload.id) {
+            return Ok(());
+        }
+        let path = sibling(&self.target(&upload.key)?, &upload.id);
+        self.tree.delete(&path).await
+    }
+
+    /// HDFS cannot copy, so the bytes pass through this process.
+    async fn copy(
+        &self,
+        from: &[u8],
+        expected: &Fingerprint,
+        to: &[u8],
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let source = Arc::new(self.tree.expect(&self.target(from)?, expected).await?);
+        let staged = Staged::create(&self.tree, &self.target(to)?, Some(source.clone())).await?;
+        let staged = append(&self.tree, staged, &source).await?;
+        staged.close().await?.publish(condition).await
+    }
+
+    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
+        let (tree, path) = (&self.tree, &self.target(key)?);
+        let mut attempts = Attempts::default();
+        while let Some(found) = tree.file(path).await? {
+            if fingerprint(&found) != *expected {
+                return Err(tree.changed(path));
+            }
+            let delete = |client: Client| async move { client.delete(path, false).await };
+            match tree.change_once("delete", path, delete).await {
+                Ok(_) => break,
+                Err(failure) => attempts.next(&tree.namenodes.policy, failure).await?,
+            }
+            tree.counter.retried();
+        }
+        Ok(())
+    }
+
+    async fn rename(
+        &self,
+        from: &[u8],
+        expected: &Fingerprint,
+        to: &[u8],
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let (source, target) = (self.target(from)?, self.target(to)?);
+        self.tree.expect(&source, expected).await?;
+        let rename = || self.tree.rename(&source, expected, &target, condition);
+        match rename().await {
+            Err(error) if error.code == Code::NotFound => {
+                self.tree.create_parent(&target).await?;
+                self.tree.expect(&source, expected).await?;
+                rename().await?;
+            }
+            renamed => renamed?,
+        }
+        Ok(expected.clone())
+    }
+
+    async fn rename_directory(&self, from: &[u8], to: &[u8]) -> Result<bool> {
+        let (tree, source, target) = (&self.tree, &self.target(from)?, &self.target(to)?);
+        tree.create_parent(target).await?;
+        self.clear(target).await?;
+        let mut attempts = Attempts::default();
+        loop {
+            let rename = |client: Client| async move { client.rename(source, target, true).await };
+            match tree.change_once("rename", source, rename).await {
+                Ok(()) => return Ok(true),
+                Err(failure) => attempts.next(&tree.namenodes.policy, failure).await?,
+            }
+            // Perhaps only the response was lost.
+            if tree.status(source).await?.is_none() && tree.status(target).await?.is_some() {
+                return Ok(true);
+            }
+            tree.counter.retried();
+        }
+    }
+
+    async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
+        self.tree.create_directory(&self.target(prefix)?).await
+    }
+
+    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
+        let path = self.target(prefix)?;
+        // The same call would delete a file.
+        if !self.tree.status(&path).await?.is_some_and(|it| it.isdir) {
+            return Ok(());
+        }
+        self.clear(&path).await?;
+        self.tree.delete(&path).await
+    }
+}

@@ -1,0 +1,45 @@
+//! Counts the requests of each mount, across the stores that are opened for it as its settings change.
+
+use crate::under_store::{Requests, UnderStore};
+use forebay_types::MountId;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub struct Meter(Mutex<Vec<Watched>>);
+
+struct Watched {
+    mount: MountId,
+    store: Arc<dyn UnderStore>,
+    taken: Requests,
+}
+
+impl Meter {
+    /// Counts the requests of a store from now on.
+    pub fn watch(&self, mount: MountId, store: &Arc<dyn UnderStore>) {
+        let (store, taken) = (store.clone(), store.requests());
+        self.0.lock().push(Watched {
+            mount,
+            store,
+            taken,
+        });
+    }
+
+    /// Reports the requests since the last call, and drops the stores that nobody else uses.
+    pub fn take(&self, mut report: impl FnMut(MountId, Requests)) {
+        self.0.lock().retain_mut(|watched| {
+            let (is_used, now) = (
+                Arc::strong_count(&watched.store) > 1,
+                watched.store.requests(),
+            );
+            if now != watched.taken {
+                report(
+                    watched.mount,
+                    now.combine(watched.taken, u64::saturating_sub),
+                );
+                watched.taken = now;
+            }
+            is_used
+        });
+    }
+}

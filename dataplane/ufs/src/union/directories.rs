@@ -1,0 +1,42 @@
+//! Directories of one store of a union. A file system may lack some that the union shows, and keeps those that a move has
+//! emptied.
+
+use super::parent;
+use crate::{
+    directory::writer,
+    error::Result,
+    under_store::{Depth, UnderStore},
+};
+use bytes::Bytes;
+use forebay_types::Code;
+use futures::TryStreamExt as _;
+
+/// Creates the directory that a key or prefix is in, unless the store has it.
+pub(super) async fn create_parent(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
+    let parent = parent(key);
+    if parent.is_empty() || store.has_directory(parent).await? {
+        return Ok(());
+    }
+    writer(store)?.create_directory(parent).await
+}
+
+/// Removes a directory with the empty ones below. As in a bucket, it is no error that files keep it in place.
+pub(super) async fn remove(store: &dyn UnderStore, prefix: &[u8]) -> Result<()> {
+    let mut waiting = vec![(Bytes::copy_from_slice(prefix), false)];
+    while let Some((prefix, is_listed)) = waiting.pop() {
+        match writer(store)?.remove_directory(&prefix).await {
+            Err(error) if error.code == Code::NotEmpty && !is_listed => {
+                let mut pages = store.list(&prefix, Depth::Directory);
+                waiting.push((prefix, true));
+                while let Some(page) = pages.try_next().await? {
+                    waiting.extend(page.prefixes.into_iter().map(|below| (below, false)));
+                }
+            }
+            Err(error) if !matches!(error.code, Code::NotEmpty | Code::NotFound) => {
+                return Err(error);
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}

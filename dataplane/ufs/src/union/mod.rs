@@ -1,0 +1,162 @@
+//! Two stores as one (decision 55). The primary store gets all writes, and wins if both have a key.
+//!
+//! The union has no state, and a fingerprint does not say which store it is from: a version is read wherever it is found.
+//! So files keep their fingerprints when a secondary store is added or removed.
+
+mod api;
+mod directories;
+mod listing;
+mod overlap;
+mod reading;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub(crate) use overlap::require_apart;
+pub use overlap::require_distinct;
+
+use crate::{
+    error::{Error, Result},
+    object_api::Headers,
+    under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
+    writer::StoreWriter,
+};
+use async_trait::async_trait;
+use forebay_types::{Code, Fingerprint, MountSpec, MovePolicy, Side};
+use futures::{TryFutureExt as _, future::try_join, stream::BoxStream};
+use reading::Reader;
+use std::{ops::Range, sync::Arc};
+
+/// See the [module](self).
+pub(crate) struct Union {
+    primary: Arc<dyn UnderStore>,
+    secondary: Arc<dyn UnderStore>,
+    reader: Arc<Reader>,
+    is_secondary_writable: bool,
+    /// The secondary store is being emptied, so a version that is replaced there is deleted instead of hidden.
+    deletes_replaced: bool,
+}
+
+impl Union {
+    /// The union of the two stores of a mount.
+    pub(crate) fn new(mount: &MountSpec, [primary, secondary]: [Arc<dyn UnderStore>; 2]) -> Union {
+        Union {
+            reader: Arc::new(Reader::new([primary.clone(), secondary.clone()])),
+            is_secondary_writable: mount.is_secondary_writable(),
+            deletes_replaced: MovePolicy::deletes_from(mount) == Some(Side::Secondary),
+            primary,
+            secondary,
+        }
+    }
+
+    fn store(&self, side: Side) -> &Arc<dyn UnderStore> {
+        match side {
+            Side::Primary => &self.primary,
+            Side::Secondary => &self.secondary,
+        }
+    }
+
+    fn writer_of(&self, side: Side) -> Result<&dyn StoreWriter> {
+        if side == Side::Secondary && !self.is_secondary_writable {
+            let text = "the secondary store has this name, and is read-only";
+            return Err(Error::new(Code::ReadOnly, text));
+        }
+        crate::directory::writer(&**self.store(side))
+    }
+}
+
+/// Says which store has failed.
+pub(crate) fn of_secondary(error: Error) -> Error {
+    let message = format!("secondary store: {}", error.message);
+    Error { message, ..error }
+}
+
+fn changed(key: &[u8]) -> Error {
+    let text = format!("'{}' has changed in its stores", key.escape_ascii());
+    Error::new(Code::Stale, text)
+}
+
+/// The prefix of the directory that a key or prefix is in.
+fn parent(key: &[u8]) -> &[u8] {
+    let name = key.strip_suffix(b"/").unwrap_or(key);
+    &key[..name
+        .iter()
+        .rposition(|byte| *byte == b'/')
+        .map_or(0, |slash| slash + 1)]
+}
+
+#[async_trait]
+impl UnderStore for Union {
+    fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
+        let stores = [self.primary.clone(), self.secondary.clone()];
+        match depth {
+            Depth::Directory => listing::directory(stores, prefix),
+            Depth::Recursive => listing::recursive(stores, prefix),
+        }
+    }
+
+    async fn stat(&self, key: &[u8]) -> Result<Object> {
+        for store in [&self.primary, &self.secondary] {
+            match store.stat(key).await {
+                Err(error) if error.code == Code::NotFound => {}
+                found => return found,
+            }
+        }
+        // It may have moved between the two requests.
+        self.primary.stat(key).await
+    }
+
+    async fn headers(&self, key: &[u8]) -> Result<Headers> {
+        match self.primary.version(key).await? {
+            Some(_) => self.primary.headers(key).await,
+            None => self.secondary.headers(key).await,
+        }
+    }
+
+    fn side(&self, side: Side) -> Option<&Arc<dyn UnderStore>> {
+        Some(self.store(side))
+    }
+
+    async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {
+        Ok(self.primary.has_directory(prefix).await?
+            || self.secondary.has_directory(prefix).await?)
+    }
+
+    fn file_system(&self) -> Option<String> {
+        let ids = Side::BOTH.map(|side| self.store(side).file_system());
+        let is_known = ids.iter().any(Option::is_some);
+        is_known.then(|| ids.map(Option::unwrap_or_default).join("\n"))
+    }
+
+    fn expect_file_system(&self, ids: &str) {
+        for (side, id) in Side::BOTH.into_iter().zip(ids.split('\n')) {
+            if !id.is_empty() {
+                self.store(side).expect_file_system(id);
+            }
+        }
+    }
+
+    async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
+        self.reader.read(key, range, expected).await
+    }
+
+    async fn probe(&self) -> Result<()> {
+        let secondary = self.secondary.probe().map_err(of_secondary);
+        try_join(self.primary.probe(), secondary).await.map(drop)
+    }
+
+    async fn alive(&self) -> Result<()> {
+        let secondary = self.secondary.alive().map_err(of_secondary);
+        try_join(self.primary.alive(), secondary).await.map(drop)
+    }
+
+    fn writer(&self) -> Option<&dyn StoreWriter> {
+        self.primary.writer().map(|_| self as &dyn StoreWriter)
+    }
+
+    fn requests(&self) -> Requests {
+        self.primary
+            .requests()
+            .combine(self.secondary.requests(), u64::saturating_add)
+    }
+}

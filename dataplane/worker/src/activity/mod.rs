@@ -1,0 +1,120 @@
+//! What this worker has done since it started: by mount for its heartbeats, and by file on request.
+
+mod hot;
+mod sample;
+
+use forebay_cache::{
+    PolicyKind,
+    policy::{Entry, Request, Role},
+};
+use forebay_proto::v1::{InspectResponse, Traffic};
+use forebay_types::{FileRef, MountId};
+use forebay_ufs::Meter;
+use hot::HotFiles;
+use parking_lot::Mutex;
+use sample::Sample;
+use std::collections::BTreeMap;
+
+/// A cached file takes whole blocks of this size.
+const BLOCK: u64 = 4096;
+
+/// Who wants a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Use {
+    /// A program; whether its node had all of the file.
+    Open {
+        is_whole: bool,
+    },
+    Peer,
+}
+
+#[derive(Default)]
+pub(crate) struct Activity {
+    pub(crate) requests: Meter,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    mounts: BTreeMap<MountId, Traffic>,
+    hot: HotFiles,
+    sample: Option<Sample>,
+}
+
+impl Activity {
+    /// Starts to predict what other sizes of a cache with this policy would do.
+    pub(crate) fn predict(&self, policy: PolicyKind) {
+        self.state.lock().sample = Some(Sample::new(policy));
+    }
+
+    pub(crate) fn set_capacity(&self, bytes: u64) {
+        if let Some(sample) = &mut self.state.lock().sample {
+            sample.resize(bytes);
+        }
+    }
+
+    /// `is_home` is called only for the few files of the sample.
+    pub(crate) fn used(&self, file: &FileRef, by: Use, is_home: impl FnOnce() -> bool) {
+        let state = &mut *self.state.lock();
+        if let Use::Open { is_whole } = by {
+            let traffic = state.mounts.entry(file.mount).or_default();
+            traffic.opens += 1;
+            traffic.opens_whole += u64::from(is_whole);
+            traffic.bytes_opened = traffic.bytes_opened.saturating_add(file.size());
+            state.hot.count(file.id.ino);
+        }
+        if let Some(sample) = state
+            .sample
+            .as_mut()
+            .filter(|sample| sample.contains(file.id))
+        {
+            let entry = Entry {
+                // The size may come from another node.
+                weight: file.size().clamp(1, 1 << 46).next_multiple_of(BLOCK),
+                mount: file.mount,
+                role: if is_home() { Role::Home } else { Role::Copy },
+                is_requested: false,
+            };
+            sample.record(Request { id: file.id, entry }, by != Use::Peer);
+        }
+    }
+
+    pub(crate) fn received_from_peer(&self, mount: MountId, bytes: u64) {
+        self.state
+            .lock()
+            .mounts
+            .entry(mount)
+            .or_default()
+            .bytes_from_peers += bytes;
+    }
+
+    /// The traffic of the mounts that still exist.
+    pub(crate) fn traffic(&self, exists: impl Fn(MountId) -> bool) -> BTreeMap<MountId, Traffic> {
+        self.requests.take(|mount, new| {
+            *self.state.lock().mounts.entry(mount).or_default() += Traffic {
+                bytes_from_store: new.bytes,
+                gets: new.read,
+                heads: new.stat,
+                lists: new.list,
+                writes: new.write,
+                ..Traffic::default()
+            };
+        });
+        let mounts = &mut self.state.lock().mounts;
+        mounts.retain(|mount, _| exists(*mount));
+        mounts.clone()
+    }
+
+    pub(crate) fn files_and_predictions(&self) -> InspectResponse {
+        let state = self.state.lock();
+        InspectResponse {
+            facts: None,
+            files: state.hot.opens().collect(),
+            predictions: state
+                .sample
+                .as_ref()
+                .map(Sample::predictions)
+                .unwrap_or_default(),
+        }
+    }
+}

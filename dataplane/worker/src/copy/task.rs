@@ -1,0 +1,282 @@
+//! Stores one copy, reads it back, and compares the CRC32C of each part with that of the source.
+
+use super::{
+    leader::Leader,
+    object::{Object, Slice, steps},
+};
+use crate::{
+    engine::Engine,
+    source::{REQUEST_MEMORY, from_ufs},
+    upload::{PARTS, writer_of},
+};
+use forebay_client::{Error, Result, Upload};
+use forebay_proto::v1::{CopyTask, copy_event::Kind, copy_task::Store};
+use forebay_types::{Code, FileRef, Fingerprint, MountId, SCRATCH_PREFIX, ShownMount, Side};
+use forebay_ufs::{PART_SIZE, Part, StoreWriter, UnderStore};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::try_join, stream};
+use std::{io::Write as _, ops::Range, sync::Arc};
+
+/// Ranges of the source with their CRC32C.
+type Sums = Vec<(Range<u64>, u32)>;
+
+/// Returns the version that has the bytes of the source; `None` if a comparison has found others.
+pub(super) async fn run(
+    engine: &Arc<Engine>,
+    task: CopyTask,
+    leader: &Leader,
+) -> Result<Option<Fingerprint>> {
+    let (from, side) = (side_of(task.source_store()), side_of(task.store()));
+    let invalid = || Error::new(Code::InvalidArgument, "the task is incomplete");
+    let file = FileRef::try_from(task.source.ok_or_else(invalid)?).map_err(|_| invalid())?;
+    let (mount, store) = (MountId(task.mount), open(engine, file.mount, from).await?);
+    let mounted = engine.sources.mounted(mount).await?;
+    let copy = Task {
+        engine,
+        leader,
+        source: Object {
+            engine,
+            store,
+            file,
+        },
+        store: open(engine, mount, side).await?,
+        spec: mounted.spec(),
+        side,
+        to: Upload {
+            mount,
+            key: task.key,
+            replaces: task.replaces.map(Into::into),
+            is_streamed: false,
+        },
+    };
+    if task.only_compare {
+        return copy
+            .compare(copy.to.replaces.clone().ok_or_else(invalid)?)
+            .await;
+    }
+    copy.store().await.map(Some)
+}
+
+fn side_of(store: Store) -> Option<Side> {
+    match store {
+        Store::Both => None,
+        Store::Primary => Some(Side::Primary),
+        Store::Secondary => Some(Side::Secondary),
+    }
+}
+
+/// The store of a mount, or one of its two; `None` for a scratch mount.
+async fn open(
+    engine: &Engine,
+    mount: MountId,
+    side: Option<Side>,
+) -> Result<Option<Arc<dyn UnderStore>>> {
+    if engine.sources.mounted(mount).await?.spec().is_scratch() {
+        return Ok(None);
+    }
+    let store = engine.sources.store_of(mount).await?;
+    let chosen = side
+        .map_or(Some(&store), |side| store.side(side))
+        .ok_or_else(|| {
+            engine.sources.suspect();
+            Error::new(
+                Code::Unavailable,
+                "the worker does not know the secondary store yet",
+            )
+        })?;
+    Ok(Some(chosen.clone()))
+}
+
+struct Task<'a> {
+    engine: &'a Arc<Engine>,
+    leader: &'a Leader,
+    source: Object<'a>,
+    to: Upload,
+    /// These three are about the target.
+    store: Option<Arc<dyn UnderStore>>,
+    spec: &'a ShownMount,
+    side: Option<Side>,
+}
+
+impl Task<'_> {
+    fn all(&self) -> Range<u64> {
+        0..self.source.file.size()
+    }
+
+    /// The leader has permitted all steps of a small object in advance.
+    async fn ask(&self, kind: Kind, range: &Range<u64>) -> Result<()> {
+        if self.all().end <= PART_SIZE {
+            return Ok(());
+        }
+        self.leader.ask(kind, range.end - range.start).await
+    }
+
+    async fn compare(&self, version: Fingerprint) -> Result<Option<Fingerprint>> {
+        let mut sums = Sums::new();
+        for range in steps(self.all(), PART_SIZE) {
+            self.ask(Kind::Part, &range).await?;
+            sums.push((range.clone(), self.checksum(&self.source, range).await?));
+        }
+        Ok(self.matches(&version, sums).await?.then_some(version))
+    }
+
+    async fn checksum(&self, object: &Object<'_>, range: Range<u64>) -> Result<u32> {
+        let in_memory = if object.store.is_some() {
+            REQUEST_MEMORY
+        } else {
+            PART_SIZE
+        };
+        let _room = self
+            .engine
+            .upload_room(in_memory.min(range.end - range.start))
+            .await;
+        object.checksum(range).await
+    }
+
+    /// Reads a version of the target back.
+    async fn matches(&self, version: &Fingerprint, sums: Sums) -> Result<bool> {
+        if version.size != self.all().end {
+            return Ok(false);
+        }
+        let key = if self.store.is_some() {
+            self.to.key.clone()
+        } else {
+            SCRATCH_PREFIX.into()
+        };
+        let copy = &Object {
+            engine: self.engine,
+            store: self.store.clone(),
+            file: FileRef::new(self.source.file.id, self.to.mount, key, version.clone()),
+        };
+        let parts = stream::iter(sums)
+            .map(|(range, sum)| async move { Ok(self.checksum(copy, range).await? == sum) });
+        parts
+            .buffer_unordered(PARTS)
+            .try_all(std::future::ready)
+            .boxed()
+            .await
+    }
+
+    async fn store(&self) -> Result<Fingerprint> {
+        let writer = self.store.as_deref().map(writer_of).transpose()?;
+        let (stored, sums) = match writer {
+            None => self.store_scratch().await?,
+            Some(writer) if self.all().end <= PART_SIZE => self.store_whole(writer).await?,
+            Some(writer) => self.store_parts(writer).await?,
+        };
+        self.ask(Kind::Stored, &self.all()).await?;
+        if let (Some(store), None) = (&self.store, self.side) {
+            self.engine
+                .moves
+                .confirm((self.to.mount, self.spec), &**store, &self.to.key, &stored)
+                .await?;
+        }
+        if self.matches(&stored, sums).await? {
+            return Ok(stored);
+        }
+        if let Some(writer) = writer {
+            writer
+                .delete(&self.to.key, &stored)
+                .await
+                .map_err(|error| from_ufs(&error))?;
+        }
+        let text = "the copy differs from its source, and was deleted: check the target store and the network";
+        Err(Error::new(Code::Corrupt, text))
+    }
+
+    async fn store_whole(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
+        let _room = self.engine.upload_room(self.all().end).await;
+        let ((bytes, sum), headers) =
+            try_join(self.source.read(self.all()), self.source.headers()).await?;
+        let stored = writer
+            .put_with(
+                &self.to.key,
+                bytes,
+                &headers,
+                &self.to.replaces.clone().into(),
+            )
+            .await;
+        Ok((
+            stored.map_err(|error| from_ufs(&error))?,
+            vec![(self.all(), sum)],
+        ))
+    }
+
+    async fn store_parts(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
+        let part_size = writer
+            .limits()
+            .part_size(self.all().end)
+            .map_err(|error| from_ufs(&error))?;
+        let created = writer
+            .create_upload_with(&self.to.key, &self.source.headers().await?)
+            .await;
+        let (created, side) = (
+            created.map_err(|error| from_ufs(&error))?,
+            self.side.unwrap_or(Side::Primary),
+        );
+        let started = self
+            .engine
+            .record_upload((self.to.mount, self.spec), side, created)
+            .await;
+        let upload = &started.upload;
+        let stored = async {
+            let parts = stream::iter(steps(self.all(), part_size).zip(0..));
+            let parts = parts.map(|(range, number)| self.store_part(writer, upload, number, range));
+            let (parts, sums): (Vec<_>, Sums) = parts.buffered(PARTS).try_collect().boxed().await?;
+            self.ask(Kind::Ready, &self.all()).await?;
+            let stored = writer
+                .complete_upload(upload, &parts, &self.to.replaces.clone().into())
+                .await;
+            Ok((stored.map_err(|error| from_ufs(&error))?, sums))
+        };
+        let stored = stored.await;
+        match stored {
+            Ok(_) => self.engine.end_upload(started).await,
+            Err(_) => self.engine.abort_upload(writer, started).await,
+        }
+        stored
+    }
+
+    async fn store_part(
+        &self,
+        writer: &dyn StoreWriter,
+        upload: &forebay_ufs::Upload,
+        number: u32,
+        range: Range<u64>,
+    ) -> Result<(Part, (Range<u64>, u32))> {
+        self.ask(Kind::Part, &range).await?;
+        let length = range.end - range.start;
+        let _room = self.engine.upload_room(length.min(PART_SIZE)).await;
+        let (part, sum) = if length <= PART_SIZE {
+            let (bytes, sum) = self.source.read(range.clone()).await?;
+            (writer.upload_part(upload, number, bytes).await, sum)
+        } else {
+            let sum = self.source.checksum(range.clone()).await?;
+            let slice = Slice(&self.source, range.clone());
+            (writer.upload_large_part(upload, number, &slice).await, sum)
+        };
+        Ok((part.map_err(|error| from_ufs(&error))?, (range, sum)))
+    }
+
+    async fn store_scratch(&self) -> Result<(Fingerprint, Sums)> {
+        let (content, mut sums) = (
+            Arc::new(self.engine.create_draft(self.to.mount).await?),
+            Sums::new(),
+        );
+        for range in steps(self.all(), PART_SIZE) {
+            self.ask(Kind::Part, &range).await?;
+            let _room = self.engine.upload_room(range.end - range.start).await;
+            let ((bytes, sum), mut draft) =
+                (self.source.read(range.clone()).await?, content.clone());
+            // Synced, because the source may be deleted next.
+            let write = move || draft.write_all(&bytes).and_then(|()| draft.sync_data());
+            self.engine.disk.blocking(write).await.map_err(|error| {
+                Error::new(
+                    Code::NoSpace,
+                    format!("the disk of the worker cannot take the file: {error}"),
+                )
+            })?;
+            sums.push((range, sum));
+        }
+        Ok((self.engine.keep_scratch(&content, &self.to).await?, sums))
+    }
+}

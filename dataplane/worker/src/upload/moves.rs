@@ -1,0 +1,108 @@
+//! Uploads to keys that the leader moves between the two stores of a mount (decision 55).
+
+use crate::source::from_ufs;
+use bytes::Bytes;
+use forebay_client::{Error, Master, Result, Upload};
+use forebay_proto::v1::MovedRequest;
+use forebay_types::{Code, Fingerprint, MountId, MovePolicy, ShownMount, Side};
+use forebay_ufs::UnderStore;
+use std::{sync::OnceLock, time::Duration};
+use tokio::time::timeout;
+
+/// How long a conflict in a mount with one store waits for the leader.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// What the leader has recorded. A worker without masters knows of no moves.
+#[derive(Default)]
+pub(crate) struct Moves(OnceLock<Master>);
+
+impl Moves {
+    pub(crate) fn ask(&self, master: Master) {
+        self.0.get_or_init(|| master);
+    }
+
+    /// The source of the last move of a key, and its copy.
+    async fn last(&self, mount: MountId, key: &[u8]) -> Result<Option<[Fingerprint; 2]>> {
+        let Some(master) = self.0.get() else {
+            return Ok(None);
+        };
+        let ask = || {
+            let (mut client, key) = (master.write_back(), Bytes::copy_from_slice(key));
+            async move {
+                client
+                    .moved(MovedRequest {
+                        mount: mount.0,
+                        key,
+                    })
+                    .await
+            }
+        };
+        let moved = master.retrying("moved", ask).await?.into_inner();
+        Ok(moved
+            .source
+            .zip(moved.copy)
+            .map(|(source, copy)| [source.into(), copy.into()]))
+    }
+
+    /// After a conflict: what the upload has to replace, if only a move has changed the object.
+    pub(super) async fn successor(
+        &self,
+        spec: &ShownMount,
+        store: &dyn UnderStore,
+        to: &Upload,
+    ) -> Result<Option<Fingerprint>> {
+        let Some(replaces) = &to.replaces else {
+            return Ok(None);
+        };
+        let last = self.last(to.mount, &to.key);
+        if spec.secondary().is_none() {
+            // The file may have been opened while the mount had two stores.
+            let last = timeout(PATIENCE, last)
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .flatten();
+            let last = last.filter(|[source, copy]| source == replaces && copy != replaces);
+            return Ok(last.map(|[_, copy]| copy));
+        }
+        let now = store
+            .version(&to.key)
+            .await
+            .map_err(|error| from_ufs(&error))?;
+        let Some(now) = now.filter(|now| now.size == replaces.size) else {
+            return Ok(None);
+        };
+        let is_copy = last
+            .await?
+            .is_some_and(|both| both.contains(replaces) && both.contains(&now));
+        // If the copy has arrived during the upload and is not recorded yet, the union compares the two.
+        Ok(Some(if is_copy { now } else { replaces.clone() }))
+    }
+
+    /// Fails with `Busy` if the deletion of a moved source has hit the content that was just `stored` in its place. Most stores
+    /// cannot compare and delete in one step.
+    pub(crate) async fn confirm(
+        &self,
+        (mount, spec): (MountId, &ShownMount),
+        store: &dyn UnderStore,
+        key: &[u8],
+        stored: &Fingerprint,
+    ) -> Result<()> {
+        if MovePolicy::deletes_from(spec) != Some(Side::Primary) {
+            return Ok(());
+        }
+        let Some([_, copy]) = self
+            .last(mount, key)
+            .await?
+            .filter(|both| !both.contains(stored))
+        else {
+            return Ok(());
+        };
+        if store.version(key).await.map_err(|error| from_ufs(&error))? == Some(copy) {
+            let text =
+                "the file was moved to the secondary store while it was written: write it again";
+            return Err(Error::new(Code::Busy, text));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,320 @@
+//! What a caller of the console may see, and the ServiceAccounts with which callers prove their access.
+
+use crate::plan::{
+    cluster::observed_pod::ObservedPod,
+    dataset::volume,
+    name::{Key, MANAGED_BY, MANAGER, cluster_of, dataset_of, root, uid},
+};
+use forebay_console::{self as console, NAME, Problem, SERVICE_ANNOTATION};
+use forebay_crds::{CacheCluster, Dataset, WarmupPolicy};
+use k8s_openapi::{
+    api::{
+        authentication::v1::TokenReviewStatus,
+        core::v1::{PersistentVolume, ServiceAccount},
+    },
+    apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta},
+};
+use kube::Resource as _;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// Objects of one kind. A key without a name stands for its namespace, and an empty one for all namespaces.
+#[derive(Clone, Debug, Default)]
+pub struct Allowed(pub BTreeSet<Key>);
+
+impl Allowed {
+    pub fn contains(&self, key: &Key) -> bool {
+        [key, &Key::new(&key.namespace, ""), &Key::new("", "")]
+            .iter()
+            .any(|it| self.0.contains(it))
+    }
+}
+
+/// What Kubernetes lets a caller change. A CacheCluster opens all of its Datasets.
+#[derive(Clone, Debug, Default)]
+pub struct Grant {
+    pub clusters: Allowed,
+    pub datasets: Allowed,
+}
+
+impl Grant {
+    pub fn of_namespace(namespace: &str) -> Grant {
+        let all = Allowed([Key::new(namespace, "")].into());
+        Grant {
+            clusters: all.clone(),
+            datasets: all,
+        }
+    }
+}
+
+/// The namespace that a token opens: only one of the console's ServiceAccount, made for the console, opens any.
+pub fn namespace_of(review: &TokenReviewStatus) -> Option<&str> {
+    let account = review
+        .user
+        .as_ref()?
+        .username
+        .as_ref()?
+        .strip_prefix("system:serviceaccount:")?;
+    let (namespace, name) = account.split_once(':')?;
+    let is_for_us = review
+        .audiences
+        .iter()
+        .flatten()
+        .any(|audience| audience == NAME);
+    (review.authenticated == Some(true) && is_for_us && name == NAME && !namespace.is_empty())
+        .then_some(namespace)
+}
+
+/// By namespace. Each belongs to the oldest object there, so it is deleted with the last one.
+pub fn accounts(
+    clusters: &[Arc<CacheCluster>],
+    datasets: &[Arc<Dataset>],
+    system: &str,
+) -> BTreeMap<String, ServiceAccount> {
+    let of_clusters = clusters.iter().map(|it| (it.meta(), it.owner_ref(&())));
+    let mut owners: Vec<_> = of_clusters
+        .chain(datasets.iter().map(|it| (it.meta(), it.owner_ref(&()))))
+        .collect();
+    owners.retain(|(meta, _)| meta.deletion_timestamp.is_none());
+    owners.sort_by_key(|&(meta, _)| (&meta.creation_timestamp, &meta.uid));
+    let mut accounts = BTreeMap::new();
+    for (meta, owner) in owners {
+        accounts
+            .entry(meta.namespace.clone().unwrap_or_default())
+            .or_insert_with(|| ServiceAccount {
+                metadata: ObjectMeta {
+                    name: Some(NAME.to_owned()),
+                    namespace: meta.namespace.clone(),
+                    labels: Some([(MANAGED_BY.to_owned(), MANAGER.to_owned())].into()),
+                    annotations: Some([(SERVICE_ANNOTATION.to_owned(), system.to_owned())].into()),
+                    owner_references: Some(owner.into_iter().collect()),
+                    ..ObjectMeta::default()
+                },
+                automount_service_account_token: Some(false),
+                ..ServiceAccount::default()
+            });
+    }
+    accounts
+}
+
+/// All objects that the operator watches.
+#[derive(Default)]
+pub struct Observed {
+    pub clusters: Vec<Arc<CacheCluster>>,
+    pub datasets: Vec<Arc<Dataset>>,
+    pub policies: Vec<Arc<WarmupPolicy>>,
+    pub volumes: Vec<Arc<PersistentVolume>>,
+    pub pods: Vec<Arc<ObservedPod>>,
+}
+
+/// The clusters of which a caller may see something, without their leaders, each with its uid if it exists.
+pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, console::Cluster)> {
+    let tickets: BTreeMap<_, _> = observed
+        .volumes
+        .iter()
+        .filter_map(|it| volume::ticket(it))
+        .collect();
+    // A Dataset that merely names a cluster has no volume there, and is none of its owner's business.
+    let served: BTreeSet<_> = tickets
+        .values()
+        .filter_map(|ticket| dataset_of(&ticket.path))
+        .collect();
+    let mut datasets = BTreeMap::new();
+    for dataset in &observed.datasets {
+        let (key, cluster) = (Key::of(&**dataset), cluster_of(dataset));
+        if grant.datasets.contains(&key)
+            || grant.clusters.contains(&cluster) && served.contains(&key)
+        {
+            let problems = problems(dataset.status.iter().flat_map(|status| &status.conditions));
+            let (path, Key { namespace, name }) = (root(&key), key.clone());
+            datasets.insert(
+                key,
+                (
+                    cluster,
+                    console::Dataset {
+                        namespace,
+                        name,
+                        path,
+                        problems,
+                        ..console::Dataset::default()
+                    },
+                ),
+            );
+        }
+    }
+    for policy in &observed.policies {
+        let Key { namespace, name } = Key::of(&**policy);
+        if let Some((_, dataset)) =
+            datasets.get_mut(&Key::new(namespace, &policy.spec.dataset_ref.name))
+        {
+            dataset.warmups.push(console::Warmup {
+                name,
+                key: uid(&**policy),
+            });
+        }
+    }
+    for pod in &observed.pods {
+        for claim in pod.claims() {
+            let found = tickets
+                .get(&claim)
+                .and_then(|ticket| datasets.get_mut(&dataset_of(&ticket.path)?));
+            // Claims of other namespaces may have volumes in a Dataset.
+            if let Some((cluster, dataset)) = found
+                && (claim.namespace == dataset.namespace || grant.clusters.contains(cluster))
+            {
+                let (name, node) = (
+                    pod.metadata.name.clone().unwrap_or_default(),
+                    pod.spec.node_name.clone().unwrap_or_default(),
+                );
+                dataset.pods.push(console::Pod {
+                    namespace: claim.namespace,
+                    name,
+                    node,
+                    claim: claim.name,
+                });
+            }
+        }
+    }
+    let mut clusters: BTreeMap<_, _> = observed
+        .clusters
+        .iter()
+        .map(|it| (Key::of(&**it), (Some(uid(&**it)), cluster(it, grant))))
+        .collect();
+    for (key, mut dataset) in datasets.into_values() {
+        dataset.pods.sort_by(|a, b| a.name.cmp(&b.name));
+        let missing = |key: &Key| {
+            (
+                None,
+                console::Cluster {
+                    name: key.to_string(),
+                    ..console::Cluster::default()
+                },
+            )
+        };
+        clusters
+            .entry(key)
+            .or_insert_with_key(missing)
+            .1
+            .datasets
+            .push(dataset);
+    }
+    clusters
+        .into_values()
+        .filter(|(_, it)| it.is_whole || !it.datasets.is_empty())
+        .collect()
+}
+
+fn cluster(cluster: &CacheCluster, grant: &Grant) -> console::Cluster {
+    let is_whole = grant.clusters.contains(&Key::of(cluster));
+    let dollars = |text: Option<&str>| text?.parse().ok();
+    let prices = cluster.spec.prices.iter().map(|price| console::Price {
+        uri: price.uri.clone(),
+        million_gets: dollars(price.million_gets.as_deref()),
+        million_lists: dollars(price.million_lists.as_deref()),
+        egress_per_gib: dollars(price.egress_per_gib.as_deref()),
+    });
+    console::Cluster {
+        name: Key::of(cluster).to_string(),
+        is_whole,
+        prices: prices.collect(),
+        // Their messages may name other tenants.
+        problems: problems(
+            cluster
+                .status
+                .iter()
+                .filter(|_| is_whole)
+                .flat_map(|status| &status.conditions),
+        ),
+        ..console::Cluster::default()
+    }
+}
+
+fn problems<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<Problem> {
+    let bad = conditions.filter(|it| {
+        matches!(
+            (&*it.type_, &*it.status),
+            ("Ready", "False" | "Unknown") | ("Degraded", "True")
+        )
+    });
+    let mut problems: Vec<_> = bad
+        .map(|it| Problem {
+            reason: it.reason.clone(),
+            message: it.message.clone(),
+        })
+        .collect();
+    problems.dedup();
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn only_a_token_of_the_console_for_the_console_opens_a_namespace() {
+        for (authenticated, user, audience, opens) in [
+            (
+                true,
+                "system:serviceaccount:ml:forebay-console",
+                NAME,
+                Some("ml"),
+            ),
+            (
+                false,
+                "system:serviceaccount:ml:forebay-console",
+                NAME,
+                None,
+            ),
+            (
+                true,
+                "system:serviceaccount:ml:forebay-console",
+                "kubernetes",
+                None,
+            ),
+            (true, "system:serviceaccount:ml:default", NAME, None),
+            (true, "system:serviceaccount::forebay-console", NAME, None),
+            (true, "ml:forebay-console", NAME, None),
+        ] {
+            let review = json!({"authenticated": authenticated, "user": {"username": user}, "audiences": [audience]});
+            assert_eq!(
+                namespace_of(&from_value(review).unwrap()),
+                opens,
+                "{user} for {audience}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_namespace_sees_its_datasets_and_gets_one_account() {
+        let dataset = |(namespace, name): (&str, &str)| {
+            let spec = json!({"clusterRef": {"name": "c", "namespace": "ops"}, "mounts": [{"uri": "s3://b"}]});
+            Arc::new(from_value(json!({"metadata": {"namespace": namespace, "name": name, "uid": name}, "spec": spec})).unwrap())
+        };
+        let observed = Observed {
+            datasets: [("ml", "b"), ("ml", "a"), ("hr", "c")].map(dataset).into(),
+            ..Observed::default()
+        };
+        let seen = |namespace| {
+            let clusters = visible(&observed, &Grant::of_namespace(namespace)).into_iter();
+            clusters
+                .flat_map(|(_, cluster)| cluster.datasets)
+                .map(|it| it.path)
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        assert_eq!(
+            ["ml", "hr", "m", "ops"].map(seen),
+            ["/ml/a /ml/b", "/hr/c", "", ""]
+        );
+        let owners = accounts(&[], &observed.datasets, "system")
+            .into_values()
+            .flat_map(|it| it.metadata.owner_references.unwrap());
+        assert_eq!(
+            owners.map(|owner| owner.name).collect::<Vec<_>>(),
+            ["c", "a"]
+        );
+    }
+}
