@@ -343,6 +343,10 @@ fn print_next() {
     {command} local ~/bucket s3://YOUR-BUCKET --option region=YOUR-REGION
 
 For a store other than AWS add --option endpoint=https://HOST; for a public bucket
---option anonymous=true. Ctrl-C unmounts; the cache is found again at the next start."
+--option anonymous=true. Ctrl-C unmounts; the cache is found again at the next start.
+
+While it is mounted, this opens a page with its health, files, traffic and cost:
+
+    {command} ui ~/bucket"
     );
 }

@@ -4,7 +4,7 @@ use super::{
     Kubectl, Reader, ThrowAway,
     bucket::{self, Bucket},
 };
-use crate::s3::Content;
+use crate::{http::metric, s3::Content};
 use anyhow::{Context, ensure};
 use std::time::Duration;
 
@@ -171,6 +171,36 @@ spec:
         let dataset = format!("dataset/{name}");
         self.kubectl
             .wait(&["-n", namespace, &dataset], "condition=Ready", PATIENCE)
+    }
+
+    /// Waits until the condition Degraded of a Dataset has this reason.
+    pub fn degraded(&self, name: &str, reason: &str) -> anyhow::Result<()> {
+        let condition = r#"-o=jsonpath={.status.conditions[?(@.type=="Degraded")]}"#;
+        let has_it = |found: &str| found.contains(&format!(r#""reason":"{reason}""#));
+        let get = ["get", "dataset", name, condition];
+        self.kubectl.until(reason, PATIENCE, &get, has_it).map(drop)
+    }
+
+    /// The pod of a cluster's leader, once all masters run, so that its loss leaves a quorum.
+    pub fn leader(&self, cluster: &str) -> anyhow::Result<String> {
+        let kubectl = &self.kubectl;
+        let find = |pods: &str| {
+            let mut leader = None;
+            for pod in pods.split_whitespace() {
+                let path = format!("/api/v1/namespaces/default/pods/{pod}:7001/proxy/metrics");
+                let metrics = kubectl.run(&["get", "--raw", &path]).ok()?;
+                if metric(&metrics, "forebay_master_raft_is_leader") > 0.0 {
+                    leader = Some(pod.to_owned());
+                }
+            }
+            leader
+        };
+        let names = "-o=jsonpath={.items[*].metadata.name}";
+        let masters =
+            format!("app.kubernetes.io/instance={cluster},app.kubernetes.io/component=master");
+        let list = ["get", "pod", "-l", &masters, names];
+        let pods = kubectl.until("a leader", PATIENCE, &list, |pods| find(pods).is_some())?;
+        find(&pods).context("the leader changed without a fault")
     }
 
     /// Starts a reader on every node.

@@ -25,6 +25,8 @@ pub enum Effect {
     NoConditions,
     /// A PUT is stored even if its condition does not hold.
     IgnoredConditions,
+    /// A PUT succeeds, and stores other bytes of the same size.
+    Corruption,
     /// `404 NoSuchBucket`, as of a gateway that has just started.
     NoSuchBucket,
     /// `200 OK` with a document that is not an answer, as of a proxy.
@@ -108,6 +110,7 @@ pub(super) struct Struck {
     pub(super) refuse: Option<Effect>,
     pub(super) refuses_conditions: bool,
     pub(super) ignores_conditions: bool,
+    pub(super) corrupts: bool,
     pub(super) delay: Duration,
     pub(super) hold: Option<Gate>,
     pub(super) hold_body: Option<(u64, Gate)>,
@@ -175,6 +178,7 @@ impl Faults {
                 }
                 Effect::NoConditions => struck.refuses_conditions = true,
                 Effect::IgnoredConditions => struck.ignores_conditions = true,
+                Effect::Corruption => struck.corrupts = true,
                 Effect::Delay(delay) => struck.delay += delay,
                 Effect::Hold => struck.hold = Some(gate()),
                 Effect::HoldBody(after) => struck.hold_body = Some((after, gate())),

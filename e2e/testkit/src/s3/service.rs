@@ -318,7 +318,10 @@ impl S3 for Service {
     ) -> S3Result<S3Response<PutObjectOutput>> {
         let input = req.input;
         let struck = self.admit(Op::Put, &input.key).await?;
-        let content = Content::from(collect(input.body, input.content_md5).await?);
+        let mut content = Content::from(collect(input.body, input.content_md5).await?);
+        if struck.corrupts {
+            content = super::synthetic(u64::MAX, content.size());
+        }
         let is_conditional = input.if_match.is_some() || input.if_none_match.is_some();
         if is_conditional && struck.refuses_conditions {
             return Err(S3ErrorCode::NotImplemented.into());
