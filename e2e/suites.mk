@@ -12,7 +12,7 @@ GROUPS := 1 2 3 4 5 6 7 8 9
 GROUP_1 := 'soak SECONDS=120'
 GROUP_2 := field csi-sanity
 GROUP_3 := 'fsx OPS=100000'
-GROUP_4 := pjdfstest
+GROUP_4 := pjdfstest test-console
 GROUP_5 := programs
 GROUP_6 := operator-tests
 GROUP_7 := test-stores
@@ -51,7 +51,9 @@ operator-tests: test-build kubernetes
 NODES ?= 2
 E2E ?=
 scenarios: test-build kubernetes
-	$(SCENARIOS) $(E2E)
+	@scripts/install-deps hadoop
+	scripts/install-hadoop $(TOOLS)
+	HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" $(SCENARIOS) $(E2E)
 
 # Spark's executors on two nodes of such a cluster run their tasks where the files are cached.
 spark-locality: test-build kubernetes hadoop-jar
@@ -132,14 +134,30 @@ programs: test-build
 	PATH="$(TOOLS)/python/bin:$$PATH" $(IGNORED) --test scenarios programs::
 
 # The under stores on real servers and emulators. The keys are no secrets: that of Azurite is published.
-test-stores: test-build
+test-stores: test-build hadoop-jar
 	scripts/install-stores $(TOOLS)
 	PATH="$(TOOLS)/s3/bin:$(TOOLS)/azurite/node_modules/.bin:$$PATH:$(TOOLS)/kerberos/sbin:$(TOOLS)/kerberos/bin" \
-	HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" \
+	HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*:$(HADOOP_JAR)" \
 	AWS_ACCESS_KEY_ID=GK000102030405060708090a0b \
 	AWS_SECRET_ACCESS_KEY=000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f \
 	AZURE_STORAGE_ACCOUNT_KEY=Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw== \
-	$(IGNORED) --test stores --test-threads=6
+	$(IGNORED) --test stores --test-threads=6 -E 'not test(pubsub)'
+
+# Events of Google Cloud Storage. Needs Google's emulator: gcloud components install pubsub-emulator.
+.PHONY: test-pubsub
+test-pubsub: test-build
+	scripts/install-stores $(TOOLS)
+	PATH="$$PATH:$$(dirname "$$(realpath "$$(command -v gcloud)")")/../platform/pubsub-emulator/bin" \
+	$(IGNORED) --test stores pubsub
+
+# The web pages in Chromium, and dashboards and alerts in Prometheus. Needs micromamba.
+.PHONY: test-console test-moves
+SCREENSHOTS ?= $(CACHE)/screenshots
+test-console: test-build s3-clients
+	@scripts/install-deps console
+	$(TOOLS)/s3-clients/bin/pip install --quiet --disable-pip-version-check -r e2e/tests/console/requirements.txt
+	SCREENSHOTS=$(SCREENSHOTS) $(S3_PYTEST) -p no:cacheprovider e2e/tests/console
+	@echo "screenshots: $(SCREENSHOTS)"
 
 # The CSI driver under the conformance suite of CSI.
 csi-sanity: test-build
@@ -165,6 +183,11 @@ UNLIMITED = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) test $(TEST_PROFILE) -
 RUNS ?= 200
 model: test-build
 	PROPTEST_CASES=$(RUNS) $(UNLIMITED) --test scenarios -- model::
+
+# Files move between two stores under a reader and a writer, with kills: make test-moves FILES=100000.
+test-moves: FILES = 100000
+test-moves: test-build
+	FILES=$(FILES) $(UNLIMITED) --test scenarios -- --test-threads=1 --nocapture moving::under_load::$(TEST)
 
 # Damaged inputs for all that reads foreign bytes, SECONDS in total: make fuzz SECONDS=120.
 fuzz: test-build

@@ -92,9 +92,10 @@ class Testbed:
 
     def minio(self) -> str:
         """Starts MinIO with the bucket `lake`. Returns its endpoint."""
-        (self.work / "minio/lake").mkdir(parents=True)
+        directory = self.directory("minio")
+        (directory / "lake").mkdir()
         return self.start(
-            ["minio", "server", "--address=127.0.0.1:0", self.work / "minio"],
+            ["minio", "server", "--address=127.0.0.1:0", directory],
             r"(?<=API: )http://127\.0\.0\.1:\d+",
             MINIO_ROOT_USER=KEY,
             MINIO_ROOT_PASSWORD=SECRET,
@@ -146,6 +147,19 @@ class Testbed:
             gateways.append(Gateway(f"{scheme}://{address}", *key, process=server.process))
         return gateways
 
+    def playground(self, *arguments: str) -> list[dict[str, str]]:
+        """Starts `forebay playground`. Returns its processes, the masters first."""
+        command = [self._forebay, "playground", self.directory("cluster"), *arguments]
+        return json.loads(self.start(command, r'^\{"processes".*').found)["processes"]
+
+    def ui(self, master: str) -> str:
+        """Starts `forebay ui`. Returns its URL."""
+        return self.start([self._forebay, "ui", f"--master={master}"], r"^http://\S+").found
+
+    def forebay(self, *arguments: str | Path) -> str:
+        """Runs a command. Returns its output."""
+        return subprocess.check_output([self._forebay, *arguments], env=self.environment, text=True)
+
     def directory(self, name: str) -> Path:
         """Returns a new directory."""
         return Path(tempfile.mkdtemp(prefix=f"{name}.", dir=self.work))
@@ -167,11 +181,9 @@ class Testbed:
         self, store: str, options: tuple[str, ...]
     ) -> tuple[dict[str, str], list[dict[str, str]]]:
         """Starts a master and two workers. Returns the master, and the settings of each node."""
-        directory = self.directory("cluster")
-        command = [self._forebay, "playground", directory, store]
-        command += ["--workers=2", "--mounts=0", "--tier-size=1GiB"]
-        command += [f"--option={option}" for option in options]
-        master = json.loads(self.start(command, r'^\{"processes".*').found)["processes"][0]
+        flags = [f"--option={option}" for option in options]
+        master = self.playground(store, "--workers=2", "--mounts=0", "--tier-size=1GiB", *flags)[0]
+        directory = Path(master["config"]).parent
         sockets = [f"{directory}/w{n}.sock" for n in range(2)]
         return master, [{"master": master["address"], "worker_socket": path} for path in sockets]
 
