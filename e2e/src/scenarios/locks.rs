@@ -3,10 +3,7 @@
 //! Each write mode has a Dataset with one database. They share a CacheCluster, so one kill hits both.
 
 use anyhow::{Context as _, bail, ensure};
-use forebay_testkit::{
-    http::metric,
-    kubernetes::{PATIENCE, ThrowAway, Trial},
-};
+use forebay_testkit::kubernetes::{PATIENCE, ThrowAway, Trial};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -26,7 +23,6 @@ spec:
   - name: default
     tiers: [{medium: SSD, quota: 2Gi, hostPath: /var/lib/forebay, minFreePercent: 0}]
 ";
-const MASTERS: &str = "app.kubernetes.io/instance=locks,app.kubernetes.io/component=master";
 const WORKERS: &str = "app.kubernetes.io/instance=locks,app.kubernetes.io/component=worker";
 const FUSE_HOSTS: &str = "app.kubernetes.io/component=node";
 
@@ -72,7 +68,11 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         let worker = pod_on(trial, "default", WORKERS, other)?;
         cluster.kill_in_pod("default", &worker, "/usr/bin/forebay worker")?;
         advance(&counters, &format!("killing the worker on {other}"))?;
-        cluster.kill_in_pod("default", &leader(trial)?, "/usr/bin/forebay master")?;
+        cluster.kill_in_pod(
+            "default",
+            &trial.leader("locks")?,
+            "/usr/bin/forebay master",
+        )?;
         advance(&counters, "killing the leader")?;
     }
 
@@ -109,26 +109,6 @@ fn pod_on(trial: &Trial, namespace: &str, labels: &str, node: &str) -> anyhow::R
     let name = "-o=jsonpath={.items[0].metadata.name}";
     let get = ["get", "pod", "-n", namespace, "-l", labels, &there, name];
     trial.kubectl.run(&get)
-}
-
-/// The pod of the leader, once all masters run, so that its loss leaves a quorum.
-fn leader(trial: &Trial) -> anyhow::Result<String> {
-    let kubectl = &trial.kubectl;
-    let find = |pods: &str| {
-        let mut leader = None;
-        for pod in pods.split_whitespace() {
-            let path = format!("/api/v1/namespaces/default/pods/{pod}:7001/proxy/metrics");
-            let metrics = kubectl.run(&["get", "--raw", &path]).ok()?;
-            if metric(&metrics, "forebay_master_raft_is_leader") > 0.0 {
-                leader = Some(pod.to_owned());
-            }
-        }
-        leader
-    };
-    let names = "-o=jsonpath={.items[*].metadata.name}";
-    let list = ["get", "pod", "-l", MASTERS, names];
-    let pods = kubectl.until("a leader", PATIENCE, &list, |pods| find(pods).is_some())?;
-    find(&pods).context("the leader changed without a fault")
 }
 
 /// One database, and the pods that use it.

@@ -4,6 +4,7 @@ mod authority;
 mod certificates;
 mod claims;
 mod clear_text;
+mod console;
 mod deletion;
 mod disks;
 mod drafts;
@@ -18,6 +19,7 @@ mod limits;
 mod locality;
 mod locks;
 mod masters;
+mod migration;
 mod namespace;
 mod no_master;
 mod node_loss;
@@ -36,6 +38,7 @@ mod training;
 mod upgrade;
 mod volumes;
 mod warmup;
+mod webhook;
 mod write_back;
 mod writer;
 mod writing;
@@ -213,6 +216,24 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "pods on two nodes count in one SQLite database while processes are killed: no increment is lost",
         shares: false,
         run: locks::run,
+    },
+    Scenario {
+        name: "console",
+        claim: "kubectl forebay shows each user what Kubernetes allows, and no route leaks a name or a size",
+        shares: false,
+        run: console::run,
+    },
+    Scenario {
+        name: "webhook",
+        claim: "a change that a store posts shows in pods; wrong tokens and large bodies are refused",
+        shares: false,
+        run: webhook::run,
+    },
+    Scenario {
+        name: "migration",
+        claim: "a table moves from HDFS to S3 under jobs, with leader and worker killed: no error, every file once",
+        shares: false,
+        run: migration::run,
     },
     Scenario {
         name: "no-master",
