@@ -16,7 +16,7 @@ use forebay_proto::v1::{
 use forebay_rpc::Server;
 use forebay_service::Shutdown;
 use std::{convert::Infallible, sync::Arc, time::Duration};
-use tonic::service::Routes;
+use tonic::{Status, body::Body, service::Routes};
 use tower::util::AndThenLayer;
 
 /// How long shutdown waits for calls that are being answered.
@@ -79,7 +79,10 @@ pub(crate) fn serve(
 
 /// Serves only what another master asks one that is starting.
 pub(crate) fn serve_hello(server: Server, hello: HelloService, shutdown: &Shutdown) {
-    server.serve(Routes::new(RaftServer::new(hello)), LAST_ANSWERS, shutdown);
+    // Callers would take `Unimplemented` for an older version, and give up.
+    let starting = async || Status::unavailable("the master is starting").into_http::<Body>();
+    let routes = Routes::new(RaftServer::new(hello)).into_axum_router();
+    server.serve(routes.fallback(starting).into(), LAST_ANSWERS, shutdown);
 }
 
 /// Adds the leader's address to refusals of calls that only the leader answers.
@@ -89,4 +92,27 @@ fn with_hint(routes: Routes, leadership: Arc<Leadership>) -> Routes {
         async move { Ok::<_, Infallible>(leader_hint::add(response, &leadership).await) }
     });
     routes.into_axum_router().layer(hint).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use forebay_proto::v1::{RegisterRequest, registry_client::RegistryClient};
+    use forebay_rpc::Dialer;
+
+    #[tokio::test]
+    async fn a_starting_master_tells_a_worker_to_try_again() {
+        let (dialer, shutdown) = (Dialer::new(), Shutdown::new());
+        let server = Server::bind(&"127.0.0.1:0".parse().unwrap(), dialer.transport())
+            .await
+            .unwrap();
+        let mut registry = RegistryClient::new(dialer.channel(server.address()));
+        serve_hello(server, HelloService::empty(1), &shutdown);
+        let refusal = registry
+            .register(RegisterRequest::default())
+            .await
+            .unwrap_err();
+        assert_eq!(refusal.message(), "the master is starting");
+        shutdown.finish().await;
+    }
 }
