@@ -9,25 +9,30 @@ use super::{
 use forebay_ufs::conformance::{self, Keys, Put};
 use std::{env, sync::Arc};
 
-const ACCOUNT: &str = "devstoreaccount1";
+pub(crate) const ACCOUNT: &str = "devstoreaccount1";
 /// All rights on the blobs of Azurite's development account, signed with its published key.
-const RIGHTS: &str = "sv=2019-12-12&ss=b&srt=sco&sp=rwdlac&se=2100-01-01T00:00:00Z&spr=https,http&sig=ZzTGeLMtwFb7xV2LYRu4iwPNIt0Vgyfl2vsiEbW%2F0c4%3D";
+pub(crate) const RIGHTS: &str = "sv=2019-12-12&ss=b&srt=sco&sp=rwdlac&se=2100-01-01T00:00:00Z&spr=https,http&sig=ZzTGeLMtwFb7xV2LYRu4iwPNIt0Vgyfl2vsiEbW%2F0c4%3D";
+
+/// `service`: `blob` or `queue`.
+pub(crate) fn azurite(service: &str) -> Server {
+    let started = Server::start(
+        &format!("azurite-{service}"),
+        "successfully listens",
+        |command, address, data| {
+            let (_, port) = address.split_once(':').expect("it has a port");
+            command
+                .args([&format!("--{service}Port"), port, "--location"])
+                .arg(data)
+                .args(["--silent", "--disableTelemetry", "--skipApiVersionCheck"]);
+        },
+    );
+    started.expect("Azurite starts")
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs azurite"]
 async fn azure_is_an_under_store() {
-    let emulator = Server::start(
-        "azurite-blob",
-        "successfully listens",
-        |command, address, data| {
-            let (_, port) = address.split_once(':').unwrap();
-            command
-                .args(["--blobPort", port, "--location"])
-                .arg(data)
-                .args(["--silent", "--disableTelemetry", "--skipApiVersionCheck"]);
-        },
-    )
-    .unwrap();
+    let emulator = azurite("blob");
     assert!(
         env::var_os("AZURE_STORAGE_ACCOUNT_KEY").is_some(),
         "signing needs AZURE_STORAGE_ACCOUNT_KEY: run make test-stores"

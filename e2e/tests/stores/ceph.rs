@@ -58,6 +58,7 @@ impl Cluster {
             command
                 // From this level on, it says that it listens.
                 .args(["-d", "--debug-rgw=4"])
+                .arg("--rgw-trust-forwarded-https=true")
                 .arg(format!("--rgw-frontends=beast endpoint={address}"))
                 .env("CEPH_CONF", &self.config);
         })

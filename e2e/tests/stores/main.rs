@@ -12,6 +12,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 mod azure;
 mod ceph;
+mod events;
 mod gcs;
 mod hdfs;
 mod kerberos;

@@ -47,6 +47,11 @@ async fn changes_take_effect_although_responses_are_lost() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs MinIO"]
 async fn minio_is_an_under_store() {
+    minio(&[]).await.check(Keys::Paths).await;
+}
+
+/// A bucket of a MinIO with these further variables.
+pub(crate) async fn minio(environment: &[(&str, &str)]) -> Arc<Bucket> {
     let keys = Credentials::of_process();
     let server = Server::start("minio", "API: http", |command, address, data| {
         command
@@ -54,11 +59,12 @@ async fn minio_is_an_under_store() {
             .arg(data.join("data"))
             .env("MINIO_ROOT_USER", &keys.access)
             .env("MINIO_ROOT_PASSWORD", &keys.secret)
+            .envs(environment.iter().copied())
             .env("MINIO_UPDATE", "off");
     });
-    let bucket = Bucket::new(server.unwrap(), keys, "us-east-1");
+    let bucket = Bucket::new(server.expect("MinIO starts"), keys, "us-east-1");
     bucket.send("PUT", "", &[]).await;
-    bucket.check(Keys::Paths).await;
+    bucket
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -158,13 +164,13 @@ async fn ceph_is_an_under_store() {
 }
 
 /// The keys that the under store finds in the environment.
-struct Credentials {
-    access: String,
-    secret: String,
+pub(crate) struct Credentials {
+    pub(crate) access: String,
+    pub(crate) secret: String,
 }
 
 impl Credentials {
-    fn of_process() -> Credentials {
+    pub(crate) fn of_process() -> Credentials {
         let variable = |name| env::var(name).expect("run make test-stores");
         Credentials {
             access: variable("AWS_ACCESS_KEY_ID"),
@@ -174,14 +180,14 @@ impl Credentials {
 }
 
 /// A bucket with the name `bucket`.
-struct Bucket {
-    server: Server,
+pub(crate) struct Bucket {
+    pub(crate) server: Server,
     keys: Credentials,
     region: &'static str,
 }
 
 impl Bucket {
-    fn new(server: Server, keys: Credentials, region: &'static str) -> Arc<Bucket> {
+    pub(crate) fn new(server: Server, keys: Credentials, region: &'static str) -> Arc<Bucket> {
         Arc::new(Bucket {
             server,
             keys,
@@ -213,15 +219,28 @@ impl Bucket {
         }
     }
 
-    /// Sends a request about a key, signed with version 4 of Amazon's algorithm.
-    async fn send(&self, method: &str, key: &str, content: &[u8]) {
+    /// Sends a request about a key.
+    pub(crate) async fn send(&self, method: &str, key: &str, content: &[u8]) {
         let slash = if key.is_empty() { "" } else { "/" };
         let target = format!("/bucket{slash}{}", escape(key, "/-_.~"));
+        self.request(method, &target, "", content).await;
+    }
+
+    /// Sends any request, signed with version 4 of Amazon's algorithm. Returns the response.
+    pub(crate) async fn request(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &str,
+        content: &[u8],
+    ) -> String {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let (address, region) = (&self.server.address, self.region);
         let now = Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
-        let (payload, signed) = ("UNSIGNED-PAYLOAD", "host;x-amz-content-sha256;x-amz-date");
+        let payload = hex(digest::digest(&digest::SHA256, content).as_ref());
+        let signed = "host;x-amz-content-sha256;x-amz-date";
         let request = format!(
-            "{method}\n{target}\n\nhost:{address}\nx-amz-content-sha256:{payload}\nx-amz-date:{now}\n\n{signed}\n{payload}"
+            "{method}\n{path}\n{query}\nhost:{address}\nx-amz-content-sha256:{payload}\nx-amz-date:{now}\n\n{signed}\n{payload}"
         );
         let scope = format!("{}/{region}/s3/aws4_request", &now[..8]);
         let request = hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
@@ -232,13 +251,13 @@ impl Bucket {
             hmac::sign(&key, part.as_bytes()).as_ref().to_vec()
         });
         let headers = format!(
-            "x-amz-content-sha256: {payload}\r\nx-amz-date: {now}\r\nauthorization: AWS4-HMAC-SHA256 \
+            "{headers}x-amz-content-sha256: {payload}\r\nx-amz-date: {now}\r\nauthorization: AWS4-HMAC-SHA256 \
              Credential={}/{scope}, SignedHeaders={signed}, Signature={}\r\n",
             self.keys.access,
             hex(&signature)
         );
-        let sent = send(address, method, &target, &headers, content).await;
-        sent.expect("the server accepts it");
+        let sent = send(address, method, target, &headers, content).await;
+        sent.expect("the server accepts it")
     }
 }
 

@@ -64,8 +64,18 @@ fn a_reader_only_gets_and_follows_a_large_rename_and_a_writer_that_stops() {
     follow(
         &writer.mount_point,
         &[&reader.mount_point],
-        &["echo 1 >first", "mv large moved"],
+        &["echo 1 >first"],
     );
+    fs::rename(
+        writer.mount_point.join("large"),
+        writer.mount_point.join("moved"),
+    )
+    .unwrap();
+    // Thousands of requests, whose time must not count against the feed.
+    eventually("the store has renamed it", 6 * SOON, || {
+        world.stored("large/999").is_none()
+    });
+    follow(&writer.mount_point, &[&reader.mount_point], &[]);
     fs::write(writer.mount_point.join("last"), "x").unwrap();
     assert!(writer.stop().unwrap().success());
     await_size(&reader.mount_point.join("last"), Some(1));
