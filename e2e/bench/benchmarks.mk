@@ -33,6 +33,24 @@ policies: bench-build
 compare-masters: build
 	scripts/compare-masters $(OTHER) $(BIN)/forebay
 
+# From an event, and from a write in one of 30 clusters, until the change shows in mounts. Needs Python.
+.PHONY: bench-events
+bench-events: build
+	e2e/bench/events.py $(BIN)/forebay $(BENCH)
+
+# fs cp beside rclone copy, between two MinIO servers: make bench-copy BENCH=--delay-ms=20. Needs micromamba.
+.PHONY: bench-copy bench-console bench-many
+bench-copy: build s3-clients rclone
+	FOREBAY_BIN=$(BIN)/forebay $(S3_PYTHON) -B e2e/tests/benchmarks/copies.py $(BENCH)
+
+# Pages with 5,000 Datasets, and a search in 10 million files. Needs Python.
+bench-console: build
+	FOREBAY_BIN=$(BIN)/forebay PYTHONPATH=clients/tests python3 -B e2e/tests/benchmarks/console.py $(BENCH)
+
+# Warm reads of 200,000 small files against 20,000, on one machine. Needs Python.
+bench-many: build
+	FOREBAY_BIN=$(BIN)/forebay PYTHONPATH=clients/tests python3 -B e2e/tests/benchmarks/many_files.py $(BENCH)
+
 # The metadata of very many files: make scale FILES=100000000 (a quarter to half an hour; wants 25 GB free, ends with 5).
 FILES ?= 1000000
 scale: bench-build
