@@ -81,7 +81,7 @@ fn fields_become_options() {
         (json!({"events": webhook("absent")}), "events=webhook"),
         (
             json!({"secondary": public}),
-            "secondary=s3://old/ secondary.anonymous=true secondary.networks=public,private \
+            "secondary=s3://old secondary.anonymous=true secondary.networks=public,private \
              secondary.path_style=true secondary.write=off",
         ),
         (
