@@ -579,14 +579,17 @@ spec:
                       description: >-
                         Price of a GiB that is read from the store, in quotes, such as `"0.09"`.
                         Defaults to 0.
+                      maxLength: 19
                       pattern: ^[0-9]{1,9}(\.[0-9]{1,9})?$
                       type: string
                     millionGets:
                       description: Price of a million GET or HEAD requests, in quotes, such as `"0.40"`.
+                      maxLength: 19
                       pattern: ^[0-9]{1,9}(\.[0-9]{1,9})?$
                       type: string
                     millionLists:
                       description: Price of a million listings or writes, in quotes, such as `"5"`.
+                      maxLength: 19
                       pattern: ^[0-9]{1,9}(\.[0-9]{1,9})?$
                       type: string
                     uri:
