@@ -86,9 +86,10 @@ impl Queue {
 
     /// Sends a signed request once, and returns the body of a success.
     pub(crate) async fn send(&self, request: Draft) -> Result<Bytes> {
+        let patience = request.patience;
         let sent = self
             .client
-            .send(request.finish(self.client.host())?, 1)
+            .send(request.finish(self.client.host())?, patience)
             .await;
         let response = sent.map_err(|failure| failure.error)?;
         let body = response.body.collect(MAX_RESPONSE).await;

@@ -15,16 +15,29 @@ use reqsign_core::Signer;
 use reqsign_google::Credential;
 use serde::Deserialize;
 use serde_json::json;
-use tokio::time::timeout;
+use std::sync::Arc;
+use tokio::{sync::Mutex, task::JoinSet, time::timeout};
 
 pub(super) const OAUTH_SCOPE: &str = "https://www.googleapis.com/auth/pubsub";
 
 /// Most messages of a request. Their receipts must fit into the 512 KB of an acknowledgement.
 const BATCH: usize = 500;
 
+/// Pulls that wait for messages at the same time.
+const PULLS: usize = 4;
+
+/// How many times as long as other requests such a pull may take. Only the service decides when it ends.
+const PULL_PATIENCE: u32 = 6;
+
 pub(super) struct PubSub {
-    queue: Queue,
+    subscription: Arc<Subscription>,
     scope: Scope,
+    /// They outlast a call, because the service may still give messages to a pull that was abandoned.
+    pulls: Mutex<JoinSet<Result<Bytes>>>,
+}
+
+struct Subscription {
+    queue: Queue,
     /// `None`: requests are not signed.
     signer: Option<Signer<Credential>>,
     /// What to do if there are no credentials.
@@ -73,41 +86,60 @@ impl PubSub {
         }
         let queue = Queue::new(subscription, network, "the role Pub/Sub Subscriber")?;
         Ok(Box::new(PubSub {
-            queue,
+            subscription: Arc::new(Subscription {
+                queue,
+                signer,
+                remedy,
+            }),
             scope,
-            signer,
-            remedy,
+            pulls: Mutex::default(),
         }))
     }
 
-    async fn call(&self, method: &str, arguments: serde_json::Value) -> Result<Bytes> {
+    /// The response to the next waiting pull that ends, unless it has failed.
+    async fn next_response(&self) -> Option<Bytes> {
+        let mut pulls = self.pulls.lock().await;
+        while pulls.len() < PULLS {
+            pulls.spawn(self.subscription.clone().pull(true));
+        }
+        pulls.join_next().await?.ok()?.ok()
+    }
+
+    async fn pull(&self, wait: bool) -> Result<Bytes> {
+        if wait && let Ok(Some(body)) = timeout(LONG_POLL, self.next_response()).await {
+            return Ok(body);
+        }
+        // Shows whether the service is idle or dead.
+        self.subscription.clone().pull(false).await
+    }
+}
+
+impl Subscription {
+    async fn call(
+        &self,
+        method: &str,
+        arguments: serde_json::Value,
+        patience: u32,
+    ) -> Result<Bytes> {
         let path = format!("{}:{method}", self.queue.path);
         let mut request = self.queue.post(&path, "application/json", &arguments)?;
         if let Some(signer) = &self.signer {
             sign(signer, self.queue.endpoint(), &mut request, self.remedy).await?;
         }
-        self.queue.send(request).await
+        self.queue.send(request.with_patience(patience)).await
     }
 
-    async fn pull(&self, wait: bool) -> Result<Bytes> {
-        let pull = |wait: bool| {
-            self.call(
-                "pull",
-                json!({"maxMessages": BATCH, "returnImmediately": !wait}),
-            )
-        };
-        // A pull has no parameter for its time. One that must not wait shows whether the service is idle or dead.
-        if wait && let Ok(Ok(body)) = timeout(LONG_POLL, pull(true)).await {
-            return Ok(body);
-        }
-        pull(false).await
+    async fn pull(self: Arc<Subscription>, wait: bool) -> Result<Bytes> {
+        let arguments = json!({"maxMessages": BATCH, "returnImmediately": !wait});
+        self.call("pull", arguments, if wait { PULL_PATIENCE } else { 1 })
+            .await
     }
 }
 
 #[async_trait]
 impl ChangeSource for PubSub {
     async fn receive(&self, wait: bool) -> Result<Delivery> {
-        let pulled: Pulled = self.queue.json(&self.pull(wait).await?)?;
+        let pulled: Pulled = self.subscription.queue.json(&self.pull(wait).await?)?;
         let mut delivery = Delivery::default();
         for Received { ack_id, message } in pulled.received_messages {
             let said = message.attributes;
@@ -128,7 +160,8 @@ impl ChangeSource for PubSub {
     }
 
     async fn acknowledge(&self, receipts: &[String]) -> Result<()> {
-        self.call("acknowledge", json!({"ackIds": receipts}))
+        self.subscription
+            .call("acknowledge", json!({"ackIds": receipts}), 1)
             .await
             .map(drop)
     }
