@@ -199,7 +199,16 @@ impl WriteThrough {
 
     /// Waits until the leader may make an operation of its own. Others on its names wait while the result lives.
     pub(crate) async fn turn(&self, op: &Op) -> Result<impl Sized + use<>> {
-        let alone = self.lock(&names(op)).await;
+        self.turn_with(op, &[]).await
+    }
+
+    /// The same, and keeps changes of further names out.
+    pub(crate) async fn turn_with(
+        &self,
+        op: &Op,
+        more: &[(Ino, &Name)],
+    ) -> Result<impl Sized + use<>> {
+        let alone = self.lock(&[&names(op)[..], more].concat()).await;
         let changing = self.mount_of(op).map(|mount| self.changing.of(mount));
         let changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
         self.check_published(op)?;

@@ -18,7 +18,7 @@ pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Re
             gains_store = spec.secondary().is_some();
             if old.spec.uri == spec.uri && old.spec.secondary().is_some() && !old.configured {
                 await_stored(term, &path).await?;
-                term.moves.require_moved(id, &path).await?;
+                term.moves.require_moved(id, &old.spec).await?;
             }
         }
     }

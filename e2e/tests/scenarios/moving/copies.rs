@@ -117,7 +117,14 @@ fn a_source_stays_unless_a_separate_copy_has_its_bytes() {
     cluster.refuses("mv /old/a /new/a", "1 files have failed");
     assert!(fault.hits() > 0 && cluster.new.keys().is_empty());
     cluster.mount("alias", &[&cluster.old], &[THROUGH]).unwrap();
-    cluster.refuses("mv /old/a /alias/a", "same");
+    cluster.refuses("mv /old/a /alias/a", "contain each other");
+    let another_name = cluster
+        .old
+        .server
+        .endpoint
+        .replace("127.0.0.1", "localhost");
+    cluster.mount_both(&[THROUGH, &format!("secondary.endpoint={another_name}")]);
+    cluster.refuses("mv /old/a /m/a", "the same object");
     assert_eq!(cluster.old.keys(), ["a"]);
     cluster.shows("old/a", "the only copy");
 }

@@ -140,6 +140,8 @@ fn tiering_selects_by_age_and_path_and_a_write_brings_a_file_back() {
     };
     tier("move_older_than=1h");
     let before = cluster.identity("m/logs/b");
+    let removal = cluster.mount("m", &[&cluster.new], &[THROUGH]);
+    assert!(removal.unwrap_err().contains("still being tiered"));
     assert_eq!(cluster.fs("move /m")["files"], 0);
     tier("move_older_than=1s");
     eventually("the log is old enough", PATIENCE, || {

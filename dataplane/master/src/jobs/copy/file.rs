@@ -12,7 +12,7 @@ use crate::{
 };
 use forebay_meta::Command;
 use forebay_proto::v1::CopyTask;
-use forebay_types::{Code, FileKind, FileRef, MountId, Op};
+use forebay_types::{Code, FileKind, FileRef, Ino, MountId, Op, Side};
 use forebay_ufs::require_distinct;
 use std::collections::BTreeSet;
 use tokio::sync::Mutex;
@@ -76,7 +76,7 @@ impl FileCopier<'_> {
             to.publish((name, key), attr, content, replaces).await?;
         }
         if self.deletes_source {
-            self.delete(item, &source).await?;
+            self.delete(item, &source, to.dir).await?;
         }
         Ok(())
     }
@@ -85,24 +85,38 @@ impl FileCopier<'_> {
         let (mounts, mut distinct) = (&self.term.mounts, self.distinct.lock().await);
         if !distinct.contains(&mount) && mounts.policy(Some(source.mount)).is_some() {
             let (from, to) = (mounts.store(source.mount)?, mounts.store(mount)?);
-            require_distinct((&*from, &source.key), (&*to, key)).await?;
+            // The target must show nothing of a store from which the source is deleted.
+            let spec = self
+                .term
+                .namespace
+                .meta()
+                .mount(source.mount)
+                .map(|it| it.spec);
+            let secondary = from
+                .side(Side::Secondary)
+                .filter(|_| spec.is_some_and(|it| it.is_secondary_writable()));
+            require_distinct((&*to, key), (&*from, &source.key)).await?;
+            if let Some(secondary) = secondary {
+                require_distinct((&*to, key), (&**secondary, &source.key)).await?;
+            }
             distinct.insert(mount);
         }
         Ok(())
     }
 
-    /// Deletes exactly the version that was copied.
-    async fn delete(&self, item: &Item, source: &FileRef) -> Result<()> {
+    /// Deletes exactly the version that was copied, while the directory `to` has the copy.
+    async fn delete(&self, item: &Item, source: &FileRef, to: Ino) -> Result<()> {
         let (term, (parent, name)) = (self.term, item.from.clone());
         let op = Op::Remove {
             parent,
             name: name.clone(),
         };
-        let _turn = term.through.turn(&op).await?;
-        if term
-            .through
-            .file(parent, &name)?
-            .is_none_or(|file| (file.id, &file.key) != (source.id, &source.key))
+        let _turn = term.through.turn_with(&op, &[(to, &item.to.1)]).await?;
+        if term.through.file(to, &item.to.1)?.is_none()
+            || term
+                .through
+                .file(parent, &name)?
+                .is_none_or(|file| (file.id, &file.key) != (source.id, &source.key))
         {
             return Err(Error::new(
                 Code::Stale,

@@ -6,6 +6,7 @@ pub(crate) mod crew;
 pub(crate) mod destination;
 mod file;
 mod items;
+mod overlap;
 
 use super::{
     refresh::list_all,
@@ -140,10 +141,16 @@ impl Requested {
             return refuse(Code::NotFound, "no such file or directory");
         };
         let present = meta.lookup(to, &new_name)?;
-        if is_within(&target, &source) || is_within(&source, &target) {
+        let mounts: Vec<_> = term
+            .mounts
+            .rows()
+            .into_iter()
+            .map(|(_, it)| it.spec)
+            .collect();
+        if overlap::overlap(&mounts, &source, &target) {
             return refuse(
                 Code::InvalidArgument,
-                "source and target contain each other: choose another target",
+                "source and target contain each other, here or in a store: choose another target",
             );
         }
         if present.is_some_and(|present| present.kind != attr.kind) {

@@ -22,7 +22,7 @@ use crate::{
 use forebay_meta::Command;
 use forebay_proto::v1::{MoveRequest, MoveResponse, MoveStatus};
 use forebay_types::{
-    Code, MountId, MountSpec, MovePolicy, mount_option::MOVE_PREFIX, policy::is_within,
+    Code, MountId, MountSpec, MovePolicy, Side, mount_option::MOVE_PREFIX, policy::is_within,
 };
 use parking_lot::Mutex;
 use removal::Removal;
@@ -204,13 +204,17 @@ impl Moves {
     }
 
     /// Fails with `NotEmpty` until a full listing has found nothing that only the secondary store has.
-    pub(crate) async fn require_moved(&self, mount: MountId, path: &str) -> Result<()> {
+    pub(crate) async fn require_moved(&self, mount: MountId, old: &MountSpec) -> Result<()> {
+        if MovePolicy::deletes_from(old) == Some(Side::Primary) {
+            let text = "files are still being tiered to the secondary store: keep it, and move them to primary first";
+            return Err(Error::new(Code::NotEmpty, text));
+        }
         let name = format!("removal {mount}");
         let spec = Spec {
             kind: Kind::Survey,
             name: name.clone(),
-            revision: String::new(),
-            subject: path.to_owned().into(),
+            revision: format!("{:?}", old.options),
+            subject: old.path.clone().into(),
             lease: Some(REMOVAL_LEASE),
         };
         let job = self.context.jobs.ensure(spec, || Removal {

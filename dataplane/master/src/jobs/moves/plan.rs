@@ -80,6 +80,10 @@ pub(super) fn action(
         (_, Some(State::Copied { copy, .. })) if copy == target => Action::Replace,
         // A program has replaced the copy, as it would have replaced the source.
         (Side::Primary, Some(State::Copied { .. })) if is_unchanged => Action::Release,
+        // It may be a damaged copy that could not be deleted.
+        (Side::Primary, Some(State::Copying)) if was_that_long => {
+            Action::Compare(Otherwise::KeepBoth)
+        }
         (Side::Primary, _) if is_unchanged || record.is_none() => Action::Compare(Otherwise::Hide),
         // Only the move itself writes there.
         (Side::Secondary, Some(State::Copying)) if was_that_long => {
@@ -141,7 +145,20 @@ mod tests {
             (Primary, "s2", Some("c2"), Some(copied()), Compare(KeepBoth)),
             (Primary, "s", Some("x"), None, Compare(Hide)),
             (Secondary, "s", Some("x"), None, Compare(KeepBoth)),
-            (Primary, "s", Some("x"), Some(State::Copying), Compare(Hide)),
+            (
+                Primary,
+                "s",
+                Some("x"),
+                Some(State::Copying),
+                Compare(KeepBoth),
+            ),
+            (
+                Primary,
+                "s",
+                Some("long"),
+                Some(State::Copying),
+                Compare(Hide),
+            ),
             (
                 Primary,
                 "s2",
