@@ -80,6 +80,9 @@ struct Order {
     epoch: u64,
     /// Whether the master reports changes: no lease is granted while it does not.
     watched: bool,
+    /// The bound of all tables together.
+    bytes: u64,
+    room_for_files: u64,
 }
 
 /// The cache.
@@ -117,17 +120,34 @@ impl MetaCache {
                 reflected: VecDeque::new(),
                 epoch: 0,
                 watched: false,
+                bytes,
+                room_for_files: files,
             }),
         }
     }
 
     /// Changes the bound; evicts at once if it is lower.
     pub(super) fn limit(&self, bytes: u64) {
-        let [entries, attrs, listings, files] = split(bytes);
+        let [entries, attrs, listings, _] = split(bytes);
         self.entries.set_capacity(entries);
         self.attrs.set_capacity(attrs);
         self.listings.set_capacity(listings);
-        self.files.set_capacity(files);
+        let mut order = self.order.lock();
+        order.bytes = bytes;
+        self.lend(&mut order);
+    }
+
+    /// Gives file references the room that the other tables do not use: each one that is missing costs an open a call to
+    /// the masters.
+    fn lend(&self, order: &mut Order) {
+        let used = self.entries.weight() + self.attrs.weight() + self.listings.weight();
+        // In steps, because each change rounds the table's own targets down.
+        let room = order
+            .bytes
+            .saturating_sub(used.next_multiple_of((order.bytes / 32).max(1)));
+        if std::mem::replace(&mut order.room_for_files, room) != room {
+            self.files.set_capacity(room);
+        }
     }
 
     /// The moment at which a question is asked.
@@ -432,23 +452,18 @@ impl MetaCache {
         affects: impl Fn(&MetadataChange) -> bool,
         insert: impl FnOnce(Lease),
     ) -> Duration {
-        let order = self.order.lock();
+        let mut order = self.order.lock();
         if valid.is_zero() || order.changes.any_since(mark, 0, affects) {
             return Duration::ZERO;
         }
-        if order.watched {
-            insert(Lease {
-                until: now + valid,
-                epoch: order.epoch,
-            });
-            return valid;
-        }
-        // Right now, but its changes are not reported.
+        // Otherwise it is right now, but its changes are not reported.
+        let valid = if order.watched { valid } else { Duration::ZERO };
         insert(Lease {
-            until: now,
+            until: now + valid,
             epoch: order.epoch,
         });
-        Duration::ZERO
+        self.lend(&mut order);
+        valid
     }
 
     /// Removes all answers that the changes concern.

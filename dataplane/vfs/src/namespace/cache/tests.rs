@@ -284,3 +284,21 @@ fn a_long_listing_is_dropped_only_for_its_own_inodes() {
     assert!(is_kept(100, 99) && is_kept(100, 101) && is_kept(100, 299));
     assert!(!is_kept(100, 1) && !is_kept(100, 100) && !is_kept(100, 298) && !is_kept(500, 500));
 }
+
+#[test]
+fn file_references_use_the_room_of_other_answers_until_those_need_it() {
+    let (cache, now) = (cache(), Instant::now());
+    for ino in (0..10_000).map(Ino) {
+        let id = forebay_types::FileId {
+            ino,
+            version: attr_of(0).version,
+        };
+        cache.put_file(cache.mark(), FileRef::unlocated(id, 1), None, now);
+    }
+    assert!(cache.files.weight() > 900 << 10);
+    for ino in 0..10_000 {
+        cache.put_attr(cache.mark(), attr_of(ino), LEASE, now);
+    }
+    assert!(cache.attrs.weight() > 100 << 10);
+    assert!(cache.attrs.weight() + cache.files.weight() <= 1 << 20);
+}
