@@ -54,7 +54,7 @@ SECTIONS = [
         "Master",
         "Served by `forebay master`.",
         "forebay master",
-        ["dataplane/master/src/metrics.rs"],
+        ["dataplane/master/src/metrics.rs", "dataplane/master/src/event_metrics.rs"],
     ),
     Section(
         "Dataset",
@@ -151,7 +151,9 @@ def registered(section: Section, files: dict[str, str]) -> dict[str, Metric]:
     def error(what: str) -> GenerationError:
         return GenerationError(f"{', '.join(section.files)}: {what}")
 
-    declared = {name: (labels, kind) for name, labels, kind in DECLARATION.findall(text)}
+    # A family wins over one of its series that is kept under the same name.
+    declarations = sorted(DECLARATION.findall(text), key=lambda found: bool(found[1]))
+    declared = {name: (labels, kind) for name, labels, kind in declarations}
     families = {name for name, (labels, _) in declared.items() if labels}
     metrics = {}
     for call in CALL.finditer(text):

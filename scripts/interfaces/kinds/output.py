@@ -1,5 +1,6 @@
 """The fields and types in the JSON output of commands, from running them against a cluster."""
 
+import json
 import os
 import signal
 import tempfile
@@ -46,6 +47,9 @@ def extract(tree: Tree) -> Facts:
                 cluster.run("doctor", statuses=(0, 1))
             if "forebay fs put" in commands:
                 writing(cluster, processes[-1]["config"])
+            if "forebay ui" in commands:
+                moving(cluster)
+                console(cluster, processes[0]["address"])
         administration(cluster, commands)
         if "forebay drain" in commands:
             jobs(cluster)
@@ -89,6 +93,21 @@ def reading(cluster: Playground) -> None:
     cluster.run("fs problems", "/")
     cluster.run("fs mounts", "/")
     cluster.run("fs unmount", "/data/dir")
+
+
+def moving(cluster: Playground) -> None:
+    old = f"secondary=file://{cluster.directory}/data"
+    mount(cluster, "both", "write=through", old, "move_to=primary")
+    cluster.run("fs move", "/both")
+    cluster.run("fs cp", "/data/file", "/through/copy")
+
+
+def console(cluster: Playground, master: str) -> None:
+    cluster.run("explain", "/data/file")
+    for command in ("find", "top", "usage"):
+        cluster.run(command, "/data")
+    with cluster.daemon("ui", "--json", f"--master={master}") as line:
+        cluster.keep("ui", [json.loads(line)])
 
 
 def administration(cluster: Playground, commands: set[str]) -> None:
