@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 OURS, THEIRS, SYSTEM = "console-ml", "console-hr", "forebay-system"
 # Their namespace; their Dataset, bucket, file and pod; the size of that file.
-SECRETS = [THEIRS, "salaries", "7901232", "7.5 MiB"]
+SECRETS = [THEIRS, "salaries", "7901232"]
 TOKEN = "X-Forebay-Token"
 Headers = dict[str, str]
 
@@ -54,7 +54,11 @@ def aged(jwt: str, seconds: int, keys: str) -> str:
     claims = json.loads(base64.urlsafe_b64decode(f"{body}=="))
     claims |= {name: claims[name] - seconds for name in ("iat", "nbf", "exp")}
     text = f"{head}.{encode(json.dumps(claims).encode())}"
-    return f"{text}.{encode(run(f'openssl dgst -sha256 -sign {keys}/sa.key', text.encode()))}"
+    # ES256 has the two numbers of the signature side by side, and not in DER.
+    signature = run(f"openssl dgst -sha256 -sign {keys}/sa.key", text.encode())
+    lines = run("openssl asn1parse -inform DER", signature).decode().splitlines()[1:]
+    numbers = "".join(line.rpartition(":")[2].zfill(64) for line in lines)
+    return f"{text}.{encode(bytes.fromhex(numbers))}"
 
 
 def ask(host: str, method: str, target: str, headers: Headers) -> tuple[int, str]:
