@@ -473,7 +473,9 @@ async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let last = writer.upload_part(&upload, 1, content(2, 70_000));
     let first = writer.upload_part(&upload, 0, content(1, PART_SIZE));
     let (last, first) = made(futures::try_join!(last, first));
-    let (nothing, _) = listed(store, "written/", Depth::Recursive).await;
+    let (mut nothing, _) = listed(store, "written/", Depth::Recursive).await;
+    // A file system has the directory of the upload, which a union lists as a marker.
+    nothing.retain(|object| object.key != "written/in/");
     assert_eq!(nothing, [], "an upload shows when it is finished");
     let parts = [first, last];
     let finished = writer

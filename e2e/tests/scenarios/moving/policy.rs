@@ -136,7 +136,7 @@ fn tiering_selects_by_age_and_path_and_a_write_brings_a_file_back() {
             "move_include=logs/**",
             DELETE,
             age,
-        ])
+        ]);
     };
     tier("move_older_than=1h");
     let before = cluster.identity("m/logs/b");

@@ -82,7 +82,7 @@ impl Mover<'_> {
         ) {
             (Action::Release, _) => {}
             (Action::Compare(otherwise), Some(target)) => {
-                self.compare(&subject, target, otherwise).await?
+                self.compare(&subject, target, otherwise).await?;
             }
             (_, target) => self.copy(&subject, target).await?,
         }
