@@ -128,7 +128,6 @@ class Testbed:
         """Mounts a store as node-0 and node-1 of one cluster. Returns the master's metrics URL."""
         master, nodes = self._cluster(store, options)
         for n, node in enumerate(nodes):
-            # The mounts of the playground itself are read-only.
             point = self._mount_point(f"node-{n}")
             self._role("fuse", **node, mount_point=str(point), writable=True)
         return f"http://{master['http']}/metrics"
