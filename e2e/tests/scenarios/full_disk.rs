@@ -14,8 +14,8 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// RocksDB looks for space every five seconds.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// RocksDB looks for space every five seconds. Using up what it has reserved takes much longer on a busy machine.
+const PATIENCE: Duration = Duration::from_mins(2);
 
 /// A master alone, of whose directory one part is a disk of 64 MiB.
 struct Small {
