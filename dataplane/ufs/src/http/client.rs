@@ -6,6 +6,7 @@
 
 use super::{
     connect::{Connector, Socket},
+    early_response::ReadToEnd,
     endpoint::Endpoint,
     network::{Limits, Network},
 };
@@ -204,7 +205,7 @@ impl Client {
         let socket = self.connector.connect().await?;
         let (sender, driver) = http1::Builder::new()
             .max_buf_size(READ_BUFFER)
-            .handshake(TokioIo::new(socket))
+            .handshake(TokioIo::new(ReadToEnd(socket)))
             .await
             .map_err(io::Error::other)?;
         Ok(Link {
@@ -230,7 +231,7 @@ impl Client {
 struct Link {
     sender: http1::SendRequest<RequestBody>,
     /// Dropped once the connection is closed: only that fails the requests that wait for it.
-    driver: Option<http1::Connection<TokioIo<Socket>, RequestBody>>,
+    driver: Option<http1::Connection<TokioIo<ReadToEnd<Socket>>, RequestBody>>,
     /// When it became idle.
     since: Instant,
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 mod connect;
+mod early_response;
 pub(crate) mod encode;
 pub(crate) mod endpoint;
 pub(crate) mod identity;
