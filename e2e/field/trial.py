@@ -634,16 +634,14 @@ def archived_load(b):
 
 @case
 def documented_hint(b):
-    """the function read_ahead of docs/datasets.md caches files before they are read"""
+    """the command `fs ahead` of docs/datasets.md caches files before they are read"""
     for n in range(300):
         b.ctl(op="put", key=f"d/{n}", size=1000)
     b.mount()
     os.listdir(b.m + "/d")
-    page = open(HERE + "/../../docs/datasets.md").read()
-    code = {}
-    exec(page.split("```python\n")[1].split("```")[0], code)
     b.ctl(op="reset")
-    code["read_ahead"](b.m, [f"d/{n}" for n in range(0, 300, 2)])
+    names = "".join(f"d/{n}\n" for n in range(0, 300, 2))
+    subprocess.run([FB, "fs", "ahead", b.m], input=names, text=True, check=True)
     for _ in range(100):
         time.sleep(0.1)
         if b.ctl(op="stats")["GET"] >= 150:
