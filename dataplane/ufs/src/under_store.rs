@@ -103,6 +103,12 @@ pub trait UnderStore: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// What the listing of their directory would show of some keys, as objects or as directories. `None` if the store gains
+    /// nothing by finding them together.
+    async fn list_keys(&self, _keys: Vec<Vec<u8>>) -> Result<Option<ListPage>> {
+        Ok(None)
+    }
+
     /// The current version of `key`.
     async fn stat(&self, key: &[u8]) -> Result<Object>;
 

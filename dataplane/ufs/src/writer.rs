@@ -172,6 +172,16 @@ pub trait StoreWriter: Send + Sync {
     /// time. All but the last have [`PART_SIZE`] bytes; none is empty.
     async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part>;
 
+    /// The same for a caller that reads the object back: without a checksum, unless the store demands one.
+    async fn upload_unchecked_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        content: Bytes,
+    ) -> Result<Part> {
+        self.upload_part(upload, number, content).await
+    }
+
     /// Completes the upload: the object consists of all parts, in their order. [`Code::NotFound`]: the store has dropped
     /// the upload, and a new one may succeed.
     async fn complete_upload(
@@ -211,6 +221,11 @@ pub trait StoreWriter: Send + Sync {
 
     /// Deletes the version `expected` of an object. Succeeds if there is no such object.
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()>;
+
+    /// The same for a caller that would go on to delete any other version: that may happen at once, if it saves a request.
+    async fn delete_any(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
+        self.delete(key, expected).await
+    }
 
     /// Moves the version `expected` of an object within the store, with the errors of [`StoreWriter::copy`].
     /// Where the store can only copy, readers see both objects for a moment.

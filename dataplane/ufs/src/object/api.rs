@@ -145,6 +145,7 @@ impl ObjectApi for ObjectStore {
                 upload,
                 number,
                 content,
+                has_checksum: true,
             },
             Content::Large(content) => Change::UploadLargePart {
                 upload,

@@ -44,6 +44,7 @@ pub(crate) enum Change<'a> {
         upload: &'a Upload,
         number: u32,
         content: &'a Bytes,
+        has_checksum: bool,
     },
     /// The same for a part that does not fit in memory.
     UploadLargePart {

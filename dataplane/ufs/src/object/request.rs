@@ -24,6 +24,9 @@ use std::{fmt::Write as _, ops::Range};
 
 pub(crate) const CONTENT_MD5: HeaderName = HeaderName::from_static("content-md5");
 
+/// Bytes whose checksum takes less time than waking another thread.
+const HASHED_INLINE: usize = 32 << 10;
+
 /// A request that can still be changed.
 pub(crate) struct Draft {
     pub(crate) method: Method,
@@ -33,6 +36,8 @@ pub(crate) struct Draft {
     pub(crate) query: String,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
+    /// Whether a signature has to cover the bytes of the body.
+    signs_body: bool,
     /// In place of the body: its pieces. Content-Length is set.
     stream: Option<mpsc::Receiver<Bytes>>,
     /// How many times as long as usual the response may take.
@@ -73,6 +78,7 @@ impl Draft {
             query,
             headers: HeaderMap::with_capacity(8),
             body: Bytes::new(),
+            signs_body: true,
             stream: None,
             patience: 1,
         }
@@ -86,6 +92,7 @@ impl Draft {
             query: String::new(),
             headers: HeaderMap::with_capacity(8),
             body: Bytes::new(),
+            signs_body: true,
             stream: None,
             patience: 1,
         }
@@ -134,8 +141,25 @@ impl Draft {
     /// Adds `Content-MD5` (RFC 1864), the one checksum of a body that all services verify. Takes 2 ms for each MiB.
     pub(crate) async fn with_checksum(self) -> Result<Draft> {
         let body = self.body.clone();
-        let digest = apart(move || Md5::digest(body)).await?;
+        let digest = if body.len() <= HASHED_INLINE {
+            Md5::digest(body)
+        } else {
+            apart(move || Md5::digest(body)).await?
+        };
         self.with_header(CONTENT_MD5, &STANDARD.encode(digest))
+    }
+
+    /// Leaves it to the caller to verify what the store has received.
+    pub(crate) fn unchecked(self) -> Draft {
+        Draft {
+            signs_body: false,
+            ..self
+        }
+    }
+
+    /// The body, if it needs a hash in the signature.
+    pub(crate) fn signed_body(&self) -> Option<Bytes> {
+        self.signs_body.then(|| self.body.clone())
     }
 
     /// Adds a body that will arrive at `pieces`, and its checksum.

@@ -131,6 +131,10 @@ impl Bucket {
             Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
                 stream(request, *content, send).await?
             }
+            Change::UploadPart {
+                has_checksum: false,
+                ..
+            } => send(request.unchecked()).await?,
             // Object Lock demands a checksum even of no bytes.
             Change::Put { .. } | Change::UploadPart { .. } | Change::CompleteUpload { .. } => {
                 send(request.with_checksum().await.map_err(Failure::permanent)?).await?

@@ -25,7 +25,10 @@ use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream, stream::BoxStream};
 use parking_lot::Mutex;
-use std::{ops::Range, sync::Arc};
+use std::{
+    ops::Range,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 /// Keys in a full page of a listing, at most stores.
 const PAGE_KEYS: usize = 1_000;
@@ -36,6 +39,8 @@ pub(crate) struct ObjectStore {
     /// Maximum number of concurrent requests to list a directory.
     list_parallel: usize,
     pub(super) conditions: Mutex<Conditions>,
+    /// It has refused a part without a checksum, as buckets with Object Lock do.
+    pub(super) demands_checksums: AtomicBool,
     queue: Option<Box<dyn ChangeSource>>,
 }
 
@@ -52,6 +57,7 @@ impl ObjectStore {
             bucket: Arc::new(Bucket::new(location, options, route)),
             list_parallel,
             conditions: Mutex::default(),
+            demands_checksums: AtomicBool::new(false),
             queue,
         };
         if options.boolean("listing") == Some(false) {

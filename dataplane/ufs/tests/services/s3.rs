@@ -3,6 +3,11 @@ use bytes::Bytes;
 use forebay_types::Code;
 use forebay_ufs::{Depth, Part, Precondition, Upload};
 use futures::TryStreamExt as _;
+use std::{
+    io::{Read as _, Write as _},
+    net::TcpListener,
+    thread,
+};
 
 const OBJECT: Answer = (
     200,
@@ -297,4 +302,93 @@ fn a_directory_bucket_is_refused_with_the_reason() {
         .err()
         .unwrap();
     assert!(refused.message.contains("S3 Express"), "{refused}");
+}
+
+fn upload() -> Upload {
+    Upload {
+        key: "k".into(),
+        id: "u".to_owned(),
+        mark: String::new(),
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_that_interrupts_an_upload_is_reported_as_such() {
+    const ROUNDS: usize = 50;
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let options = [
+        (
+            "endpoint",
+            format!("http://{}", listener.local_addr().unwrap()),
+        ),
+        ("anonymous", "true".to_owned()),
+        ("retries", "0".to_owned()),
+    ];
+    let options = options.map(|(key, value)| (key.to_owned(), value)).into();
+    let store = forebay_ufs::open("s3://b", &options).unwrap();
+    // On a thread, so that the connection ends between two writes of the client.
+    let server = thread::spawn(move || {
+        for mut socket in listener.incoming().map(Result::unwrap).take(ROUNDS) {
+            socket.read_exact(&mut [0; 4096]).unwrap();
+            let refusal = b"HTTP/1.1 403 X\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+            socket.write_all(refusal).unwrap();
+        }
+    });
+    let (writer, content) = (store.writer().unwrap(), Bytes::from(vec![0; 8 << 20]));
+    for _ in 0..ROUNDS {
+        let error = writer
+            .upload_part(&upload(), 0, content.clone())
+            .await
+            .unwrap_err();
+        assert_eq!(error.code, Code::PermissionDenied, "{error}");
+    }
+    server.join().unwrap();
+}
+
+#[tokio::test]
+async fn an_unchecked_part_gets_a_checksum_once_the_store_has_demanded_one() {
+    const DEMANDED: Answer = (400, "", "<Error><Code>InvalidRequest</Code></Error>");
+    let (server, upload) = (Server::start().await, upload());
+    let store = server.open("s3://b", "anonymous=true");
+    let steps: [&[(Answer, bool)]; 3] = [
+        &[(STORED, false)],
+        &[(DEMANDED, false), (STORED, true)],
+        &[(STORED, true)],
+    ];
+    for step in steps {
+        let script: Vec<_> = step
+            .iter()
+            .map(|(answer, _)| ("PUT /b/k?part", *answer))
+            .collect();
+        let sent = store
+            .writer()
+            .unwrap()
+            .upload_unchecked_part(&upload, 0, "abc".into());
+        let (part, requests) = server.expect(&script, sent).await;
+        part.unwrap();
+        for (request, (_, has_checksum)) in requests.iter().zip(step) {
+            assert_eq!(!request.header("content-md5").is_empty(), *has_checksum);
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_deletion_of_any_version_needs_a_head_only_after_a_refusal() {
+    let (server, other) = (Server::start().await, version(4));
+    let store = server.open("s3://b", "anonymous=true");
+    let delete = || store.writer().unwrap().delete_any(b"k", &other);
+    let (deleted, requests) = server
+        .expect(&[("DELETE /b/k", (204, "", ""))], delete())
+        .await;
+    deleted.unwrap();
+    assert_eq!(requests[0].header("if-match"), other.etag);
+    let script = [
+        ("DELETE /b/k", (412, "", "")),
+        ("HEAD /b/k", OBJECT),
+        ("HEAD /b/k", OBJECT),
+    ];
+    assert_eq!(
+        server.expect(&script, delete()).await.0.unwrap_err().code,
+        Code::Stale
+    );
 }

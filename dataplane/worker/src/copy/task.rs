@@ -102,6 +102,11 @@ impl Task<'_> {
         0..self.source.file.size()
     }
 
+    /// Whether the copy takes the place of a good version before it is read back. Then the store has to check it, too.
+    fn hides_a_version(&self) -> bool {
+        self.to.replaces.is_some() || self.side == Some(Side::Primary)
+    }
+
     /// The leader has permitted all steps of a small object in advance.
     async fn ask(&self, kind: Kind, range: &Range<u64>) -> Result<()> {
         if self.all().end <= PART_SIZE {
@@ -248,7 +253,12 @@ impl Task<'_> {
         let _room = self.engine.upload_room(length.min(PART_SIZE)).await;
         let (part, sum) = if length <= PART_SIZE {
             let (bytes, sum) = self.source.read(range.clone()).await?;
-            (writer.upload_part(upload, number, bytes).await, sum)
+            let sent = if self.hides_a_version() {
+                writer.upload_part(upload, number, bytes)
+            } else {
+                writer.upload_unchecked_part(upload, number, bytes)
+            };
+            (sent.await, sum)
         } else {
             let sum = self.source.checksum(range.clone()).await?;
             let slice = Slice(&self.source, range.clone());

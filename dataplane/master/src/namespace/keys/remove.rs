@@ -60,7 +60,7 @@ impl KeyChanges {
         }
         for _ in 0..ATTEMPTS {
             if let Some(expected) = &content {
-                match target.writer()?.delete(&target.key, expected).await {
+                match target.writer()?.delete_any(&target.key, expected).await {
                     Err(error) if error.code == Code::Stale => {
                         content = stat(target).await?;
                         continue;

@@ -152,6 +152,7 @@ impl WriteProtocol for Azure {
                 upload,
                 number,
                 content,
+                ..
             } => block(upload, number).with_body(content.clone()),
             Change::UploadLargePart { upload, number, .. } => block(upload, number),
             Change::Move { from, version, .. } => put()

@@ -6,6 +6,7 @@ use super::{
     reading::Reading,
     threads::{Threads, ended_early},
     walk::Walk,
+    writer::is_upload,
 };
 use crate::{
     counter::Counter,
@@ -94,6 +95,35 @@ impl LocalStore {
         opened.map_err(|errno| failed("open", &self.root, errno).into_unavailable())
     }
 
+    /// Blocks. Waking a thread costs more than a `stat`, so one looks for all keys.
+    fn find_all(&self, keys: Vec<Vec<u8>>) -> Result<ListPage> {
+        let (root, mut page, wanted) = (self.open_root()?, ListPage::default(), keys.len());
+        for key in keys {
+            self.counter.stat();
+            let Ok(path) = self.path(&key) else { continue };
+            if path
+                .file_name()
+                .is_some_and(|name| is_upload(name.as_bytes()))
+            {
+                continue;
+            }
+            self.watch(&key);
+            match rustix::fs::statat(&root, OsStr::from_bytes(&key), AtFlags::empty()) {
+                Ok(stat) => match FileType::from_raw_mode(stat.st_mode) {
+                    FileType::RegularFile => page.objects.push(object(key, &stat)),
+                    FileType::Directory => page.prefixes.push([&key[..], b"/"].concat().into()),
+                    _ => {}
+                },
+                Err(errno) if is_absent(errno) => {}
+                Err(errno) => return Err(failed("stat", &path, errno)),
+            }
+        }
+        if page.objects.len() + page.prefixes.len() < wanted {
+            self.prove(&root)?;
+        }
+        Ok(page)
+    }
+
     /// Whether what was not found below `root` is deleted, not unmounted.
     fn prove(&self, root: &OwnedFd) -> Result<()> {
         let failed = |errno| failed("list", &self.root, errno).into_unavailable();
@@ -152,6 +182,13 @@ impl UnderStore for LocalStore {
             })
         };
         stream::once(begin).map_ok(pages).try_flatten().boxed()
+    }
+
+    async fn list_keys(&self, keys: Vec<Vec<u8>>) -> Result<Option<ListPage>> {
+        let store = self.clone();
+        self.threads
+            .run(move || store.find_all(keys).map(Some))
+            .await
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {
@@ -323,6 +360,28 @@ mod tests {
             ["a/", "again/", "link"]
         );
         assert_eq!(names(&store, "a/b/", Depth::Directory).await, ["a/b/file"]);
+    }
+
+    #[tokio::test]
+    async fn keys_are_found_as_a_listing_shows_them() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("d")).unwrap();
+        for name in ["f", ".forebay-upload-1"] {
+            fs::write(dir.path().join(name), "x").unwrap();
+        }
+        let store = LocalStore::new(dir.path());
+        let keys = || {
+            ["f", "d", "absent", ".forebay-upload-1", ".."]
+                .map(Vec::from)
+                .into()
+        };
+        let listed = store.list(b"", Depth::Directory).try_next().await.unwrap();
+        assert_eq!(store.list_keys(keys()).await.unwrap(), listed);
+        drop(dir);
+        assert_eq!(
+            store.list_keys(keys()).await.unwrap_err().code,
+            Code::Unavailable
+        );
     }
 
     #[tokio::test]

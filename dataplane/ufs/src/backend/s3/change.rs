@@ -149,6 +149,7 @@ impl Dialect {
                 upload,
                 number,
                 content,
+                ..
             } => Ok(part(upload, number).with_body(content.clone())),
             Change::UploadLargePart { upload, number, .. } => Ok(part(upload, number)),
             Change::CompleteUpload { upload, parts, .. } => of_upload(object(Method::POST), upload)

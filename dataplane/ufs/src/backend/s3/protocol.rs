@@ -102,13 +102,14 @@ impl Protocol for S3 {
             return Ok(());
         };
         let credential = keys.get().await?;
+        let body = request.signed_body();
         let signed = self.signer.sign(
             &mut request.headers,
             &credential,
             request.method.as_str(),
             &request.path,
             &request.query,
-            &request.body,
+            body.as_deref(),
             Timestamp::now(),
         );
         signed.map_err(|e| Error::caused(Code::InvalidArgument, "cannot sign a request", e))

@@ -72,7 +72,7 @@ impl Signer {
     }
 
     /// Adds the headers that sign `method path?query` with this body at `now`. Content-MD5 and headers that begin with
-    /// `x-amz-` must have been set before: they are signed, too.
+    /// `x-amz-` must have been set before: they are signed, too. `None`: the signature holds for any body.
     #[expect(clippy::too_many_arguments, reason = "the parts of a request")]
     pub(crate) fn sign(
         &self,
@@ -81,17 +81,17 @@ impl Signer {
         method: &str,
         path: &str,
         query: &str,
-        body: &[u8],
+        body: Option<&[u8]>,
         now: Timestamp,
     ) -> Result<(), BadCredential> {
         let derived = self.derived(credential, now)?;
-        let hash = if headers.contains_key(CONTENT_MD5) {
-            UNSIGNED
-        } else if body.is_empty() {
-            EMPTY_HASH
-        } else {
-            let hash = hex(digest::digest(&digest::SHA256, body).as_ref());
-            HeaderValue::from_bytes(&hash).map_err(|_| BadCredential)?
+        let hash = match body.filter(|_| !headers.contains_key(CONTENT_MD5)) {
+            None => UNSIGNED,
+            Some([]) => EMPTY_HASH,
+            Some(body) => {
+                let hash = hex(digest::digest(&digest::SHA256, body).as_ref());
+                HeaderValue::from_bytes(&hash).map_err(|_| BadCredential)?
+            }
         };
         headers.insert(CONTENT_HASH, hash.clone());
         headers.insert(DATE, derived.date.clone());
@@ -263,7 +263,15 @@ mod tests {
         let mut headers = HeaderMap::new();
         let now = "2013-05-24T00:00:00Z".parse().unwrap();
         signer
-            .sign(&mut headers, &credential, "GET", path, query, b"", now)
+            .sign(
+                &mut headers,
+                &credential,
+                "GET",
+                path,
+                query,
+                Some(b""),
+                now,
+            )
             .unwrap();
         let authorization = headers[AUTHORIZATION].to_str().unwrap();
         authorization
@@ -297,7 +305,7 @@ mod tests {
             let checksum = checksum.map(|checksum| (CONTENT_MD5, checksum.parse().unwrap()));
             let (mut headers, now) = (checksum.into_iter().collect(), Timestamp::UNIX_EPOCH);
             signer
-                .sign(&mut headers, &credential, "PUT", "/", "", body, now)
+                .sign(&mut headers, &credential, "PUT", "/", "", Some(body), now)
                 .unwrap();
             headers[AUTHORIZATION].clone()
         };
@@ -327,7 +335,7 @@ mod tests {
                     "GET",
                     "/",
                     "",
-                    b"",
+                    Some(b""),
                     now.parse().unwrap(),
                 )
                 .unwrap();

@@ -79,7 +79,7 @@ impl Sqs {
                 "POST",
                 "/",
                 "",
-                &request.body,
+                Some(&request.body),
                 now,
             )
             .map_err(|e| Error::caused(Code::InvalidArgument, "cannot sign a request", e))?;
