@@ -95,6 +95,19 @@ impl Disk {
         self.blocking(call).await
     }
 
+    /// Runs a call that reads or writes `bytes` in the page cache: inline only if they are few.
+    pub async fn sized<T: Send + 'static>(
+        &self,
+        bytes: u64,
+        call: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if bytes < LARGE_WRITE as u64 {
+            self.run(call).await
+        } else {
+            self.blocking(call).await
+        }
+    }
+
     /// Runs `call`, which may take long, on the pool for blocking calls.
     pub async fn blocking<T: Send + 'static>(
         &self,

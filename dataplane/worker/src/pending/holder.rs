@@ -12,6 +12,7 @@ use forebay_proto::{
     },
 };
 use forebay_types::{Code, MountId};
+use futures::{TryFutureExt as _, future::try_join};
 use std::{
     collections::HashSet, fs::File, io, os::unix::fs::FileExt as _, sync::Arc, time::Duration,
 };
@@ -179,19 +180,22 @@ impl Engine {
             .map(|tier| tier.quota / 2)
             .max()
             .unwrap_or(0);
-        let mut sum = Digest::default();
+        let (mut sum, mut part) = (Digest::default(), next(parts).await?);
         loop {
-            match next(parts).await? {
+            match part {
                 Some(Part::Data(_)) if sum.size > room => return Err(refused("it is too large")),
                 Some(Part::Data(bytes)) => {
-                    let content = content.clone();
-                    let written = self.disk.write(bytes.len(), move || {
+                    let (content, length) = (content.clone(), bytes.len() as u64);
+                    let write = move || {
                         content.write_all_at(&bytes, sum.size)?;
                         Ok(digest::extend(sum, &bytes))
-                    });
-                    sum = written
-                        .await
-                        .map_err(|error: io::Error| refused(&error.to_string()))?;
+                    };
+                    let written = self
+                        .disk
+                        .sized(length, write)
+                        .map_err(|error: io::Error| refused(&error.to_string()));
+                    // The disk takes about as long as the network.
+                    (sum, part) = try_join(written, next(parts)).await?;
                 }
                 Some(Part::Digest(sent)) if sent == sum => return Ok((content, sum)),
                 _ => return Err(refused("its content is incomplete")),

@@ -44,7 +44,8 @@ impl Engine {
             .await;
         let (mut senders, mut calls) = (Vec::new(), Vec::new());
         for holder in &row.holders {
-            let (sender, parts) = mpsc::channel(1);
+            // Record, content and digest of a small file leave in one packet.
+            let (sender, parts) = mpsc::channel(if size <= PAGE_SIZE { 3 } else { 1 });
             senders.push(sender);
             calls.push(async move {
                 let put = self.call(*holder, limit, |mut client| async move {

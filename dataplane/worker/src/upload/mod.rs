@@ -105,7 +105,9 @@ impl Engine {
         let (store, file) = (self.store.clone(), file.clone());
         let adopted = self
             .disk
-            .blocking(move || store.adopt(&content, &file, crate::clock::now_s()))
+            .sized(file.size(), move || {
+                store.adopt(&content, &file, crate::clock::now_s())
+            })
             .await;
         adopted.map_err(|error| Error::new(error.code(), chain(&error)))
     }
@@ -362,7 +364,7 @@ impl Engine {
 
     pub(crate) async fn part(&self, content: &Arc<File>, range: Range<u64>) -> Result<Bytes> {
         let (content, mut buffer) = (content.clone(), self.buffers.take(range.end - range.start));
-        let read = self.disk.blocking(move || {
+        let read = self.disk.sized(range.end - range.start, move || {
             content.read_exact_at(&mut buffer.bytes, range.start)?;
             Ok(Bytes::from_owner(buffer))
         });

@@ -27,6 +27,17 @@ impl Engine {
     /// See [`forebay_client::LocalWorker::reserve`].
     pub(crate) async fn reserve(&self, draft: Arc<File>, wanted: Reservation) -> Result<u64> {
         let bytes = wanted.range.end - wanted.range.start;
+        // On a disk, this only asks for the free space.
+        if !is_in_memory(&draft) {
+            let (store, draft, wanted) = (self.store.clone(), draft.clone(), wanted.clone());
+            if let Some(ahead) = self
+                .disk
+                .run(move || try_reserve(&store, &draft, &wanted))
+                .await?
+            {
+                return Ok(ahead);
+            }
+        }
         self.while_evicting(bytes, move |store| try_reserve(store, &draft, &wanted))
             .await
     }
