@@ -119,7 +119,7 @@ impl Vfs {
         }
     }
 
-    /// Connects to the masters. `memory`: bytes for metadata and read-ahead, half for each.
+    /// Connects to the masters. `memory`: bytes for metadata and read-ahead.
     pub async fn connect(
         dialer: &Dialer,
         master: Master,
@@ -127,9 +127,15 @@ impl Vfs {
         memory: u64,
         stop: CancellationToken,
     ) -> Result<Vfs> {
-        let ahead = forebay_client::ReadAhead::new(memory / 2);
+        // A worker in this process does all the reading, with its own memory.
+        let for_reading = if matches!(worker, NodeWorker::InProcess(_)) {
+            0
+        } else {
+            memory / 2
+        };
+        let ahead = forebay_client::ReadAhead::new(for_reading);
         let remote = Arc::new(RemoteReader::new(dialer, master.addresses(), &ahead));
-        let namespace = Namespace::connect(master, memory / 2, stop.clone()).await?;
+        let namespace = Namespace::connect(master, memory - for_reading, stop.clone()).await?;
         let local: Option<Arc<dyn LocalWorker>> = match worker {
             NodeWorker::None => None,
             NodeWorker::InProcess(worker) => Some(worker),
