@@ -198,6 +198,12 @@ pub enum Command {
     ForgetRelocations { mount: MountId, keys: Vec<Bytes> },
     /// Adds to the usage of mounts.
     AddUsage(Vec<DailyUsage>),
+    /// Records that a request to delete a moved object is under way, or that it no longer is.
+    Deletion {
+        mount: MountId,
+        key: Bytes,
+        is_pending: bool,
+    },
 }
 
 impl Command {
@@ -208,6 +214,7 @@ impl Command {
             Command::Op(_)
             | Command::Made { .. }
             | Command::SetDetails { .. }
+            | Command::Deletion { .. }
             | Command::Relocate(_) => true,
             Command::Renamed(rename) => rename.is_of_file(),
             Command::Legacy(change) => change.successor().is_small(),
@@ -227,6 +234,7 @@ impl Command {
             | Command::SetStores { .. }
             | Command::Relocate(_)
             | Command::ForgetRelocations { .. }
+            | Command::Deletion { .. }
             | Command::Renamed(_)
             | Command::AdvanceRename {
                 step: RenameStep::Uncopied(_) | RenameStep::Undo,

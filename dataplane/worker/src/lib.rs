@@ -130,7 +130,7 @@ impl Worker {
                 on_stale,
                 shutdown,
             );
-            engine.moves.ask(master.clone());
+            engine.moves.ask(master.patient());
             engine.load_pending().await?;
             registry.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
             maintenance::start(engine.clone(), shutdown);

@@ -18,7 +18,7 @@ use crate::{
         keys::change::KeyChanges,
         mounts::{Mounts, OpenUnderStore, Opened},
         sync::{Sync, events::Events},
-        through::WriteThrough,
+        through::{Deletions, WriteThrough},
         tree::Namespace,
     },
     raft::{membership, proposer::Proposer, state_machine::Machine, transport::Peers},
@@ -116,6 +116,7 @@ impl MasterContext {
             .await?;
         let mounts = Arc::new(mounts);
         let shutdown = self.shutdown.part();
+        let deletions = Deletions::take_over(meta, proposer.clone(), &shutdown)?;
         let (replaced, proposer_of) = (mounts.clone(), proposer.clone());
         let configured = CancellationToken::new();
         let (done, upgrade_of) = (configured.clone(), upgrade.clone());
@@ -155,8 +156,8 @@ impl MasterContext {
             mounts.clone(),
             sync.clone(),
             proposer.clone(),
-            upgrade.clone(),
-            jobs.clone(),
+            (upgrade.clone(), jobs.clone()),
+            deletions,
             &shutdown,
         );
         let events = Events::start(sync.clone(), through.clone(), self.machine.clone());

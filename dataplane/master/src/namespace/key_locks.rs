@@ -11,6 +11,10 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// A key with a `/` appended, also that of a file.
 pub(super) type Subtree = (MountId, Vec<u8>);
 
+pub(super) fn of_object(mount: MountId, key: &[u8]) -> Vec<Subtree> {
+    vec![(mount, [key, b"/"].concat())]
+}
+
 #[derive(Default)]
 pub(super) struct KeyLocks {
     queue: Mutex<Queue>,
@@ -32,28 +36,45 @@ pub(crate) struct KeyGuard {
 
 impl KeyLocks {
     pub(super) async fn lock(self: &Arc<Self>, subtrees: Vec<Subtree>) -> KeyGuard {
-        let (earlier, guard) = {
-            let mut queue = self.queue.lock();
-            let earlier = queue.overlapping(&subtrees);
-            let (number, left) = (queue.next, CancellationToken::new());
-            queue.next += 1;
-            queue.members.insert(number, (subtrees, left.clone()));
-            let guard = KeyGuard {
-                locks: self.clone(),
-                number,
-                _left: left.drop_guard(),
-            };
-            (earlier, guard)
-        };
-        for member in earlier {
-            member.cancelled().await;
-        }
+        let (earlier, guard) = self.enter(subtrees);
+        all_gone(earlier).await;
         guard
+    }
+
+    /// Keeps later operations out, without waiting for earlier ones.
+    pub(super) fn block(self: &Arc<Self>, subtrees: Vec<Subtree>) -> KeyGuard {
+        self.enter(subtrees).1
+    }
+
+    /// Waits for earlier operations, without keeping later ones out.
+    pub(super) async fn wait(&self, subtrees: &[Subtree]) {
+        let earlier = self.queue.lock().overlapping(subtrees);
+        all_gone(earlier).await;
+    }
+
+    fn enter(self: &Arc<Self>, subtrees: Vec<Subtree>) -> (Vec<CancellationToken>, KeyGuard) {
+        let mut queue = self.queue.lock();
+        let earlier = queue.overlapping(&subtrees);
+        let (number, left) = (queue.next, CancellationToken::new());
+        queue.next += 1;
+        queue.members.insert(number, (subtrees, left.clone()));
+        let guard = KeyGuard {
+            locks: self.clone(),
+            number,
+            _left: left.drop_guard(),
+        };
+        (earlier, guard)
     }
 
     /// Whether [`KeyLocks::lock`] would have to wait.
     pub(super) fn is_locked(&self, subtrees: &[Subtree]) -> bool {
         !self.queue.lock().overlapping(subtrees).is_empty()
+    }
+}
+
+async fn all_gone(members: Vec<CancellationToken>) {
+    for member in members {
+        member.cancelled().await;
     }
 }
 

@@ -41,6 +41,7 @@ mod comparisons;
 mod context;
 mod diff;
 pub(crate) mod events;
+mod existing;
 mod failures;
 mod find;
 mod freshness;

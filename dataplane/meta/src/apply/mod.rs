@@ -93,6 +93,11 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::SetStores { spec, configured } => mount::set_stores(txn, spec, *configured),
         Command::Relocate(change) => relocation::apply(txn, change),
         Command::ForgetRelocations { mount, keys } => Ok(relocation::forget(txn, *mount, keys)),
+        Command::Deletion {
+            mount,
+            key,
+            is_pending,
+        } => Ok(relocation::deletion(txn, *mount, key, *is_pending)),
         Command::AddUsage(rows) => {
             daily::add(txn.kv, &mut txn.batch, rows)?;
             Ok(Reply::Done)

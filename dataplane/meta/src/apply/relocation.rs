@@ -66,6 +66,16 @@ pub(super) fn forget(txn: &mut Txn, mount: MountId, keys: &[Bytes]) -> Reply {
     Reply::Done
 }
 
+pub(super) fn deletion(txn: &mut Txn, mount: MountId, key: &[u8], is_pending: bool) -> Reply {
+    let row = schema::deletion(mount, key);
+    if is_pending {
+        txn.batch.put(row, Vec::new());
+    } else {
+        txn.batch.delete(row);
+    }
+    Reply::Done
+}
+
 /// Handles another fingerprint that a comparison has found for a file, if a move explains it. Returns whether one does.
 pub(super) fn follow(txn: &mut Txn, dir: &Owner, edge: Edge, entry: &UfsEntry) -> Result<bool> {
     let mount = txn

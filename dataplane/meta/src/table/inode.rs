@@ -125,6 +125,11 @@ impl Owner {
 }
 
 impl InodeRow {
+    /// `None` if a client has set the attributes.
+    pub(crate) fn stored_mtime_ns(&self) -> Option<i64> {
+        self.access.is_none().then_some(self.mtime.0)
+    }
+
     pub(crate) fn directory(place: Option<Place>, mtime_ns: i64, owner: Option<Owner>) -> InodeRow {
         let directory = Directory {
             owner,

@@ -35,6 +35,7 @@ const FOLLOWING: u8 = 0x25;
 const LOCK: u8 = 0x26;
 const RELOCATION: u8 = 0x27;
 const DAILY: u8 = 0x28;
+const DELETION: u8 = 0x29;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -223,6 +224,21 @@ pub(crate) fn relocation(mount: MountId, key: &[u8]) -> Vec<u8> {
 /// Those of a mount with keys after `beyond`.
 pub(crate) fn relocations(mount: MountId, beyond: &[u8]) -> Range<Vec<u8>> {
     after(relocation(mount, beyond))..successor(relocation(mount, b""))
+}
+
+/// A request to delete an object that may still be under way.
+pub(crate) fn deletion(mount: MountId, key: &[u8]) -> Vec<u8> {
+    let mut row = tagged(DELETION, mount.0.into(), key.len());
+    row.extend_from_slice(key);
+    row
+}
+
+pub(crate) fn deletions() -> Range<Vec<u8>> {
+    table(DELETION)
+}
+
+pub(crate) fn into_deletion(row: Vec<u8>) -> Result<(MountId, Bytes)> {
+    Ok((MountId(number(&row, 1)? as u32), into_store_key(row)))
 }
 
 /// The usage of the mount at a path on a day.

@@ -17,6 +17,8 @@ const PORTION: usize = 131_072;
 pub struct Listed {
     pub attr: Attr,
     pub content: Option<Fingerprint>,
+    /// See [`Meta::stored_mtime_ns`].
+    pub stored_mtime_ns: Option<i64>,
 }
 
 impl Meta {
@@ -44,6 +46,7 @@ impl Meta {
             Listed {
                 attr: self.shown(ino, row),
                 content: file.map(inode::File::fingerprint),
+                stored_mtime_ns: row.stored_mtime_ns(),
             }
         })
     }

@@ -440,8 +440,7 @@ impl Meta {
     /// The modification time that the under store has reported of an inode; `None` if a client has set its
     /// attributes.
     pub fn stored_mtime_ns(&self, ino: Ino) -> Result<Option<i64>> {
-        let row = self.row(ino)?.filter(|row| row.access.is_none());
-        Ok(row.map(|row| row.mtime.0))
+        Ok(self.row(ino)?.and_then(|row| row.stored_mtime_ns()))
     }
 
     /// Whether a client has changed a name after an index of the journal at which a running comparison began.

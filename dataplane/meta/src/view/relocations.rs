@@ -12,6 +12,13 @@ use bytes::Bytes;
 use forebay_types::MountId;
 
 impl Meta {
+    /// The objects whose deletion may still be under way.
+    pub fn pending_deletions(&self) -> Result<Vec<(MountId, Bytes)>> {
+        let range = schema::deletions();
+        let rows = self.kv.scan(range.start.as_slice()..range.end.as_slice());
+        rows.map(|row| schema::into_deletion(row?.0)).collect()
+    }
+
     /// What is recorded about the move of an object.
     pub fn relocation(&self, mount: MountId, key: &[u8]) -> Result<Option<Relocation>> {
         relocation::get(&*self.kv, mount, key)

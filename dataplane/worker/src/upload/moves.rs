@@ -4,7 +4,7 @@ use crate::source::from_ufs;
 use bytes::Bytes;
 use forebay_client::{Error, Master, Result, Upload};
 use forebay_proto::v1::MovedRequest;
-use forebay_types::{Code, Fingerprint, MountId, MovePolicy, ShownMount, Side};
+use forebay_types::{Code, Fingerprint, MountId, ShownMount};
 use forebay_ufs::UnderStore;
 use std::{sync::OnceLock, time::Duration};
 use tokio::time::timeout;
@@ -88,7 +88,8 @@ impl Moves {
         key: &[u8],
         stored: &Fingerprint,
     ) -> Result<()> {
-        if MovePolicy::deletes_from(spec) != Some(Side::Primary) {
+        // Whatever the policy: a deletion may outlast the one that has started it.
+        if spec.secondary().is_none() {
             return Ok(());
         }
         let Some([_, copy]) = self

@@ -7,6 +7,9 @@ use std::{
     fs::{self, File},
     io::{ErrorKind, Write as _, read_to_string},
     os::unix::fs::MetadataExt as _,
+    sync::mpsc,
+    thread,
+    time::Duration,
 };
 
 pub(super) const MIGRATE: &str = "move_to=primary";
@@ -212,4 +215,51 @@ fn a_damaged_copy_never_replaces_its_source() {
         cluster.old.keys().is_empty()
     });
     assert_eq!(cluster.new.get("a").unwrap(), b"the only copy");
+}
+
+#[test]
+fn the_late_deletion_of_a_former_leader_loses_no_write() {
+    let cluster = &Cluster::start(3);
+    let names = ["written", "replaced", "read"];
+    for name in names {
+        cluster.new.put(&format!("d/{name}"), "old");
+    }
+    cluster.new.put("draft", "new");
+    let late = cluster
+        .new
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Delete).below("d/").times(3));
+    cluster.mount_both(&[THROUGH, "move_to=secondary", "move_include=d/*", DELETE]);
+    assert!(late.wait_for_hits(3, PATIENCE));
+    let former = cluster.leader();
+    former.stop().unwrap();
+
+    let (mount, (done, acknowledged)) = (cluster.at("m"), mpsc::channel());
+    thread::scope(|scope| {
+        cluster.shows("m/d/read", "old");
+        scope.spawn(|| {
+            let mut file = File::create(mount.join("d/written")).unwrap();
+            done.send(file.write_all(b"new").and_then(|()| file.sync_all()))
+        });
+        eventually("the store has the write", PATIENCE, || {
+            cluster.new.get("d/written").is_some_and(|it| it == b"new")
+        });
+        scope.spawn(|| done.send(fs::rename(mount.join("draft"), mount.join("d/replaced"))));
+        let early = acknowledged.recv_timeout(Duration::from_secs(2));
+        late.lift();
+        assert!(early.is_err(), "{early:?}");
+        eventually("the deletion has hit it", PATIENCE, || {
+            cluster.new.get("d/written").is_none()
+        });
+    });
+    former.resume().unwrap();
+    assert_eq!(acknowledged.try_iter().map(Result::unwrap).count(), 2);
+    cluster.fs("move /m");
+    for (name, content) in names.into_iter().zip(["new", "new", "old"]) {
+        assert_eq!(
+            cluster.old.get(&format!("d/{name}")).unwrap(),
+            content.as_bytes(),
+            "{name}"
+        );
+    }
 }

@@ -326,6 +326,8 @@ impl Mover<'_> {
             },
         ) = (self.route, &subject.source);
         let (parent, name) = subject.place.clone();
+        let deletions = &self.through.deletions;
+        deletions.give_way(route.mount, key).await;
         let _turn = self.through.turn(&Op::Remove { parent, name }).await?;
         let (target, record) = (
             route.target()?.version(key).await?,
@@ -334,7 +336,9 @@ impl Mover<'_> {
         if action(route.policy.to, fingerprint, target.as_ref(), Some(&record)) != Action::Release {
             return Err(changed());
         }
-        writer(&*route.source()?)?.delete(key, fingerprint).await?;
+        deletions
+            .delete(route.mount, route.source()?, subject.source.clone())
+            .await?;
         if route.policy.to == Side::Secondary {
             self.record(subject, record.state, true).await?;
         }

@@ -124,9 +124,11 @@ impl Copier<'_> {
         };
         let replaces = through.file(self.to.dir, name)?.map(|old| old.fingerprint);
         let key = self.to.key(name)?;
+        let turn = through.lock_key(self.to.mount, &key).await;
         let content = self
             .copy_object(&original, &key, &replaces.clone().into())
             .await?;
+        drop(turn);
         let Attr { ino, version, .. } = self
             .to
             .publish((name, key), attr, content, replaces)

@@ -88,7 +88,10 @@ async fn start(namespace: &Namespace, asked: &ListKeysRequest) -> Result<Option<
 
 fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> {
     let key = key.into();
-    let Some(Listed { attr, mut content }) = listed else {
+    let Some(Listed {
+        attr, mut content, ..
+    }) = listed
+    else {
         return Ok(KeyEntry {
             key,
             is_prefix: true,

@@ -60,8 +60,11 @@ fn is_directory(listed: &Listed) -> bool {
 }
 
 fn unread(attr: Attr) -> Listed {
-    let content = None;
-    Listed { attr, content }
+    Listed {
+        attr,
+        content: None,
+        stored_mtime_ns: None,
+    }
 }
 
 impl Level {

@@ -5,8 +5,9 @@ use super::{
     comparisons::{Comparisons, Key},
     context::{Context, VOID_PAUSE},
     events::Reserved,
+    existing::existing_file,
     find::find,
-    listings::{Listings, existing_file},
+    listings::Listings,
 };
 use crate::{
     error::Result,

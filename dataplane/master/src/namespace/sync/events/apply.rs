@@ -29,8 +29,11 @@ use std::{
 };
 use tokio::{sync::Semaphore, task::coop::consume_budget, time::sleep};
 
-/// How long a directory waits for more events, which then share a commit.
+/// How long a directory waits for more events, which then share a commit …
 const GATHER: Duration = Duration::from_millis(100);
+
+/// … and how often, as long as more names come.
+const GATHERINGS: usize = 3;
 
 /// A store also reports the uploads of this cluster. After this time their clients have usually published them, so
 /// that the events cost nothing.
@@ -252,7 +255,20 @@ impl Applier {
     }
 
     async fn compare(self: Arc<Applier>, dir: Ino) -> Result<()> {
-        sleep(GATHER).await;
+        let names = || {
+            self.gathering
+                .lock()
+                .waiting
+                .get(&dir)
+                .map(|(hints, _)| hints.0.len())
+        };
+        for _ in 0..GATHERINGS {
+            let before = names();
+            sleep(GATHER).await;
+            if names() == before {
+                break;
+            }
+        }
         // Hints go on gathering while an earlier comparison or a listing has the directory.
         drop(self.sync.locks.of(dir).read().await);
         let _turn = self.parallel.acquire().await;

@@ -8,8 +8,8 @@ use crate::{
     error::{Error, Result},
     namespace::{
         sync::{
-            Sync, comparisons::Key, context::VOID_PAUSE, diff::Existing, find::find,
-            listings::existing,
+            Sync, comparisons::Key, context::VOID_PAUSE, diff::Existing, existing::existing,
+            find::find, naming::name_page,
         },
         through::WriteThrough,
     },
@@ -19,8 +19,8 @@ use forebay_meta::{Command, DirState, Invalidated, UfsEntry, UfsKind};
 use forebay_types::{Code, Ino, MountId, Name};
 use forebay_ufs::UnderStore;
 use forebay_ufs_spec::{hdfs, local, store_of};
-use futures::future::join_all;
-use std::sync::Arc;
+use futures::{TryFutureExt as _, future::join_all};
+use std::{collections::HashMap, sync::Arc};
 use tokio::{
     sync::Semaphore,
     time::{sleep, timeout},
@@ -28,6 +28,9 @@ use tokio::{
 
 /// Names of a mount that are looked for at the same time, which leaves connections for lookups.
 const PARALLEL: usize = 64;
+
+/// Names that a store may look for one after the other.
+const TOGETHER: usize = 32;
 
 /// Names of one command.
 const BATCH: usize = 1_000;
@@ -72,7 +75,7 @@ impl Comparer {
         if self.sync.context.mounts.is_writable(Some(self.mount)) {
             // The events may come from a rename of our own that is still under way.
             let names: Vec<_> = hints.0.keys().map(|name| (dir, name)).collect();
-            self.through.lock(&names).await;
+            self.through.await_names(&names).await;
         }
         let rest = loop {
             match self.compare_locked(dir, &hints).await {
@@ -115,12 +118,10 @@ impl Comparer {
         let (mut pipeline, mut failure) = (Pipeline::new(context.proposer.clone(), moment), None);
         let names: Vec<_> = news.0.into_iter().collect();
         for names in names.chunks(BATCH) {
-            let answers = join_all(
-                names
-                    .iter()
-                    .map(|(name, hint)| self.ask(&*store, &state, name, hint)),
-            )
-            .await;
+            let groups = names
+                .chunks(TOGETHER)
+                .map(|names| self.find_all(&*store, &state, names));
+            let answers = join_all(groups).await.into_iter().flatten();
             let (mut entries, mut gone) = (Vec::new(), Vec::new());
             for ((name, _), answer) in names.iter().cloned().zip(answers) {
                 match (answer, existing(&context.meta, dir, &name)?) {
@@ -195,15 +196,33 @@ impl Comparer {
         Ok((news, directories))
     }
 
-    async fn ask(
+    /// What the store has under each of some names.
+    async fn find_all(
         &self,
         store: &dyn UnderStore,
         dir: &DirState,
-        name: &Name,
-        hint: &Hint,
-    ) -> Result<Option<UfsKind>> {
+        names: &[(Name, Hint)],
+    ) -> Vec<Result<Option<UfsKind>>> {
+        let key = |name: &Name| [&dir.prefix, name.as_bytes()].concat();
+        let keys = names.iter().map(|(name, _)| key(name)).collect();
+        // After an error, each name gets an answer of its own.
+        if let Ok(Some(page)) = self.ask(dir, store.list_keys(keys).err_into()).await {
+            let entries = name_page(&dir.prefix, page).entries.into_iter();
+            let mut found: HashMap<_, _> = entries.map(|it| (it.name, it.kind)).collect();
+            return names
+                .iter()
+                .map(|(name, _)| Ok(found.remove(name)))
+                .collect();
+        }
+        let singly = names
+            .iter()
+            .map(|(name, hint)| self.ask(dir, find_hinted(store, key(name), hint)));
+        join_all(singly).await
+    }
+
+    /// Sends a request in its turn, unless the store is unreachable.
+    async fn ask<T>(&self, dir: &DirState, request: impl Future<Output = Result<T>>) -> Result<T> {
         let _turn = self.requests.acquire().await;
-        let key = [&dir.prefix, name.as_bytes()].concat();
         if let Some(outage) = self.sync.outages.get(self.mount) {
             return Err(outage);
         }
@@ -215,9 +234,7 @@ impl Comparer {
                 format!("no answer for {} s", limit.as_secs_f32()),
             ))
         };
-        let found = timeout(limit, find_hinted(store, &key, hint))
-            .await
-            .unwrap_or_else(late);
+        let found = timeout(limit, request).await.unwrap_or_else(late);
         if let Some(error) = found
             .as_ref()
             .err()
@@ -241,10 +258,10 @@ impl Comparer {
     }
 }
 
-async fn find_hinted(store: &dyn UnderStore, key: &[u8], hint: &Hint) -> Result<Option<UfsKind>> {
+async fn find_hinted(store: &dyn UnderStore, key: Vec<u8>, hint: &Hint) -> Result<Option<UfsKind>> {
     // No request for a directory of the same name: it would have an event of its own.
     if matches!(hint, Hint::Written(_)) {
-        match store.stat(key).await {
+        match store.stat(&key).await {
             Ok(object) => {
                 return Ok(Some(UfsKind::File {
                     fingerprint: object.fingerprint,
@@ -255,5 +272,5 @@ async fn find_hinted(store: &dyn UnderStore, key: &[u8], hint: &Hint) -> Result<
             Err(_) => {}
         }
     }
-    find(store, key).await
+    find(store, &key).await
 }

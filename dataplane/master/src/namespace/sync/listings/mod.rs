@@ -12,6 +12,7 @@ use super::{
     context::{Context, VOID_PAUSE},
     diff::{Diff, Existing, Loss, Protection, protected},
     events::{Reserved, Unlocked},
+    existing::existing_in_page,
     failures::DirectoryFailures,
     find::find,
     naming::name_page,
@@ -26,9 +27,9 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use forebay_meta::{Command, DirState, Meta, UfsEntry, UfsKind};
+use forebay_meta::{Command, DirState, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileKind, Ino, Name};
+use forebay_types::{Code, Ino, Name};
 use forebay_ufs::{Depth, ListPage, UnderStore};
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
@@ -369,7 +370,8 @@ impl Listings {
             } else {
                 let meta = self.context.meta.clone();
                 (diff, changed) = blocking(move || {
-                    diff.take(named, |name| existing(&meta, dir, name), &mut changed)?;
+                    let existing = existing_in_page(&meta, dir, &named.entries)?;
+                    diff.take(named, existing, &mut changed)?;
                     Ok::<_, Error>((diff, changed))
                 })
                 .await??;
@@ -481,23 +483,6 @@ struct Listing<'a> {
 /// Whether none of the listings shows a name.
 fn is_gone(diffs: &[Diff], name: &Name) -> bool {
     diffs.iter().all(|diff| diff.is_gone(name))
-}
-
-/// What the metadata has under a name.
-pub(super) fn existing(meta: &Meta, dir: Ino, name: &Name) -> Result<Existing> {
-    match meta.lookup(dir, name)? {
-        None => Ok(Existing::Absent),
-        Some(attr) if attr.kind == FileKind::Directory => Ok(Existing::Directory),
-        Some(attr) => existing_file(meta, attr.ino),
-    }
-}
-
-/// What the metadata has of a file.
-pub(super) fn existing_file(meta: &Meta, ino: Ino) -> Result<Existing> {
-    let Some(file) = meta.file_ref(ino)? else {
-        return Ok(Existing::Absent);
-    };
-    Ok(Existing::File(file.fingerprint, meta.stored_mtime_ns(ino)?))
 }
 
 /// Entries for the next command. Each name is in it once: the last entry counts.

@@ -2,15 +2,21 @@
 //! owed to the store, and what a crash leaves between the two is found by the next comparison. Only the rename
 //! of a large directory goes the other way ([`super::background_rename`]).
 
+mod deletions;
+mod store;
+
+pub(crate) use deletions::Deletions;
+
+use self::store::Change;
 use super::{
     attributes::carry_over,
     background_rename::{Renamer, require_renamed},
-    key_locks::{KeyGuard, KeyLocks, Subtree},
+    key_locks::{KeyGuard, KeyLocks, Subtree, of_object},
     locks::Locks,
     mounts::Mounts,
     operation::{made_before, names, subject, target},
     single_flight::{Join, SingleFlight},
-    sync::{Sync, events::require_outside_feed, renames::Renaming},
+    sync::{Sync, events::require_outside_feed},
     undo_rename::undone_by,
 };
 use crate::{
@@ -19,26 +25,13 @@ use crate::{
     raft::proposer::Proposer,
     upgrade::Upgrade,
 };
-use forebay_meta::{Command, DirState, Meta, Moved, ObjectCopy, Reply, StoreRename};
+use forebay_meta::{Command, DirState, Meta, Moved, Reply};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileKind, FileRef, Ino, Level, MountId, Name, Op, RequestId, SessionId};
-use forebay_ufs::{Copied, MAX_RENAMED, Precondition, StoreWriter, UnderStore, rename_directory};
+use forebay_ufs::{StoreWriter, UnderStore};
 use futures::{FutureExt, future::OptionFuture};
 use std::sync::Arc;
 use tokio::sync::RwLock;
-
-/// Attempts to change a file that others change at the same time.
-const ATTEMPTS: usize = 4;
-
-/// What has become of an operation in the under store.
-enum Change {
-    /// It was made, and is no rename.
-    Made,
-    /// A rename was made. Comparisons leave the old name alone until the guard is dropped.
-    Renamed(StoreRename, Arc<Renaming>),
-    /// The directory to rename is too large, and the under store was left as it is.
-    Postponed,
-}
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -55,6 +48,7 @@ pub(crate) struct WriteThrough {
     /// Shared by operations from their checks to their commits, and exclusive while a background rename starts.
     changing: Arc<Locks<MountId>>,
     renamer: Renamer,
+    pub(crate) deletions: Deletions,
 }
 
 impl WriteThrough {
@@ -63,8 +57,8 @@ impl WriteThrough {
         mounts: Arc<Mounts>,
         sync: Sync,
         proposer: Arc<Proposer>,
-        upgrade: Arc<Upgrade>,
-        jobs: Jobs,
+        (upgrade, jobs): (Arc<Upgrade>, Jobs),
+        deletions: Deletions,
         shutdown: &Shutdown,
     ) -> WriteThrough {
         let renamer = Renamer {
@@ -87,6 +81,7 @@ impl WriteThrough {
             keys: Arc::default(),
             changing: Arc::default(),
             renamer,
+            deletions,
         }
     }
 
@@ -112,7 +107,7 @@ impl WriteThrough {
     pub(crate) async fn lock(&self, names: &[(Ino, &Name)]) -> KeyGuard {
         loop {
             let subtrees = self.subtrees(names);
-            let guard = self.keys.lock(subtrees.clone()).await;
+            let guard = self.deletions.lock_after(&self.keys, &subtrees).await;
             // One of them may have renamed a directory above.
             if self.subtrees(names) == subtrees {
                 return guard;
@@ -122,12 +117,19 @@ impl WriteThrough {
 
     /// Waits for the operations that are changing the key of a file, so that the tree shows what they did.
     pub(crate) async fn await_changes(&self, file: &FileRef) {
-        self.lock_key(file.mount, &file.key).await;
+        self.keys.lock(of_object(file.mount, &file.key)).await;
+    }
+
+    /// The same for names.
+    pub(crate) async fn await_names(&self, names: &[(Ino, &Name)]) {
+        self.keys.wait(&self.subtrees(names)).await;
     }
 
     /// As [`WriteThrough::lock`], for the key of an object.
     pub(crate) async fn lock_key(&self, mount: MountId, key: &[u8]) -> KeyGuard {
-        self.keys.lock(vec![(mount, [key, b"/"].concat())]).await
+        self.deletions
+            .lock_after(&self.keys, &of_object(mount, key))
+            .await
     }
 
     /// The mount whose under store an operation changes. If the directory cannot be read, the journal says why.
@@ -151,15 +153,6 @@ impl WriteThrough {
         {
             let text = format!("the directory of '{name}' was renamed while the file was written");
             return Err(Error::new(Code::NotFound, text));
-        }
-        Ok(())
-    }
-
-    /// Refuses a name that a program has reserved for a new file, which the under store does not have yet.
-    fn check_unclaimed(&self, dir: Ino, name: &Name) -> Result<()> {
-        if self.meta.is_claimed(dir, name) {
-            let text = format!("'{name}' already exists");
-            return Err(Error::new(Code::AlreadyExists, text));
         }
         Ok(())
     }
@@ -328,178 +321,6 @@ impl WriteThrough {
         reply
     }
 
-    /// `None`: the tree refuses the operation, so the store was not asked.
-    async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
-        self.check_published(op)?;
-        self.check_renamed(op)?;
-        match op {
-            Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
-            Op::Remove { parent, name } => self.remove(*parent, name).await,
-            Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
-            Op::Rename {
-                parent,
-                name,
-                new_parent,
-                new_name,
-                no_replace,
-            } => {
-                let (from, to) = ((*parent, name), (*new_parent, new_name));
-                self.rename(from, to, *no_replace).await
-            }
-            Op::Create { .. }
-            | Op::SetAttr { .. }
-            | Op::SetXattr { .. }
-            | Op::Link { .. }
-            | Op::Exchange { .. }
-            | Op::FormerPublish(..)
-            | Op::Publish { .. } => Ok(None),
-        }
-    }
-
-    async fn create_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
-        // First, because a claim ends when the name appears.
-        self.check_unclaimed(parent, name)?;
-        if self.meta.lookup(parent, name)?.is_some() {
-            return Ok(None);
-        }
-        let above = self.directory(parent)?;
-        let prefix = prefix_in(&above, name);
-        let store = self.store(&above)?;
-        writer(&*store)?.check_key(&prefix)?;
-        writer(&*store)?.create_directory(&prefix).await?;
-        Ok(Some(Change::Made))
-    }
-
-    async fn remove(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
-        for _ in 0..ATTEMPTS {
-            let Some(file) = self.file(parent, name)? else {
-                return Ok(None);
-            };
-            let store = self.mounts.store(file.mount)?;
-            self.keep_directory((parent, name)).await?;
-            let deleted = writer(&*store)?.delete(&file.key, &file.fingerprint).await;
-            match deleted {
-                Err(error) if error.code == Code::Stale => {
-                    self.sync.compare_name(parent, name).await?;
-                }
-                deleted => {
-                    deleted?;
-                    return Ok(Some(Change::Made));
-                }
-            }
-        }
-        Err(contended(name))
-    }
-
-    async fn remove_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
-        let found = self.meta.lookup(parent, name)?;
-        let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) else {
-            return Ok(None);
-        };
-        let (state, above) = (self.directory(dir.ino)?, self.directory(parent)?);
-        if state.mount != above.mount {
-            return Ok(None);
-        }
-        self.sync.compare_directory(dir.ino).await?;
-        if !self.meta.is_shorter(dir.ino, 0)? {
-            return Ok(None);
-        }
-        self.keep_directory((parent, name)).await?;
-        let store = self.store(&state)?;
-        writer(&*store)?.remove_directory(&state.prefix).await?;
-        Ok(Some(Change::Made))
-    }
-
-    async fn rename(
-        &self,
-        from: (Ino, &Name),
-        to: (Ino, &Name),
-        no_replace: bool,
-    ) -> Result<Option<Change>> {
-        let (above, target) = (self.directory(from.0)?, self.directory(to.0)?);
-        if above.mount != target.mount || from == to {
-            return Ok(None);
-        }
-        if no_replace {
-            self.check_unclaimed(to.0, to.1)?;
-        }
-        let key = [&target.prefix, to.1.as_bytes()].concat();
-        let store = self.store(&above)?;
-        writer(&*store)?.check_key(&key)?;
-        let source = self.meta.lookup(from.0, from.1)?;
-        if source.is_some_and(|attr| attr.kind == FileKind::Directory) {
-            return self.rename_directory(store, from, to, no_replace).await;
-        }
-        for _ in 0..ATTEMPTS {
-            let Some(file) = self.file(from.0, from.1)? else {
-                return Ok(None);
-            };
-            let present = self.meta.lookup(to.0, to.1)?;
-            if present.is_some_and(|attr| no_replace || attr.kind == FileKind::Directory) {
-                return Ok(None);
-            }
-            let condition = match self.file(to.0, to.1)? {
-                Some(replaced) => Precondition::Version(replaced.fingerprint),
-                None => Precondition::Absent,
-            };
-            if from.0 != to.0 {
-                self.keep_directory(from).await?;
-            }
-            let (writer, content) = (writer(&*store)?, &file.fingerprint);
-            let renaming = self.sync.begin_rename(&above, from.1);
-            match writer.rename(&file.key, content, &key, &condition).await {
-                Ok(content) => {
-                    let rename = store_rename(file.id.ino, from, to, Moved::File(content));
-                    return Ok(Some(Change::Renamed(rename, renaming)));
-                }
-                Err(error) if error.code == Code::Stale => {
-                    drop(renaming);
-                    self.sync.compare_name(from.0, from.1).await?;
-                    self.sync.compare_name(to.0, to.1).await?;
-                }
-                Err(error) => return Err(cannot_rename(error)),
-            }
-        }
-        Err(contended(from.1))
-    }
-
-    async fn rename_directory(
-        &self,
-        store: Arc<dyn UnderStore>,
-        from: (Ino, &Name),
-        to: (Ino, &Name),
-        no_replace: bool,
-    ) -> Result<Option<Change>> {
-        let present = self.meta.lookup(to.0, to.1)?;
-        if let Some(present) = present.filter(|attr| attr.kind == FileKind::Directory)
-            && self.movable_directory(from, to, no_replace)?.is_some()
-        {
-            self.sync.compare_directory(present.ino).await?;
-        }
-        let Some(dir) = self.movable_directory(from, to, no_replace)? else {
-            return Ok(None);
-        };
-        if self.meta.has_more_below(dir, MAX_RENAMED)? {
-            return Ok(Some(Change::Postponed));
-        }
-        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
-        self.keep_directory(from).await?;
-        let renaming = self.sync.begin_rename(&self.directory(from.0)?, from.1);
-        let renamed = rename_directory(&*store, &state.prefix, &prefix_in(&target, to.1)).await;
-        let Some(copies) = renamed.map_err(cannot_rename)? else {
-            return Ok(Some(Change::Postponed));
-        };
-        let copies = copies
-            .into_iter()
-            .map(|Copied { original, copy }| ObjectCopy {
-                key: original.key.slice(state.prefix.len()..),
-                original: original.fingerprint,
-                copy: copy.fingerprint,
-            });
-        let rename = store_rename(dir, from, to, Moved::Directory(copies.collect()));
-        Ok(Some(Change::Renamed(rename, renaming)))
-    }
-
     /// The directory with the name `from`, if the tree lets it be renamed.
     fn movable_directory(
         &self,
@@ -575,29 +396,7 @@ pub(super) fn prefix_in(dir: &DirState, name: &Name) -> Vec<u8> {
     [&dir.prefix, name.as_bytes(), b"/"].concat()
 }
 
-fn store_rename(ino: Ino, from: (Ino, &Name), to: (Ino, &Name), moved: Moved) -> StoreRename {
-    StoreRename {
-        from: (from.0, from.1.clone()),
-        to: (to.0, to.1.clone()),
-        ino,
-        moved,
-    }
-}
-
 pub(crate) fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let none = || Error::new(Code::ReadOnly, "the under store can only be read");
     store.writer().ok_or_else(none)
-}
-
-/// Programs such as `mv` copy what the store cannot rename.
-fn cannot_rename(error: forebay_ufs::Error) -> Error {
-    match error.code {
-        Code::Unsupported => Error::new(Code::CrossMount, error.to_string()),
-        _ => error.into(),
-    }
-}
-
-fn contended(name: &Name) -> Error {
-    let text = format!("'{name}' changes all the time in the under store");
-    Error::new(Code::Busy, text)
 }
