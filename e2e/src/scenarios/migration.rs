@@ -24,7 +24,9 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     };
     let (kubectl, jobs) = (&trial.kubectl, format!("{EXAMPLE}/jobs"));
     let apply = |file: &str| kubectl.run(&["apply", "-f", &format!("{EXAMPLE}/{file}.yaml")]);
-    apply("cluster")?;
+    // The disk of the test machine may be fuller than the default allows.
+    let manifest = include_str!("../../../examples/migration/cluster.yaml");
+    kubectl.apply(&manifest.replace("hostPath:", "minFreePercent: 0, hostPath:"))?;
     cluster.python("python:3.13-slim")?;
     let hdfs = start_hdfs(trial, cluster)?;
     // Another scenario may have created it.
