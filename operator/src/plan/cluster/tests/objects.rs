@@ -1,0 +1,127 @@
+//! What the applied objects contain.
+
+use super::*;
+
+/// Paths of fields that are null, or empty lists or objects.
+fn empty(value: &Value, path: &str, found: &mut BTreeSet<String>) {
+    match value {
+        Value::Object(fields) if !fields.is_empty() => {
+            for (name, value) in fields {
+                empty(value, &format!("{path}.{name}"), found);
+            }
+        }
+        Value::Array(items) if !items.is_empty() => {
+            for item in items {
+                empty(item, path, found);
+            }
+        }
+        Value::Null | Value::Object(_) | Value::Array(_) => {
+            found.insert(path.to_owned());
+        }
+        _ => {}
+    }
+}
+
+#[test]
+fn objects_claim_only_fields_that_they_set() {
+    let objects = Case::default().applied();
+    assert_eq!(objects.len(), 9);
+    let mut found = BTreeSet::new();
+    for object in &objects {
+        empty(object, object["kind"].as_str().unwrap(), &mut found);
+    }
+    // These mean something.
+    let expected = [
+        "DaemonSet.spec.template.spec.volumes.emptyDir",
+        "NetworkPolicy.spec.ingress.from.namespaceSelector",
+    ];
+    assert_eq!(found, expected.map(str::to_owned).into());
+}
+
+#[test]
+fn workers_get_their_tiers() {
+    let objects = Case::default().applied();
+    let find = |kind: &str, name: &str| {
+        let mut objects = objects.iter();
+        objects
+            .find(|o| o["kind"] == kind && o["metadata"]["name"] == name)
+            .unwrap()
+    };
+    let set = find("DaemonSet", "demo-worker-gpu");
+    let volumes = &set["spec"]["template"]["spec"]["volumes"];
+    assert_eq!(volumes[2]["emptyDir"]["medium"], "Memory");
+    assert_eq!(volumes[3]["hostPath"]["path"], "/mnt/nvme0/U");
+    assert_eq!(volumes[6]["hostPath"]["path"], "/run/forebay/U");
+    let limits = &set["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"];
+    assert_eq!(
+        limits["memory"], "2112Mi",
+        "1 GiB, a tier of 1 GiB, and what that takes beside"
+    );
+    let toml = |name: &str| -> toml::Table {
+        let text = find("ConfigMap", name)["data"]["worker.toml"]
+            .as_str()
+            .unwrap();
+        text.parse().unwrap()
+    };
+    let file = toml("demo-worker-gpu");
+    assert_eq!(
+        file["data_dir"].as_str(),
+        Some("/var/lib/forebay/tiers/1/worker")
+    );
+    assert_eq!(file["memory"].as_integer(), Some(512 << 20));
+    assert_eq!(file["high_watermark"].as_float(), Some(0.95));
+    assert_eq!(file["tiers"].as_array().unwrap().len(), 4);
+    let file = toml("demo-worker-memory");
+    assert_eq!(
+        file["data_dir"].as_str(),
+        Some("/var/lib/forebay/data/worker")
+    );
+    assert_eq!(file["eviction"].as_str(), Some("lru"));
+}
+
+#[test]
+fn masters_and_workers_get_the_kerberos_identity() {
+    let mut case = Case::default();
+    let kerberos = json!({"secretRef": {"name": "reader"}});
+    case.cluster.spec.kerberos = serde_json::from_value(kerberos).unwrap();
+    for kind in ["StatefulSet", "DaemonSet"] {
+        let objects = case.applied();
+        let object = objects.iter().find(|o| o["kind"] == kind).unwrap();
+        let pod = &object["spec"]["template"]["spec"];
+        let named = |list: &Value, name: &str| -> Value {
+            let mut items = list.as_array().unwrap().iter();
+            items.find(|item| item["name"] == name).unwrap().clone()
+        };
+        let volume = named(&pod["volumes"], "kerberos");
+        assert_eq!(volume["secret"]["secretName"], "reader");
+        let container = &pod["containers"][0];
+        let mount = named(&container["volumeMounts"], "kerberos");
+        let keytab = named(&container["env"], "KRB5_CLIENT_KTNAME");
+        let path = format!("{}/keytab", mount["mountPath"].as_str().unwrap());
+        assert_eq!(keytab["value"], path);
+    }
+}
+
+#[test]
+fn an_edit_replaces_pods_and_another_number_of_masters_does_not() {
+    let hash = |change: &dyn Fn(&mut Case), kind: &str| {
+        let mut case = Case::default();
+        change(&mut case);
+        let objects = case.applied();
+        let object = objects.iter().find(|o| o["kind"] == kind).unwrap().clone();
+        object
+            .pointer("/spec/template/metadata/annotations")
+            .unwrap()
+            .clone()
+    };
+    let same = hash(&|_| {}, "StatefulSet");
+    let five = |c: &mut Case| c.cluster.spec.masters.replicas = 5;
+    assert_eq!(hash(&five, "StatefulSet"), same);
+    let memory = |c: &mut Case| {
+        let resources = json!({"limits": {"memory": "8Gi"}});
+        c.cluster.spec.masters.pods.resources = serde_json::from_value(resources).unwrap();
+    };
+    assert_ne!(hash(&memory, "StatefulSet"), same);
+    let lru = |c: &mut Case| c.cluster.spec.workers[0].eviction = forebay_crds::Eviction::Lru;
+    assert_ne!(hash(&lru, "DaemonSet"), hash(&|_| {}, "DaemonSet"));
+}
