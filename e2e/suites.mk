@@ -37,10 +37,10 @@ kubernetes:
 	scripts/install-kubernetes
 	scripts/install-helm $(TOOLS)
 
-# The oldest supported Kubernetes accepts manifests, chart and examples, and runs the story of the README.
+# The oldest supported Kubernetes accepts manifests, chart and examples, and runs the story of the README and the webhook.
 story: test-build kubernetes
 	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it oldest::
-	KUBERNETES=oldest $(SCENARIOS) --only story --only examples
+	KUBERNETES=oldest $(SCENARIOS) --only story --only examples --only locality
 
 # The operator against a real API server without nodes.
 operator-tests: test-build kubernetes

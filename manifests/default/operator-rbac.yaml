@@ -125,6 +125,11 @@ rules:
   resources: [endpointslices]
   resourceNames: [forebay-webhook, forebay-events]
   verbs: [get, create, patch]
+- apiGroups: [""]
+  # The same for API servers before 1.34.
+  resources: [endpoints]
+  resourceNames: [forebay-webhook]
+  verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

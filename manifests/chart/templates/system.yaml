@@ -104,6 +104,16 @@ rules:
   - get
   - create
   - patch
+- apiGroups:
+  - ""
+  resourceNames:
+  - forebay-webhook
+  resources:
+  - endpoints
+  verbs:
+  - get
+  - create
+  - patch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -13,7 +13,7 @@ use crate::{
     plan::{
         admission::{
             locality::{GROUP, NAME, VERSIONS, objects},
-            webhook::{SERVICE, configuration, server_name},
+            webhook::{SERVICE, configuration, legacy_endpoints, server_name},
         },
         name::uid,
         reason::Reason,
@@ -126,9 +126,19 @@ impl Locality {
 
     /// Registers the webhook at the API server.
     async fn register(&self, address: SocketAddr, serving: &Serving) -> Result<()> {
-        self.admission
+        let slice = self
+            .admission
             .route(&self.namespace, SERVICE, address)
             .await?;
+        match self.admission.apply(&legacy_endpoints(slice)).await {
+            // The roles of 0.2 do not allow it, and not every API server needs it.
+            Err(error) if error.reason() == Reason::Forbidden => {
+                tracing::warn!(%error, "API servers before 1.34 may not reach the webhook: apply the manifests of this version");
+            }
+            // An administrator keeps them.
+            Err(Error::NameInUse(_)) => {}
+            applied => applied?,
+        }
         let driver = self.admission.driver().await?;
         let configuration = configuration(&self.namespace, &serving.ca, &driver);
         self.admission.apply(&configuration).await

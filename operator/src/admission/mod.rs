@@ -13,7 +13,7 @@ use crate::{
         name::{DRIVER, MANAGED_BY, MANAGER, uid},
     },
 };
-use k8s_openapi::api::{core::v1::Service, storage::v1::CSIDriver};
+use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice, storage::v1::CSIDriver};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{Patch, PatchParams, ValidationDirective},
@@ -93,12 +93,13 @@ impl Admission {
         namespace: &str,
         name: &str,
         address: SocketAddr,
-    ) -> Result<()> {
+    ) -> Result<EndpointSlice> {
         let services: Api<Service> = Api::namespaced(self.client.clone(), namespace);
         let service = services.get_metadata(name).await;
         let service = service.map_err(Error::api(format!("cannot read Service {name}")))?;
-        self.apply(&endpoints(namespace, name, &uid(&service), address))
-            .await
+        let slice = endpoints(namespace, name, &uid(&service), address);
+        self.apply(&slice).await?;
+        Ok(slice)
     }
 
     /// The uid of the CSIDriver, which owns what is applied here.

@@ -15,6 +15,7 @@ use k8s_openapi::{
             MatchCondition, MutatingWebhook, MutatingWebhookConfiguration, RuleWithOperations,
             ServiceReference, WebhookClientConfig,
         },
+        core::v1::{self as core, EndpointAddress, EndpointSubset, Endpoints},
         discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice},
     },
     apimachinery::pkg::apis::meta::v1::{
@@ -25,7 +26,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
-/// Name of its Service and EndpointSlice.
+/// Name of its Service, EndpointSlice and Endpoints.
 pub const SERVICE: &str = "forebay-webhook";
 /// Timeout of a review.
 pub const ANSWER: Duration = Duration::from_secs(2);
@@ -196,6 +197,37 @@ pub fn endpoints(
             port: Some(address.port().into()),
             protocol: Some("TCP".to_owned()),
             ..EndpointPort::default()
+        }]),
+    }
+}
+
+/// The same in the older kind. API servers that call pods directly (`--enable-aggregator-routing`) read only this one before
+/// Kubernetes 1.34.
+pub fn legacy_endpoints(slice: EndpointSlice) -> Endpoints {
+    let ips = slice.endpoints.into_iter().flat_map(|it| it.addresses);
+    let addresses = ips.map(|ip| EndpointAddress {
+        ip,
+        ..EndpointAddress::default()
+    });
+    let ports = slice.ports.into_iter().flatten().filter_map(|it| {
+        Some(core::EndpointPort {
+            port: it.port?,
+            protocol: it.protocol,
+            ..core::EndpointPort::default()
+        })
+    });
+    Endpoints {
+        metadata: ObjectMeta {
+            labels: Some(labels([
+                (MANAGED_BY, MANAGER),
+                ("endpointslice.kubernetes.io/skip-mirror", "true"),
+            ])),
+            ..slice.metadata
+        },
+        subsets: Some(vec![EndpointSubset {
+            addresses: Some(addresses.collect()),
+            ports: Some(ports.collect()),
+            not_ready_addresses: None,
         }]),
     }
 }
