@@ -73,7 +73,10 @@ def test_every_query_of_a_dashboard_has_data(query, name):
         for it in variables
     ]
     assert len(queries) > 10
+    # Over a range, Grafana would show the last figure from before an outage.
+    assert all(it["targets"][0]["instant"] for it in dashboard["panels"] if it["type"] == "stat")
     for text in queries:
+        text = text.removesuffix(" or vector(0)")
         for variable in variables:
             text = text.replace(f"${variable['name']}", variable["allValue"])
         assert any(

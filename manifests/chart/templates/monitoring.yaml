@@ -16,19 +16,19 @@ data:
         {"id": 1, "type": "stat", "title": "Leaders", "gridPos": {"x": 0, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "none", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(forebay_master_raft_is_leader{app_kubernetes_io_instance=~\"$cluster\"})"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(forebay_master_raft_is_leader{app_kubernetes_io_instance=~\"$cluster\"}) or vector(0)"}]},
         {"id": 2, "type": "stat", "title": "Live workers", "gridPos": {"x": 6, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "none", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(forebay_master_workers_live{app_kubernetes_io_instance=~\"$cluster\"} and forebay_master_raft_is_leader == 1)"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(forebay_master_workers_live{app_kubernetes_io_instance=~\"$cluster\"} and forebay_master_raft_is_leader == 1) or vector(0)"}]},
         {"id": 3, "type": "stat", "title": "Cache used", "gridPos": {"x": 12, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(forebay_worker_tier_used_bytes{app_kubernetes_io_instance=~\"$cluster\"}) / sum(forebay_worker_tier_quota_bytes{app_kubernetes_io_instance=~\"$cluster\"})"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(forebay_worker_tier_used_bytes{app_kubernetes_io_instance=~\"$cluster\"}) / sum(forebay_worker_tier_quota_bytes{app_kubernetes_io_instance=~\"$cluster\"})"}]},
         {"id": 4, "type": "stat", "title": "Hit ratio", "gridPos": {"x": 18, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(rate(forebay_dataset_hits_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval]))"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(rate(forebay_dataset_hits_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval]))"}]},
         {"id": 5, "type": "timeseries", "title": "Bytes", "gridPos": {"x": 0, "y": 4, "w": 12, "h": 8},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "Bps", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
@@ -93,19 +93,19 @@ data:
         {"id": 1, "type": "stat", "title": "Files", "gridPos": {"x": 0, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "short", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(forebay_dataset_files{namespace=~\"$namespace\", dataset=~\"$dataset\"})"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(forebay_dataset_files{namespace=~\"$namespace\", dataset=~\"$dataset\"})"}]},
         {"id": 2, "type": "stat", "title": "Size", "gridPos": {"x": 6, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "bytes", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(forebay_dataset_size_bytes{namespace=~\"$namespace\", dataset=~\"$dataset\"})"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(forebay_dataset_size_bytes{namespace=~\"$namespace\", dataset=~\"$dataset\"})"}]},
         {"id": 3, "type": "stat", "title": "Cached, with copies", "gridPos": {"x": 12, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "bytes", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(forebay_dataset_cached_bytes{namespace=~\"$namespace\", dataset=~\"$dataset\"})"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(forebay_dataset_cached_bytes{namespace=~\"$namespace\", dataset=~\"$dataset\"})"}]},
         {"id": 4, "type": "stat", "title": "Hit ratio", "gridPos": {"x": 18, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "", "expr": "sum(rate(forebay_dataset_hits_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval]))"}]},
+           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(rate(forebay_dataset_hits_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval]))"}]},
         {"id": 5, "type": "timeseries", "title": "Bytes", "gridPos": {"x": 0, "y": 4, "w": 12, "h": 8},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "Bps", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
