@@ -9,6 +9,7 @@ mod backup;
 mod bench;
 mod certificate;
 mod chown;
+mod closed_pipe;
 mod cluster;
 mod console;
 mod daemon;
@@ -161,9 +162,9 @@ fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Fa
         .enable_all()
         .build()
         .map_err(|error| Failure::run(format!("cannot start threads: {error}")))?;
-    let result = runtime.block_on(command);
+    let result = closed_pipe::catch(|| runtime.block_on(command));
     // RocksDB must be closed before the process exits. The timeout covers threads that are stuck in
     // a read from a failed disk.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-    result
+    result.unwrap_or_else(|| std::process::exit(1))
 }
