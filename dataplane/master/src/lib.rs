@@ -250,18 +250,9 @@ impl Master {
 
     /// Commits the usage that this leader has counted since the last full hour. To be called before it stops.
     pub async fn record_usage(&self) {
-        let commit = async {
-            self.leadership
-                .upgrade()?
-                .term()
-                .await
-                .ok()?
-                .ledger
-                .commit()
-                .await
-                .ok()
-        };
-        let _lost_otherwise = tokio::time::timeout(std::time::Duration::from_secs(1), commit).await;
+        if let Some(leadership) = self.leadership.upgrade() {
+            insight::ledger::commit_before_leaving(&leadership).await;
+        }
     }
 
     /// Resolves when this master leads and has mounted its configuration. A mount that needs a higher feature level

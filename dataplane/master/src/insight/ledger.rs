@@ -7,6 +7,7 @@ use super::{
 use crate::{
     error::{Error, Result, blocking},
     jobs::context::JobContext,
+    leader::leadership::Leadership,
     namespace::mounts::Mounts,
     raft::proposer::now_ns,
 };
@@ -22,10 +23,11 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const READ_INTERVAL: Duration = Duration::from_secs(5);
 const COMMIT_INTERVAL: Duration = Duration::from_hours(1);
+const LEAVING_TIMEOUT: Duration = Duration::from_secs(1);
 /// Rows of a command, …
 const BATCH: usize = 1_000;
 /// … and after how many an answer ends with its day.
@@ -111,7 +113,7 @@ impl Ledger {
     }
 
     /// A failed command is not repeated, because it may have taken effect.
-    pub(crate) async fn commit(&self) -> Result<()> {
+    async fn commit(&self) -> Result<()> {
         if self.context.proposer.level() < Level::V0_3 {
             return Ok(());
         }
@@ -161,6 +163,12 @@ impl Ledger {
         };
         blocking(read).await?
     }
+}
+
+/// Saves the usage of a leader that is about to stop or to hand over. If that takes too long, the usage is lost.
+pub(crate) async fn commit_before_leaving(leadership: &Leadership) {
+    let commit = async { leadership.term().await.ok()?.ledger.commit().await.ok() };
+    let _lost_otherwise = timeout(LEAVING_TIMEOUT, commit).await;
 }
 
 fn to_wire(

@@ -4,6 +4,7 @@ use super::{Answer, backup::Backups};
 use crate::{
     access::{Authorizer, changes},
     error::{Error, Result, blocking},
+    insight::ledger::commit_before_leaving,
     jobs::{
         copy, dispatch::Copies, drain, free::free, load::Load, location::location, pin,
         refresh::refresh, volume, walk::Filter,
@@ -297,6 +298,8 @@ impl Admin for AdminService {
         self.leadership.term().await?;
         let id = request.into_inner().id;
         let entry = Entry::new(who, "remove master", id);
+        // It may be this one.
+        commit_before_leaving(&self.leadership).await;
         let removed = membership::remove(self.proposer.raft(), id).await;
         entry.close(&removed);
         removed?;
@@ -309,6 +312,7 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::TransferResponse>, Status> {
         self.metrics.call("Transfer");
         self.leadership.term().await?;
+        commit_before_leaving(&self.leadership).await;
         membership::transfer(self.proposer.raft(), request.into_inner().id).await?;
         Ok(Response::new(v1::TransferResponse {}))
     }
