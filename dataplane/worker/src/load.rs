@@ -1,6 +1,7 @@
 //! Caches files, or parts of them, that no reader waits for.
 
 use crate::{
+    activity::Use,
     engine::Engine,
     fill::{Access, Pattern, prefetch::MAX_PIECE},
     source::Reach,
@@ -76,6 +77,7 @@ impl Engine {
         self.store.backdate(file, load.cached_s);
         if load.is_requested {
             self.store.request(file);
+            self.sources.count_use(&file_ref, Use::Load);
         }
         let fill = self.filler.join(file, &file_ref);
         let mut has_children = matches!(load.reach, Reach::Tree { .. }) && !file_ref.is_isolated;

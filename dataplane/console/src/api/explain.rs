@@ -7,7 +7,7 @@ use super::{
 use crate::{
     query::{Query, encode},
     scope::{Cluster, Refusal, Scope},
-    tables::format::{ago, percent, size, sources},
+    tables::format::{ago, percent, size},
     text::shown,
     views::{Explained, Place},
 };
@@ -83,6 +83,7 @@ async fn pod(scope: &Scope, typed: &str) -> Result<Explained> {
                     continue;
                 }
                 let one = [Cluster {
+                    name: cluster.name.clone(),
                     leader: cluster.leader.clone(),
                     datasets: vec![dataset.clone()],
                     ..Cluster::default()
@@ -138,7 +139,7 @@ fn volume(worker: Option<&WorkerActivity>, is_writable: bool) -> (String, Option
         _ if is_writable => "passthrough only for read-only volumes".to_owned(),
         release => format!("passthrough with Linux {release}"),
     };
-    let bytes @ [node, peers, store] = sources(&worker.traffic.unwrap_or_default());
+    let bytes @ [node, peers, store] = origins(worker);
     let [of_node, of_peers, of_store] =
         bytes.map(|part| percent(part, node.saturating_add(peers).saturating_add(store)));
     let advice = if store > node.max(peers) {
@@ -160,4 +161,46 @@ fn volume(worker: Option<&WorkerActivity>, is_writable: bool) -> (String, Option
         ),
         advice,
     )
+}
+
+/// Where the opened bytes came from: the node, peers, the store. Fetches for loads and for peers are not among them.
+fn origins(worker: &WorkerActivity) -> [u64; 3] {
+    let traffic = worker.traffic.unwrap_or_default();
+    let missed = traffic
+        .bytes_opened
+        .saturating_sub(worker.bytes_opened_whole);
+    let peers = traffic.bytes_from_peers.min(missed);
+    let store = traffic.bytes_from_store.min(missed - peers);
+    [traffic.bytes_opened - peers - store, peers, store]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use forebay_proto::v1::Traffic;
+
+    #[test]
+    fn only_a_dataset_that_was_read_cold_should_be_warmed_up() {
+        let after = |bytes_opened_whole| {
+            let traffic = Some(Traffic {
+                bytes_opened: 100,
+                bytes_from_store: 100,
+                ..Traffic::default()
+            });
+            volume(
+                Some(&WorkerActivity {
+                    traffic,
+                    bytes_opened_whole,
+                    ..WorkerActivity::default()
+                }),
+                false,
+            )
+        };
+        assert!(after(0).1.unwrap().contains("warm the Dataset up"));
+        let (state, advice) = after(100);
+        assert!(
+            state.contains("from the node 100 %") && advice.is_none(),
+            "{state}"
+        );
+    }
 }

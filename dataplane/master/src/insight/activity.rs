@@ -60,6 +60,7 @@ pub(crate) async fn activity(
             facts,
             files,
             predictions,
+            bytes_opened_whole,
         } = inspected.unwrap_or_default();
         let (id, node, traffic) = (
             worker.info.id.0,
@@ -71,6 +72,10 @@ pub(crate) async fn activity(
             node,
             traffic,
             facts,
+            bytes_opened_whole: bytes_opened_whole
+                .into_iter()
+                .filter_map(|(mount, bytes)| is_wanted(mount).then_some(bytes))
+                .fold(0, u64::saturating_add),
         });
         for (ino, count) in files.into_iter().take(FILES) {
             let sum = opens.entry(ino).or_default();

@@ -13,7 +13,7 @@ use forebay_ufs::Meter;
 use hot::HotFiles;
 use parking_lot::Mutex;
 use sample::Sample;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Instant};
 
 /// A cached file takes whole blocks of this size.
 const BLOCK: u64 = 4096;
@@ -26,6 +26,8 @@ pub(crate) enum Use {
         is_whole: bool,
     },
     Peer,
+    /// A warm-up, or another load on request.
+    Load,
 }
 
 #[derive(Default)]
@@ -37,6 +39,7 @@ pub(crate) struct Activity {
 #[derive(Default)]
 struct State {
     mounts: BTreeMap<MountId, Traffic>,
+    bytes_opened_whole: BTreeMap<u32, u64>,
     hot: HotFiles,
     sample: Option<Sample>,
 }
@@ -61,6 +64,10 @@ impl Activity {
             traffic.opens += 1;
             traffic.opens_whole += u64::from(is_whole);
             traffic.bytes_opened = traffic.bytes_opened.saturating_add(file.size());
+            if is_whole {
+                let bytes = state.bytes_opened_whole.entry(file.mount.0).or_default();
+                *bytes = bytes.saturating_add(file.size());
+            }
             state.hot.count(file.id.ino);
         }
         if let Some(sample) = state
@@ -73,9 +80,9 @@ impl Activity {
                 weight: file.size().clamp(1, 1 << 46).next_multiple_of(BLOCK),
                 mount: file.mount,
                 role: if is_home() { Role::Home } else { Role::Copy },
-                is_requested: false,
+                is_requested: by == Use::Load,
             };
-            sample.record(Request { id: file.id, entry }, by != Use::Peer);
+            sample.record(Request { id: file.id, entry }, by);
         }
     }
 
@@ -100,15 +107,23 @@ impl Activity {
                 ..Traffic::default()
             };
         });
-        let mounts = &mut self.state.lock().mounts;
-        mounts.retain(|mount, _| exists(*mount));
-        mounts.clone()
+        let mut state = self.state.lock();
+        state
+            .bytes_opened_whole
+            .retain(|mount, _| exists(MountId(*mount)));
+        state.mounts.retain(|mount, _| exists(*mount));
+        state.mounts.clone()
     }
 
-    pub(crate) fn files_and_predictions(&self) -> InspectResponse {
+    pub(crate) fn forget_idle_files(&self) {
+        self.state.lock().hot.forget_idle(Instant::now());
+    }
+
+    pub(crate) fn inspect(&self) -> InspectResponse {
         let state = self.state.lock();
         InspectResponse {
             facts: None,
+            bytes_opened_whole: state.bytes_opened_whole.clone(),
             files: state.hot.opens().collect(),
             predictions: state
                 .sample

@@ -1,5 +1,6 @@
 //! Runs the eviction policy on a sample of the files, at several sizes of the cache (decision 57). Pure.
 
+use super::Use;
 use forebay_cache::{
     PolicyKind,
     policy::{self, Request, Role, SimulatedTier},
@@ -53,10 +54,12 @@ impl Sample {
         is_sampled(id, self.shift)
     }
 
-    /// Records the use of a file of the sample. `is_open`: by a program, not by another worker.
-    pub(super) fn record(&mut self, request: Request, is_open: bool) {
+    /// Records the use of a file of the sample. A load fills the caches, and no reader waits for its fetch.
+    pub(super) fn record(&mut self, request: Request, by: Use) {
+        let is_open = matches!(by, Use::Open { .. });
         for (tier, prediction) in &mut self.caches {
-            let is_fetched = !tier.read(request) && request.entry.role == Role::Home;
+            let is_fetched =
+                !tier.read(request) && request.entry.role == Role::Home && by != Use::Load;
             prediction.opens += u64::from(is_open) << self.shift;
             prediction.fetches += u64::from(is_fetched) << self.shift;
         }
@@ -107,7 +110,7 @@ mod tests {
                 };
                 fetches += u64::from(!whole.read(Request { id, entry }));
                 if sample.contains(id) {
-                    sample.record(Request { id, entry }, true);
+                    sample.record(Request { id, entry }, Use::Open { is_whole: false });
                 }
             }
             let twice = sample.predictions()[2];

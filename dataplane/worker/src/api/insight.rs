@@ -32,7 +32,7 @@ impl WorkerInsight for InsightService {
         });
         Ok(Response::new(InspectResponse {
             facts,
-            ..engine.sources.activity.files_and_predictions()
+            ..engine.sources.activity.inspect()
         }))
     }
 }

@@ -123,6 +123,7 @@ impl Registrant for Reporter {
             counters.at_pin_limit = reached.pinned;
         }
         let (activity, view) = (&self.engine.sources.activity, self.engine.sources.view());
+        activity.forget_idle_files();
         activity.set_capacity(self.worker().capacity);
         for (mount, traffic) in activity.traffic(|mount| view.mounts.contains_key(&mount)) {
             let counters = mounts.entry(mount).or_default();

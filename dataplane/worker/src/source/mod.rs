@@ -134,7 +134,7 @@ impl Sources {
         self.view.send_replace(Arc::new(view));
     }
 
-    /// Counts that a program or another worker wants a file.
+    /// Counts that a program, a load or another worker wants a file.
     pub(crate) fn count_use(&self, file: &FileRef, by: Use) {
         self.activity.used(file, by, || {
             let topology = &self.view().topology;

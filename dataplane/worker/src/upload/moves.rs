@@ -88,7 +88,7 @@ impl Moves {
         key: &[u8],
         stored: &Fingerprint,
     ) -> Result<()> {
-        // Whatever the policy: a deletion may outlast the one that has started it.
+        // The policy is not checked here: a deletion can arrive after its policy was removed.
         if spec.secondary().is_none() {
             return Ok(());
         }

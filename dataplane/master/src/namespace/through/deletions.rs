@@ -46,7 +46,7 @@ struct Pending {
 }
 
 impl Deletions {
-    /// Starts with those that earlier leaders have left.
+    /// Resumes the deletions that earlier leaders left unanswered.
     pub(crate) fn take_over(
         meta: &Meta,
         proposer: Arc<Proposer>,
