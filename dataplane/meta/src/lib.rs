@@ -46,5 +46,8 @@ pub use table::{
     warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
 };
 pub use view::{
-    DirEntry, DirState, Mount, Placed, insight::Scanned, listing::Listed, locks::Locks,
+    DirEntry, DirState, Mount, Placed,
+    insight::{Scanned, Sieve},
+    listing::Listed,
+    locks::Locks,
 };

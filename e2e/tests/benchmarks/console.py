@@ -6,6 +6,7 @@ import json
 import statistics
 import threading
 import time
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
@@ -15,6 +16,7 @@ from testbed import Testbed, testbed
 
 # Files of a directory, and entries of a page.
 FAN = 1_000
+ROUNDS = 15
 
 
 def entry(n: int) -> str:
@@ -60,6 +62,10 @@ def row(what: str, result: str) -> None:
     print(f"{what:<56}{result}", flush=True)
 
 
+def spread(values: Sequence[float], unit: str) -> str:
+    return f"{statistics.median(values):.2f} {unit} ({min(values):.2f} to {max(values):.2f})"
+
+
 def measure_pages(bed: Testbed, datasets: int) -> None:
     store = bed.directory("store")
     mounts = [f"/team-{n % 50}/dataset-{n}={store}" for n in range(datasets)]
@@ -88,10 +94,10 @@ def measure_search(bed: Testbed, files: int, masters: int) -> None:
     master = "--master=" + ",".join(it["address"] for it in processes[:masters])
     bed.forebay("fs", "load", "--metadata-only", master, "/data")
 
-    def search() -> float:
+    def search(wanted: str = "--name=*99999_*.jpg", one_in: int = 100_000) -> float:
         start = time.monotonic()
-        found = bed.forebay("find", master, "--name=*99999_*.jpg")
-        assert len(found.splitlines()) == files // 100_000, found
+        found = bed.forebay("find", master, wanted)
+        assert len(found.splitlines()) == files // one_in, found
         return time.monotonic() - start
 
     def lookups() -> float:
@@ -106,13 +112,22 @@ def measure_search(bed: Testbed, files: int, masters: int) -> None:
                 search()
         return result.result()
 
-    rounds = [(search(), lookups(), lookups_beside_searches()) for _ in range(5)]
-    seconds, quiet, busy = map(statistics.median, zip(*rounds, strict=True))
-    row(f"search in {files:,} files, median of 5", f"{seconds:.1f} s")
-    row(
-        "p99 of lookups without and with searches",
-        f"{quiet:.1f} ms, {busy:.1f} ms ({busy / quiet - 1:+.0%})",
-    )
+    def searches_beside_lookups() -> float:
+        with ThreadPoolExecutor() as pool:
+            result = pool.submit(search)
+            while not result.done():
+                lookups()
+        return result.result()
+
+    rounds = [(search(), lookups(), lookups_beside_searches()) for _ in range(ROUNDS)]
+    seconds, quiet, busy = zip(*rounds, strict=True)
+    print(f"{files:,} files; median and range of {ROUNDS} rounds, and of 3 in the last two rows")
+    row("search by name", spread(seconds, "s"))
+    row("p99 of lookups", spread(quiet, "ms"))
+    rise = statistics.median(busy) / statistics.median(quiet) - 1
+    row("p99 of lookups beside a search", f"{spread(busy, 'ms')}, {rise:+.0%}")
+    row("search beside lookups", spread([searches_beside_lookups() for _ in range(3)], "s"))
+    row("search by size", spread([search("--min-size=199999", 200_000) for _ in range(3)], "s"))
 
 
 def main() -> None:

@@ -11,6 +11,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_proto::v1::{Attr, BrowseRequest, SearchRequest, Traffic, search_request::Kind};
 use forebay_types::{ByteSize, duration};
+use http::StatusCode;
 
 /// Results of one answer, unless the query says otherwise; and Datasets in the list of the root.
 const ROWS: u32 = 100;
@@ -171,6 +172,13 @@ pub(crate) async fn search(scope: &Scope, query: &Query) -> Result<Files> {
             .search(request.clone())
             .await?
             .into_inner();
+        if answer.missing > 0 && request.paths == [path.clone()] {
+            let text = format!(
+                "{} is not among the known names: check it, or sync its directory",
+                shown(&path)
+            );
+            return Err(Refusal::new(StatusCode::NOT_FOUND, text));
+        }
         files.entries.extend(
             answer
                 .found

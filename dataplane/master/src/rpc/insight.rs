@@ -20,7 +20,10 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
 use tonic::{Request, Response, Status};
 
 /// Searches that run at the same time, …
@@ -48,6 +51,22 @@ impl InsightService {
             searches: Arc::new(Semaphore::new(SEARCHES)),
             failures: AtomicUsize::new(0),
         }
+    }
+
+    /// A new search is refused at once. One that has begun waits for the others.
+    async fn turn_of(&self, request: &v1::SearchRequest) -> Result<OwnedSemaphorePermit, Error> {
+        let patience = if request.cursor.is_empty() {
+            Duration::ZERO
+        } else {
+            5 * SEARCH_TIME
+        };
+        let turn = timeout(patience, self.searches.clone().acquire_owned()).await;
+        turn.ok().and_then(Result::ok).ok_or_else(|| {
+            Error::new(
+                Code::QuotaExceeded,
+                "two other searches are running: try again in a moment",
+            )
+        })
     }
 
     async fn search_on_follower(
@@ -85,13 +104,7 @@ impl Insight for InsightService {
             self.leadership.source(is_passed_on).await?,
             request.into_inner(),
         );
-        let busy = |_| {
-            Error::new(
-                Code::QuotaExceeded,
-                "two other searches are running: try again in a moment",
-            )
-        };
-        let turn = self.searches.clone().try_acquire_owned().map_err(busy)?;
+        let turn = self.turn_of(&request).await?;
         if !is_passed_on && let Some(answer) = self.search_on_follower(request.clone()).await {
             return Ok(answer);
         }

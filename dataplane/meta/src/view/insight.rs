@@ -8,6 +8,21 @@ use crate::{
 use forebay_types::{Attr, FileKind, Ino, Name};
 use std::ops::ControlFlow;
 
+/// Most names of a stretch, and most wanted ones.
+const NAMES: usize = 8_192;
+const WANTED: usize = 256;
+
+/// What a scan looks for.
+pub trait Sieve {
+    fn wants_name(&self, name: &[u8], kind: FileKind) -> bool;
+
+    /// Asked only for wanted names, because attributes cost a read of their own.
+    fn wants(&self, attr: &Attr) -> bool;
+
+    /// Called for each row that is read. No lock is held, so it may wait.
+    fn count_row(&self);
+}
+
 /// A stretch of a directory.
 #[derive(Default)]
 pub struct Scanned {
@@ -18,25 +33,22 @@ pub struct Scanned {
 }
 
 impl Meta {
-    /// Looks at up to `limit` names after one, and stops behind a directory. Only the wanted ones cost a read of their
-    /// attributes, which bypasses the cache.
-    pub fn scan(
-        &self,
-        dir: Ino,
-        after: Option<&Name>,
-        limit: usize,
-        is_wanted: &dyn Fn(&[u8], FileKind) -> bool,
-    ) -> Result<Scanned> {
-        let (mut scanned, mut names, mut inos) = (Scanned::default(), Vec::new(), Vec::new());
+    /// Looks at a stretch of names after one, and stops behind a directory.
+    pub fn scan(&self, dir: Ino, after: Option<&Name>, sieve: &impl Sieve) -> Result<Scanned> {
+        let (mut scanned, mut inos) = (Scanned::default(), Vec::new());
+        // In one buffer, because most of them may fail by their attributes.
+        let (mut keys, mut spans) = (Vec::new(), Vec::new());
         let mut take = |key: &[u8], value: &[u8]| -> Result<bool> {
             let edge = edge::decode(value)?;
             scanned.names += 1;
-            if is_wanted(schema::edge_name(key), edge.kind) {
-                names.push(schema::name_of_edge(key)?);
+            sieve.count_row();
+            if sieve.wants_name(schema::edge_name(key), edge.kind) {
+                spans.push(keys.len()..keys.len() + key.len());
+                keys.extend_from_slice(key);
                 inos.push(edge.ino);
             }
             let directory = (edge.kind == FileKind::Directory).then_some(edge.ino);
-            if directory.is_some() || scanned.names >= limit {
+            if directory.is_some() || scanned.names >= NAMES || inos.len() >= WANTED {
                 scanned.stop = Some((schema::name_of_edge(key)?, directory));
             }
             Ok(scanned.stop.is_none())
@@ -54,12 +66,17 @@ impl Meta {
             },
         )?;
         goes_on?;
-        let attrs = inode::read_many(&*self.kv, &inos, |ino, row| self.shown(ino, &row))?;
-        scanned.found = names
-            .into_iter()
-            .zip(attrs)
-            .filter_map(|(name, attr)| Some((name, attr?)))
-            .collect();
+        let attrs = inode::read_many(&*self.kv, &inos, |ino, row| {
+            sieve.count_row();
+            Some(self.shown(ino, &row)).filter(|attr| sieve.wants(attr))
+        })?;
+        for (span, attr) in spans.into_iter().zip(attrs) {
+            if let Some(attr) = attr.flatten() {
+                scanned
+                    .found
+                    .push((schema::name_of_edge(&keys[span])?, attr));
+            }
+        }
         Ok(scanned)
     }
 

@@ -1,30 +1,30 @@
 //! Finds names by a scan of the metadata, depth first.
 //!
-//! The cursor is the last path that was looked at. It is resolved anew below the permitted paths, so it grants nothing.
+//! The cursor is the last path that was looked at, or the next of the permitted paths. It is resolved anew below those, so
+//! it grants nothing.
 
-use crate::{
-    access::node::join,
-    error::{Error, Result},
-    namespace::tree::segments,
-};
-use forebay_meta::Meta;
+mod pace;
+mod pattern;
+#[cfg(test)]
+mod tests;
+
+use crate::{access::node::join, error::Result, namespace::tree::segments};
+use forebay_meta::{Meta, Sieve};
 use forebay_proto::v1::{
     SearchRequest, SearchResponse, search_request::Kind, search_response::Found,
 };
-use forebay_types::{Attr, Code, FileKind, Ino, Name};
-use globset::{Glob, GlobMatcher};
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, time::Instant};
+use forebay_types::{Attr, FileKind, Ino, Name};
+use pace::Pace;
+use pattern::Pattern;
+use std::time::Instant;
 
 const MAX_FOUND: usize = 1_000;
-/// Bytes of the longest glob.
-const MAX_GLOB: usize = 256;
-/// Names between two looks at the clock.
-const STRETCH: usize = 8_192;
 
 struct Search<'a> {
     meta: &'a Meta,
     request: &'a SearchRequest,
-    glob: Option<GlobMatcher>,
+    pattern: Option<Pattern<'a>>,
+    pace: Pace,
     answer: SearchResponse,
     /// The directories that are being scanned, each with its path and the last name.
     stack: Vec<(Ino, Vec<u8>, Option<Name>)>,
@@ -36,18 +36,9 @@ pub(crate) fn search(
     request: &SearchRequest,
     deadline: Instant,
 ) -> Result<SearchResponse> {
-    let invalid = |text| Error::new(Code::InvalidArgument, text);
-    if request.name.len() > MAX_GLOB {
-        return Err(invalid(format!(
-            "the glob has more than {MAX_GLOB} bytes: shorten it"
-        )));
-    }
-    let glob = (!request.name.is_empty())
-        .then(|| Glob::new(&request.name))
-        .transpose();
-    let glob = glob
-        .map_err(|error| invalid(format!("invalid glob: {}", error.kind())))?
-        .map(|it| it.compile_matcher());
+    let pattern = (!request.name.is_empty())
+        .then(|| Pattern::new(&request.name))
+        .transpose()?;
     let mut roots = request
         .paths
         .iter()
@@ -63,15 +54,19 @@ pub(crate) fn search(
     let mut search = Search {
         meta,
         request,
-        glob,
+        pattern,
+        pace: Pace::new(),
         answer: SearchResponse::default(),
         stack: Vec::new(),
     };
-    for root in roots {
-        match cursor.strip_prefix(&root[..]) {
-            None if root < cursor => continue,
-            below => search.start(&root, below.unwrap_or_default())?,
+    roots.retain(|root| cursor.starts_with(root) || *root > cursor);
+    for (at, root) in roots.iter().enumerate() {
+        if at > 0 && (search.is_full() || Instant::now() >= deadline) {
+            let names = root.iter().map(Name::as_bytes);
+            search.answer.cursor = names.fold(b"/".to_vec(), join).into();
+            break;
         }
+        search.start(root, cursor.strip_prefix(&root[..]).unwrap_or_default())?;
         if let Some(cursor) = search.run(deadline)? {
             search.answer.cursor = cursor.into();
             break;
@@ -89,13 +84,41 @@ impl Search<'_> {
                 self.stack.push((dir, path.clone(), Some(name.clone())));
             }
             let Some(next) = self.meta.subdirectory(dir, name)? else {
-                self.answer.unlisted += u64::from(depth < root.len() && self.is_unlisted(dir)?);
+                if depth < root.len() {
+                    self.end_at(dir, name, path, depth + 1 == root.len())?;
+                }
                 return Ok(());
             };
             (dir, path) = (next, join(path, name.as_bytes()));
         }
         self.stack.push((dir, path, None));
         Ok(())
+    }
+
+    /// The path of a root has a name that is no directory.
+    fn end_at(&mut self, dir: Ino, name: &Name, path: Vec<u8>, is_last: bool) -> Result<()> {
+        match self.meta.lookup(dir, name)? {
+            Some(attr) if is_last => {
+                if self.wants_name(name.as_bytes(), attr.kind) && self.wants(&attr) {
+                    self.add(join(path, name.as_bytes()), attr);
+                }
+            }
+            None if self.is_unlisted(dir)? => self.answer.unlisted += 1,
+            _ => self.answer.missing += 1,
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, path: Vec<u8>, attr: Attr) {
+        self.answer.found.push(Found {
+            path: path.into(),
+            attr: Some(attr.into()),
+        });
+    }
+
+    fn is_full(&self) -> bool {
+        let limit = Some(self.request.limit as usize).filter(|it| (1..MAX_FOUND).contains(it));
+        self.answer.found.len() >= limit.unwrap_or(MAX_FOUND)
     }
 
     fn is_unlisted(&self, dir: Ino) -> Result<bool> {
@@ -110,27 +133,16 @@ impl Search<'_> {
 
     /// Returns the cursor if it stops before the end.
     fn run(&mut self, deadline: Instant) -> Result<Option<Vec<u8>>> {
-        let limit = Some(self.request.limit as usize)
-            .filter(|it| (1..MAX_FOUND).contains(it))
-            .unwrap_or(MAX_FOUND);
         while let Some((dir, path, after)) = self.stack.pop() {
             self.answer.unlisted += u64::from(after.is_none() && self.is_unlisted(dir)?);
-            let scanned = self
-                .meta
-                .scan(dir, after.as_ref(), STRETCH, &|name, kind| {
-                    self.wants_name(name, kind)
-                })?;
+            self.pace.give_way();
+            let scanned = self.meta.scan(dir, after.as_ref(), self)?;
             self.answer.scanned += scanned.names as u64;
             let path_of = |name: &Name| join(path.clone(), name.as_bytes());
             for (name, attr) in scanned.found {
-                if self.wants(&attr) {
-                    self.answer.found.push(Found {
-                        path: path_of(&name).into(),
-                        attr: Some(attr.into()),
-                    });
-                    if self.answer.found.len() == limit {
-                        return Ok(Some(path_of(&name)));
-                    }
+                self.add(path_of(&name), attr);
+                if self.is_full() {
+                    return Ok(Some(path_of(&name)));
                 }
             }
             if let Some((name, directory)) = scanned.stop {
@@ -144,6 +156,12 @@ impl Search<'_> {
         }
         Ok(None)
     }
+}
+
+impl Sieve for Search<'_> {
+    fn count_row(&self) {
+        self.pace.count_row();
+    }
 
     fn wants_name(&self, name: &[u8], kind: FileKind) -> bool {
         let has_size = self.request.min_size.or(self.request.max_size).is_some();
@@ -151,11 +169,7 @@ impl Search<'_> {
             FileKind::File => self.request.kind() != Kind::Directory,
             FileKind::Directory => self.request.kind() != Kind::File && !has_size,
         };
-        is_of_kind
-            && self
-                .glob
-                .as_ref()
-                .is_none_or(|glob| glob.is_match(OsStr::from_bytes(name)))
+        is_of_kind && self.pattern.as_ref().is_none_or(|it| it.matches(name))
     }
 
     fn wants(&self, attr: &Attr) -> bool {
