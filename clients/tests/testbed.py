@@ -151,9 +151,9 @@ class Testbed:
         command = [self._forebay, "playground", self.directory("cluster"), *arguments]
         return json.loads(self.start(command, r'^\{"processes".*').found)["processes"]
 
-    def ui(self, master: str) -> str:
+    def ui(self, master: str, path: str = "/") -> str:
         """Starts `forebay ui`. Returns its URL."""
-        return self.start([self._forebay, "ui", f"--master={master}"], r"^http://\S+").found
+        return self.start([self._forebay, "ui", f"--master={master}", path], r"^http://\S+").found
 
     def forebay(self, *arguments: str | Path) -> str:
         """Runs a command. Returns its output."""

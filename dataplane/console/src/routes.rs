@@ -10,7 +10,7 @@ use crate::{
     },
     pages,
     query::Query,
-    scope::{Backend, Refusal},
+    scope::{Backend, Cluster, Refusal},
     views::Message,
 };
 use futures::{FutureExt as _, future::BoxFuture};
@@ -106,8 +106,11 @@ async fn answer(backend: &dyn Backend, request: &Parts) -> Result<Response<Strin
     let query = &Query::parse(request.uri.query().unwrap_or_default())?;
     scope.narrow(&scope.path(query)?)?;
     let name = path.strip_prefix(API).unwrap_or(&path[1..]);
-    if matches!(name, "search" | "top" | "jobs" | "usage" | "usage.csv") {
-        scope.clusters.retain(|cluster| !cluster.is_missing);
+    if matches!(
+        name,
+        "search" | "top" | "workers" | "jobs" | "usage" | "usage.csv"
+    ) {
+        scope.clusters.retain(Cluster::counts);
     }
     let (scope, form) = (
         &scope,
@@ -175,4 +178,54 @@ fn text(kind: &str, body: String) -> Response<String> {
         .header(header::REFERRER_POLICY, "same-origin")
         .header(header::CACHE_CONTROL, "no-store");
     response.body(body).expect("the headers are constants")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scope::{Dataset, Scope};
+
+    /// A cluster without a leader, with so many Datasets.
+    struct Leaderless(usize);
+
+    #[async_trait::async_trait]
+    impl Backend for Leaderless {
+        async fn scope(&self, _: &http::HeaderMap) -> Result<Scope> {
+            let cluster = Cluster {
+                name: "cache/new".to_owned(),
+                is_whole: true,
+                datasets: vec![Dataset::default(); self.0],
+                ..Cluster::default()
+            };
+            Ok(Scope {
+                clusters: vec![cluster],
+                ..Scope::default()
+            })
+        }
+    }
+
+    async fn get(datasets: usize, route: &str) -> Response<String> {
+        let request = http::Request::get(route).body(()).unwrap().into_parts().0;
+        respond(&Leaderless(datasets), &request).await
+    }
+
+    #[tokio::test]
+    async fn a_cluster_without_a_leader_is_named_if_it_has_datasets_and_skipped_if_not() {
+        for route in ["/workers", "/jobs", "/usage", "/search", "/api/v1/top"] {
+            assert_eq!(get(0, route).await.status(), StatusCode::OK, "{route}");
+            assert!(
+                get(1, route)
+                    .await
+                    .body()
+                    .contains("no master leads cache/new"),
+                "{route}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn too_long_a_csv_file_is_refused_before_a_master_is_asked() {
+        let refused = get(501, "/usage.csv?since=400d").await;
+        assert!(refused.body().contains("200,000 lines"), "{refused:?}");
+    }
 }

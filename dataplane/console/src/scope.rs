@@ -79,6 +79,13 @@ pub struct Cluster {
     pub datasets: Vec<Dataset>,
 }
 
+impl Cluster {
+    /// Whether a sum or list would be wrong without it. One that is starting must not keep the others from being shown.
+    pub(crate) fn counts(&self) -> bool {
+        !self.is_missing && (self.leader.is_some() || !self.datasets.is_empty())
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Dataset {
     /// Empty without Kubernetes, where each mount stands for a Dataset.

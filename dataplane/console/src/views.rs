@@ -227,7 +227,15 @@ pub struct Prediction {
     pub hit_ratio: f64,
 }
 
-/// What an action has done, or why a request was refused.
+/// What an action has done.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Outcome {
+    pub message: String,
+    /// Otherwise it goes on in the background.
+    pub is_finished: bool,
+}
+
+/// Why a request was refused.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Message {
     pub message: String,

@@ -98,6 +98,7 @@ def check_plugin() -> None:
             ("sync images/dir", ""),
             ("find --name *.csv", f"{OURS}/images/images.csv"),
             ("explain images/big", "complete"),
+            (f"explain {OURS}/images/big", "complete"),
             ("explain pod/images-reader", "the node has a worker"),
             ("top", f"{OURS}/images"),
             ("usage --since 30d --csv", "images"),
@@ -113,7 +114,29 @@ def check_plugin() -> None:
             refused
         )
     audit = kubectl(f"logs -n {SYSTEM} -lapp.kubernetes.io/component=operator --tail=-1")
-    assert f"system:serviceaccount:{OURS}:forebay-console" in audit, "no action was logged"
+    assert f"system:serviceaccount:{OURS}:forebay-console JTI=" in audit, "no action was logged"
+
+
+def check_prices() -> None:
+    """At a dollar for each GET and HEAD, the money is their number."""
+    price = {"uri": "s3://", "millionGets": "1000000", "millionLists": "0", "egressPerGiB": "0"}
+    patch = json.dumps({"spec": {"prices": [price]}}, separators=(",", ":"))
+    kubectl(f"patch cachecluster console --type=merge -p {patch}")
+
+    def applies() -> bool:
+        total = json.loads(kubectl("forebay usage --json --kubeconfig=ada"))["total"]
+        requests: int = total["traffic"]["gets"] + total["traffic"]["heads"]
+        return 0 < round(float(total["spent_dollars"])) == requests
+
+    until("the prices apply", applies)
+
+
+def check_closed_pipe() -> None:
+    with tempfile.TemporaryDirectory() as temporary:
+        line = f"TMPDIR={temporary} kubectl forebay top --count=9 --kubeconfig=ada | head -1"
+        ended = subprocess.run(["sh", "-c", line], capture_output=True)
+        assert ended.stdout and not ended.stderr, ended
+        assert not os.listdir(temporary), "the socket of kubectl proxy is left"
 
 
 def check_ui() -> None:
@@ -198,6 +221,8 @@ def main(forebay: str, keys: str, routes: str) -> None:
         make_users(keys)
         kubectl(f"forebay load salaries -n {THEIRS}")
         check_plugin()
+        check_prices()
+        check_closed_pipe()
         check_ui()
         count = check_routes(operators()[0], keys, json.loads(routes))
         check_standby()

@@ -110,6 +110,24 @@ def test_a_long_directory_is_paged(page, busy):
     expect(page.locator("tbody tr")).to_have_count(20)
 
 
+def test_the_page_opens_at_the_given_path(page, busy):
+    page.goto(busy.bed.ui(busy.master, "/checkpoints"))
+    expect(page.get_by_role("link", name="checkpoints")).to_be_visible()
+    assert "imagenet" not in page.content()
+
+
+def test_a_load_that_leaves_files_out_fails(empty):
+    store = empty.bed.directory("store")
+    (store / "large").write_bytes(bytes(80 << 20))
+    master = empty.bed.playground(str(store), "--mounts=0", "--tier-size=64MiB")[0]["address"]
+    url = urlsplit(empty.bed.ui(master))
+    with closing(HTTPConnection(url.netloc)) as connection:
+        connection.request("POST", f"{url.path}api/v1/load", headers={"X-Forebay-Action": "1"})
+        response = connection.getresponse()
+        assert "1 failed, such as /large: " in response.read().decode()
+        assert response.status == 424
+
+
 def test_figures_follow_the_cluster(page, busy):
     page.goto(busy.url)
     opens = page.get_by_text("opens, last hour")

@@ -7,11 +7,11 @@ use crate::{
 use forebay_proto::v1::{SearchRequest, insight_client::InsightClient};
 use forebay_testkit::{
     http::{get, metric},
-    process::{Forebay, Playground},
+    process::{Forebay, Playground, forebay},
 };
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
-use serde_json::Value;
-use std::{fs, path::Path};
+use serde_json::{Value, json};
+use std::{fs, path::Path, process::Command};
 
 fn run(path: &Path, command: &str, args: &[&str]) -> String {
     Forebay::new(command)
@@ -119,6 +119,106 @@ fn usage_outlives_a_restart_and_names_stay_text_in_csv() {
 }
 
 #[test]
+fn usage_outlives_a_transfer_of_the_leadership() {
+    let world = World::new();
+    world.put_bytes("a", b"content");
+    let cluster = playground(&world, &["--masters=3", "s3://data"]);
+    let mount = cluster.mount_points()[0];
+    let masters: Vec<_> = cluster
+        .role("master")
+        .filter_map(|it| it.address.clone())
+        .collect();
+    let quorum = |args: &[&str]| {
+        Forebay::new("quorum")
+            .unwrap()
+            .args(args)
+            .env("FOREBAY_MASTER", &masters.join(","))
+            .output()
+            .unwrap()
+    };
+    eventually("usage can be saved", PATIENCE, || {
+        cluster.role("master").all(|it| {
+            metric(
+                &get(&it.http, "/metrics").unwrap().1,
+                "forebay_master_feature_level",
+            ) >= 1.0
+        })
+    });
+    fs::read(mount.join("a")).unwrap();
+    usage_after(mount, 1);
+    let follower = cluster
+        .role("master")
+        .find(|it| it.leader == Some(false))
+        .unwrap();
+    quorum(&["transfer", &follower.id.unwrap().to_string()]);
+    assert_eq!(usage(mount)["total"]["traffic"]["opens"], 1);
+}
+
+#[test]
+fn a_loaded_dataset_is_unread_until_its_first_open_which_is_a_predicted_hit() {
+    let world = World::new();
+    world.put("a", 1, 1 << 20);
+    let (_local, root) = (world.local("64MiB", &[]), world.at(""));
+    Forebay::new("fs")
+        .unwrap()
+        .arg("load")
+        .arg(&root)
+        .output()
+        .unwrap();
+    eventually("it is unread", PATIENCE, || {
+        usage(&root)["unread"][0]["cached_bytes"] == 1 << 20
+    });
+    fs::read(world.at("a")).unwrap();
+    let usage = usage_after(&root, 1);
+    assert_eq!(usage["unread"], json!([]));
+    assert_eq!(usage["predictions"][1]["hit_ratio"], 1.0);
+}
+
+#[test]
+fn usage_has_pages_and_ends_quietly_without_a_reader() {
+    let world = World::new();
+    let mounts: Vec<_> = (0..51)
+        .map(|n| format!("/{n:02}={}", world.dir.path().join("store").display()))
+        .collect();
+    fs::create_dir_all(world.dir.path().join("store")).unwrap();
+    let _local = world.local_of_files(
+        "64MiB",
+        &[],
+        &mounts.iter().map(String::as_str).collect::<Vec<_>>(),
+    );
+    let second: Value = run(&world.at(""), "usage", &["--json", "--page=2"])
+        .parse()
+        .unwrap();
+    assert_eq!(second["datasets"]["rows"][0]["name"], "50");
+    for name in ["usage", "top", "report"] {
+        let (_, closed) = std::io::pipe().unwrap();
+        let ended = Command::new(forebay().unwrap())
+            .arg(name)
+            .arg(world.at(""))
+            .stdout(closed)
+            .output()
+            .unwrap();
+        assert!(
+            ended.status.code() == Some(1) && ended.stderr.is_empty(),
+            "{name}: {ended:?}"
+        );
+    }
+}
+
+#[test]
+fn explain_names_the_quota_that_keeps_a_file_out() {
+    let world = World::new();
+    // Too large to be fetched ahead.
+    world.put("read", 1, 17 << 20);
+    world.put("unread", 2, 17 << 20);
+    let _local = world.local("64MiB", &["--option=cache_quota=20MiB"]);
+    fs::read(world.at("read")).unwrap();
+    eventually("it is named", PATIENCE, || {
+        run(&world.at("unread"), "explain", &[]).contains("raise cache_quota")
+    });
+}
+
+#[test]
 fn the_predicted_hit_ratio_is_that_of_a_cache_of_twice_the_size() {
     const FILES: u64 = 1_000;
     const OPENS: u64 = 5_000;
@@ -198,6 +298,20 @@ fn a_search_runs_on_a_follower_and_costs_the_store_nothing() {
         "{odd:?}"
     );
     assert_eq!(world.server.stats(), before);
+    assert_eq!(
+        run(&mount.join("a/0/0.parquet"), "find", &[]),
+        "/a/0/0.parquet\n"
+    );
+    let typo = Forebay::new("find")
+        .unwrap()
+        .arg(mount.join("a/typo"))
+        .output()
+        .unwrap_err();
+    assert!(
+        typo.to_string()
+            .contains("/a/typo is not among the known names"),
+        "{typo}"
+    );
     let searches = |http| {
         metric(
             &get(http, "/metrics").unwrap().1,

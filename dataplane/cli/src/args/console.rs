@@ -132,4 +132,7 @@ pub(crate) struct UsageArgs {
     /// Print CSV, one line for each Dataset and day
     #[arg(long)]
     pub(crate) csv: bool,
+    /// Page of 50 Datasets
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "csv")]
+    pub(crate) page: usize,
 }

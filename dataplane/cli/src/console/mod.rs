@@ -87,7 +87,7 @@ async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     match command {
-        ConsoleCommand::Ui(args) => ui::run(Arc::new(client), args, json).await,
+        ConsoleCommand::Ui(args) => ui::run(Arc::new(client), subject, args, json).await,
         ConsoleCommand::Top(args) => top::run(&client, subject, args.count, json).await,
         ConsoleCommand::Explain(_) => print::explain(&client, subject, json).await,
         ConsoleCommand::Find(args) => print::find(&client, subject, &args.filter, json).await,

@@ -12,11 +12,10 @@ use forebay_console::{
         self, Style, Table,
         format::{count, dollars},
     },
-    views::{Explained, Files, Message, Usage},
+    views::{Explained, Files, Outcome, Usage},
 };
 use hyper::Method;
 use serde_json::json;
-use std::io::Write as _;
 
 fn print(table: &Table) {
     let Some(first) = table.rows.first() else {
@@ -45,7 +44,7 @@ fn print(table: &Table) {
 }
 
 pub(super) async fn action(client: &Client, name: &str, json: bool) -> Result<(), Failure> {
-    let done: Message = client.call(Method::POST, name).await?;
+    let done: Outcome = client.call(Method::POST, name).await?;
     println!(
         "{}",
         if json {
@@ -97,16 +96,7 @@ pub(super) async fn find(
         let found: Files = client.get(&format!("{query}&cursor={cursor}")).await?;
         for file in found.entries {
             let line = json!({ "path": file.name, "is_directory": file.is_directory, "size": file.size, "mtime_ns": file.mtime_ns });
-            // As after `| head`. Returning ends kubectl, too.
-            if writeln!(
-                std::io::stdout(),
-                "{}",
-                if json { line.to_string() } else { file.name }
-            )
-            .is_err()
-            {
-                return Ok(());
-            }
+            println!("{}", if json { line.to_string() } else { file.name });
         }
         (cursor, unlisted, price) = (
             found.cursor,
@@ -153,7 +143,9 @@ pub(super) async fn usage(
         );
         return Ok(());
     }
-    let usage: Usage = client.get(&format!("usage?{query}")).await?;
+    let usage: Usage = client
+        .get(&format!("usage?{query}&page={}", args.page))
+        .await?;
     if json {
         println!("{}", json!(usage));
         return Ok(());
@@ -161,9 +153,8 @@ pub(super) async fn usage(
     let (mut rows, mut days) = (usage.datasets.rows, usage.days);
     if usage.datasets.total > rows.len() {
         println!(
-            "the {} of {} Datasets that have spent most; --csv has all",
-            rows.len(),
-            usage.datasets.total
+            "page {} of {} (--page) of {} Datasets, by what they have spent; --csv has all",
+            usage.datasets.page, usage.datasets.pages, usage.datasets.total
         );
     }
     rows.push(usage.total);
@@ -171,6 +162,9 @@ pub(super) async fn usage(
         day.cached_byte_hours > 0 || day.traffic.opens > 0 || day.traffic.requests() > 0
     });
     print(&tables::usage("Dataset", &rows));
+    if usage.namespaces.len() > 1 {
+        print(&tables::usage("Namespace", &usage.namespaces));
+    }
     print(&tables::usage("Day", &days));
     print(&tables::unread(&usage.unread));
     print(&tables::predictions(&usage.predictions));

@@ -16,9 +16,16 @@ use std::{
 };
 use tokio::{net::TcpListener, process::Command};
 
-pub(super) async fn run(client: Arc<Client>, args: &UiArgs, json: bool) -> Result<(), Failure> {
+pub(super) async fn run(
+    client: Arc<Client>,
+    subject: &str,
+    args: &UiArgs,
+    json: bool,
+) -> Result<(), Failure> {
     // So that a lack of access shows in the terminal.
-    client.text(Method::GET, "/api/v1/datasets").await?;
+    client
+        .text(Method::GET, &format!("/api/v1/datasets?{subject}"))
+        .await?;
     let port = args.port.unwrap_or(0);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener.map_err(|error| {
@@ -27,7 +34,11 @@ pub(super) async fn run(client: Arc<Client>, args: &UiArgs, json: bool) -> Resul
         ))
     })?;
     let secret = uuid::Uuid::new_v4().simple().to_string();
-    let url = format!("http://{}/{secret}/", listener.local_addr()?);
+    let query = match subject {
+        "path=" | "path=/" => String::new(),
+        _ => format!("?{subject}"),
+    };
+    let url = format!("http://{}/{secret}/{query}", listener.local_addr()?);
     if json {
         println!("{}", serde_json::json!({ "url": url }));
     } else {

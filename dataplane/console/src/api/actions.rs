@@ -6,10 +6,10 @@ use crate::{
     scope::{Cluster, Refusal, Scope},
     tables::format::{count, size},
     text::shown,
-    views::Message,
+    views::Outcome,
 };
 use bytes::Bytes;
-use forebay_proto::v1::{LoadRequest, PathRequest};
+use forebay_proto::v1::{Failure, LoadRequest, PathRequest};
 use forebay_service::audit::Entry;
 use http::StatusCode;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) enum Action {
     Free,
 }
 
-pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<Message> {
+pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<Outcome> {
     let (path, metadata_only) = (scope.path(query)?, query.bytes("metadata_only") == b"true");
     let cluster = scope.around(&path)?.0.clone();
     let busy = |_| {
@@ -49,7 +49,9 @@ pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<
         drop(turn);
         done
     });
-    let message = match timeout(PATIENCE, task).await {
+    let waited = timeout(PATIENCE, task).await;
+    let is_finished = waited.is_ok();
+    let message = match waited {
         Ok(done) => done.map_err(|_| {
             Refusal::new(
                 StatusCode::SERVICE_UNAVAILABLE,
@@ -58,7 +60,10 @@ pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<
         })??,
         Err(_) => format!("the {name} goes on in the background"),
     };
-    Ok(Message { message })
+    Ok(Outcome {
+        message,
+        is_finished,
+    })
 }
 
 async fn perform(
@@ -103,15 +108,26 @@ async fn perform(
                     "the leader has ended the load early: start it again",
                 )
             };
+            let mut first_failure = None;
             loop {
                 let done = updates.message().await?.ok_or_else(early)?;
+                first_failure = first_failure.or(done.failures.into_iter().next());
                 if done.finished {
-                    break format!(
-                        "loaded {} files, {}; {} failed",
+                    let loaded = format!(
+                        "loaded {} files, {}",
                         count(done.files_done),
-                        size(done.bytes_done),
-                        count(done.files_failed)
+                        size(done.bytes_done)
                     );
+                    if let Some(Failure { path, reason }) = first_failure {
+                        let text = format!(
+                            "{loaded}; {} failed, such as {}: {}",
+                            count(done.files_failed),
+                            shown(&path),
+                            shown(reason.as_bytes())
+                        );
+                        return Err(Refusal::new(StatusCode::FAILED_DEPENDENCY, text));
+                    }
+                    break loaded;
                 }
             }
         }

@@ -23,16 +23,22 @@ impl Scope {
     /// The absolute form of the parameter; the root if it is not set.
     pub(crate) fn path(&self, query: &Query) -> Result<Bytes> {
         let typed = query.bytes("path");
-        let start =
-            (!typed.is_empty() && !typed.starts_with(b"/")).then_some(self.namespace.as_bytes());
-        let names = start.into_iter().chain(typed.split(|byte| *byte == b'/'));
+        let names = typed.split(|byte| *byte == b'/');
         let names: Vec<_> = names.filter(|name| !matches!(*name, b"" | b".")).collect();
         if typed.len() > MAX_PATH || names.iter().any(|name| Name::new(name.to_vec()).is_err()) {
             return Err(Refusal::invalid(
                 "invalid path: use at most 4,096 bytes, 255 for each name, and no '..'",
             ));
         }
-        Ok([&b"/"[..], &names.join(&b'/')].concat().into())
+        let absolute = |names: &[&[u8]]| Bytes::from([&b"/"[..], &names.join(&b'/')].concat());
+        let whole = absolute(&names);
+        if typed.is_empty() || typed.starts_with(b"/") || self.namespace.is_empty() {
+            return Ok(whole);
+        }
+        let relative = absolute(&[&[self.namespace.as_bytes()], &names[..]].concat());
+        // Tables show a Dataset as NAMESPACE/NAME.
+        let is_as_shown = self.around(&relative).is_err() && self.around(&whole).is_ok();
+        Ok(if is_as_shown { whole } else { relative })
     }
 
     /// The innermost Dataset that contains a path.
@@ -96,7 +102,12 @@ mod tests {
                 .ok()?;
             scope.around(&path).ok().map(|_| path)
         };
-        for typed in ["images/a+b", "/ml/images/a%20b/", "./images//a+b"] {
+        for typed in [
+            "images/a+b",
+            "ml/images/a+b",
+            "/ml/images/a%20b/",
+            "./images//a+b",
+        ] {
             assert_eq!(reached(typed).unwrap(), "/ml/images/a b");
         }
         for typed in [
@@ -105,6 +116,7 @@ mod tests {
             "/ml",
             "images2",
             "/hr/pay",
+            "hr/pay",
             "images/../../hr",
             "images/%2e%2e",
             "images/a%00",

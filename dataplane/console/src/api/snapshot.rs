@@ -18,7 +18,15 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 impl Cluster {
     fn channel(&self) -> Result<Channel> {
-        self.leader.clone().ok_or_else(no_leader)
+        self.leader.clone().ok_or_else(|| self.no_leader())
+    }
+
+    fn no_leader(&self) -> Refusal {
+        let text = format!(
+            "no master leads {}: check that most of its masters run",
+            self.name
+        );
+        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
     pub(super) fn admin(&self) -> Result<AdminClient<Channel>> {
@@ -43,13 +51,6 @@ impl Cluster {
                 .find_map(|above| known.get(above.to_str()?).copied())
         }
     }
-}
-
-fn no_leader() -> Refusal {
-    Refusal::new(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "no master leads the cluster: check that most of its masters run",
-    )
 }
 
 /// What is wanted besides the counters.
@@ -118,7 +119,7 @@ impl<'a> Snapshot<'a> {
         };
         snapshot.failure = timeout(PATIENCE, snapshot.fill(detail))
             .await
-            .unwrap_or_else(|_| Err(no_leader()))
+            .unwrap_or_else(|_| Err(cluster.no_leader()))
             .err();
         snapshot
     }
