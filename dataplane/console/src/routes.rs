@@ -185,7 +185,7 @@ mod tests {
     use super::*;
     use crate::scope::{Dataset, Scope};
 
-    /// A cluster without a leader, with so many Datasets.
+    /// A cluster without a leader, and the number of its Datasets.
     struct Leaderless(usize);
 
     #[async_trait::async_trait]

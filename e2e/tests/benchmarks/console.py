@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 from urllib.request import ProxyHandler, build_opener
@@ -50,6 +51,11 @@ class Listings(BaseHTTPRequestHandler):
         self.send_response(200)
         self.end_headers()
         self.wfile.write(f"<ListBucketResult>{body}</ListBucketResult>".encode())
+
+    def handle(self) -> None:
+        # The master drops requests whose answer it has stopped waiting for.
+        with suppress(ConnectionError):
+            super().handle()
 
     def do_HEAD(self) -> None:
         self.send_error(404)

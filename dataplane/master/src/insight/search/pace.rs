@@ -10,7 +10,7 @@ use std::{
 const SLICE: Duration = Duration::from_micros(20);
 /// Rows between two looks at the clock.
 const ROWS: u32 = 16;
-/// A search waits at most so many times as long as it works, so it also ends on a machine without an idle core.
+/// The highest ratio of waiting to work, so that a search also ends on a machine without an idle core.
 const MOST_WAITING: u32 = 4;
 
 pub(super) struct Pace {
@@ -62,7 +62,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// The pauses in 100 ms of work, if each takes so long.
+    /// The pauses in 100 ms of work, if each takes `length`.
     fn pauses(length: Duration) -> u32 {
         let (pace, mut count) = (Pace::new(), 0);
         let mut now = pace.started;

@@ -4,7 +4,7 @@ use forebay_meta::{Command, Entry, Proposal, UfsEntry, UfsKind};
 use forebay_types::{Fingerprint, MountSpec, SyncPolicy};
 use std::{sync::Arc, time::Duration};
 
-/// The mounts `/a`, `/b` and `/c`, each with so many files and no directory.
+/// The mounts `/a`, `/b` and `/c`, each with `files` files and no directory.
 fn flat_mounts(files: usize) -> Meta {
     let (meta, mut index) = (Meta::open(Arc::new(MemKv::new()), 1 << 20).unwrap(), 0);
     let mut apply = |command| {
