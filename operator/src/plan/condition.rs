@@ -84,8 +84,8 @@ pub fn merge(
             .find(|c| c.type_ == finding.kind && c.status == status);
         // The API server keeps whole seconds.
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
-        let earlier = before.iter().find(|c| c.type_ == finding.kind);
-        let earlier = earlier.and_then(|c| c.observed_generation);
+        // With the other status, the condition may already have the present generation.
+        let earlier = same.map_or(generation.map(|it| it - 1), |c| c.observed_generation);
         Condition {
             last_transition_time: same.map_or(Time(now), |c| c.last_transition_time.clone()),
             message: shortened(&finding.message),
@@ -159,8 +159,16 @@ mod tests {
             outdated: true,
             ..Finding::yes(READY, Reason::Serving, "as before")
         };
-        let edited = merge(&third, &[edited], Some(3), at(35));
-        assert_eq!(edited[0].observed_generation, Some(2));
+        let outage = merge(
+            &third,
+            &[Finding::no(READY, Reason::NoLeader, "")],
+            Some(3),
+            at(33),
+        );
+        for before in [&third, &outage] {
+            let edited = merge(before, std::slice::from_ref(&edited), Some(3), at(35));
+            assert_eq!(edited[0].observed_generation, Some(2));
+        }
         assert_eq!(merge(&third, &[], Some(2), at(40)), []);
     }
 
