@@ -61,9 +61,20 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let left = hdfs.files(TABLE)?;
     ensure!(left.is_empty(), "HDFS still has {left:?}");
 
+    let refusals = [
+        "get",
+        "event",
+        "--field-selector=reason=SecondaryNotEmpty",
+        "-o=name",
+    ];
+    let refused = kubectl.run(&refusals)?;
     apply("3-s3")?;
     trial.ready("default", "orders")?;
     drop(hdfs);
+    ensure!(
+        kubectl.run(&refusals)? == refused,
+        "the early refusal was reported again"
+    );
     let written = progress(trial, APPENDER);
     wait(trial, "the jobs go on without HDFS", || {
         Ok(progress(trial, READER) > written + 1)
@@ -174,7 +185,7 @@ fn wait(
     let state = || {
         let logs = kubectl.run(&["logs", "-ltable=orders", "--prefix", "--tail=20"]);
         let dataset = kubectl.run(&["describe", "dataset/orders"]);
-        logs.unwrap_or_default() + &dataset.unwrap_or_default()
+        dataset.unwrap_or_default() + &logs.unwrap_or_default()
     };
     let failed = kubectl
         .until(what, 3 * PATIENCE, &failed, ended)

@@ -100,7 +100,7 @@ impl DatasetController {
         if grace.is_some() && !deleting && dataset.status.is_some() {
             return Ok(grace);
         }
-        let attempts = self.calls.of(&uid);
+        let attempts = self.calls.of(&uid, dataset.metadata.generation);
         let volume = self.informers.volumes.get(&Ref::new(&volume::name(&uid)));
         let claim = (self.informers.claims).get(&Ref::new(&key.name).within(&key.namespace));
         let label = |labels: &BTreeMap<String, String>| {

@@ -8,7 +8,7 @@ use crate::{
     metrics::Metrics,
     plan::{
         cluster::membership::Step,
-        dataset::mount::{Attempt, Call, Outcome, Wanted, reason},
+        dataset::mount::{Attempt, Call, Outcome, Wanted, is_running, reason},
         name::Key,
     },
 };
@@ -33,9 +33,16 @@ const AT_ONCE: usize = 128;
 /// Longer than the masters' own timeout.
 const LIMIT: Duration = Duration::from_secs(45);
 
+/// The calls of one Dataset.
+#[derive(Default)]
+struct Attempts {
+    generation: Option<i64>,
+    by_path: BTreeMap<String, Attempt>,
+}
+
 /// The last call about every path of every Dataset.
 pub(crate) struct MountCalls {
-    attempts: Mutex<BTreeMap<String, BTreeMap<String, Attempt>>>,
+    attempts: Mutex<BTreeMap<String, Attempts>>,
     room: Arc<Semaphore>,
     queues: Queues,
     metrics: Arc<Metrics>,
@@ -53,9 +60,17 @@ impl MountCalls {
         }
     }
 
-    /// The last calls of the Dataset with that uid.
-    pub(crate) fn of(&self, uid: &str) -> BTreeMap<String, Attempt> {
-        self.attempts.lock().get(uid).cloned().unwrap_or_default()
+    /// The last calls of the Dataset with that uid. An edit discards their failures: if it repeats an earlier edit, that
+    /// may well succeed now.
+    pub(crate) fn of(&self, uid: &str, generation: Option<i64>) -> BTreeMap<String, Attempt> {
+        let mut attempts = self.attempts.lock();
+        let attempts = attempts.entry(uid.to_owned()).or_default();
+        if std::mem::replace(&mut attempts.generation, generation) != generation {
+            attempts
+                .by_path
+                .retain(|_, attempt| is_running(Some(attempt)));
+        }
+        attempts.by_path.clone()
     }
 
     /// Forgets a deleted Dataset.
@@ -104,7 +119,7 @@ impl MountCalls {
                 }
             };
             if let Some(attempts) = calls.attempts.lock().get_mut(&uid) {
-                attempts.insert(path, Attempt { wanted, outcome });
+                attempts.by_path.insert(path, Attempt { wanted, outcome });
             }
             calls.queues.datasets.push(&dataset);
         });
@@ -113,7 +128,7 @@ impl MountCalls {
     /// Notes that a call is in progress. Returns how often it has failed before.
     fn begin(&self, uid: &str, path: &str, wanted: Option<Wanted>) -> u32 {
         let mut attempts = self.attempts.lock();
-        let attempts = attempts.entry(uid.to_owned()).or_default();
+        let attempts = &mut attempts.entry(uid.to_owned()).or_default().by_path;
         let (failures, previous) = match attempts.get(path) {
             Some(Attempt {
                 wanted: before,
