@@ -7,20 +7,13 @@ use crate::{
     output,
 };
 use forebay_proto::v1::{
-    BackgroundRename, EventStatus, Mount, MountUsage, ReportRequest, ReportResponse, WorkerCounters,
+    BackgroundRename, EventStatus, Mount, MountUsage, ReportResponse, WorkerCounters,
 };
 use forebay_rpc::Dialer;
 
 pub(crate) async fn run(dialer: &Dialer, args: ReportArgs) -> Result<(), Failure> {
     let target = Target::find(dialer, args.cluster.master.as_ref(), &args.path)?;
-    let report = target
-        .master
-        .retrying("report", || {
-            let mut admin = target.master.admin();
-            async move { admin.report(ReportRequest {}).await }
-        })
-        .await?
-        .into_inner();
+    let report = target.master.report().await?;
     if args.cluster.json {
         println!("{}", json(&report));
     } else {

@@ -1,7 +1,10 @@
-//! Changes of the mount table.
+//! Reads and changes the mount table.
 
 use crate::{Master, Result};
-use forebay_proto::{convert::mount_request, v1::UnmountRequest};
+use forebay_proto::{
+    convert::mount_request,
+    v1::{ReportRequest, ReportResponse, UnmountRequest},
+};
 use forebay_types::{MountId, MountSpec};
 
 impl Master {
@@ -14,6 +17,15 @@ impl Master {
         };
         let answer = self.retrying("mount", ask).await?;
         Ok(MountId(answer.into_inner().id))
+    }
+
+    /// The mount table, with the state of mounts and workers.
+    pub async fn report(&self) -> Result<ReportResponse> {
+        let ask = || {
+            let mut admin = self.admin();
+            async move { admin.report(ReportRequest {}).await }
+        };
+        Ok(self.retrying("report", ask).await?.into_inner())
     }
 
     /// Takes away what [`Master::mount`] mounted.

@@ -42,7 +42,7 @@ pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, Obje
 pub use open::{UnderStores, open, sync_timeout};
 pub use transfer::transfer;
 pub use under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore};
-pub use union::require_distinct;
+pub use union::{SecondariesInUse, require_distinct, secondary_id};
 pub use writer::{
     LargePart, Limits, PART_SIZE, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload,
 };

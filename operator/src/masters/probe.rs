@@ -171,6 +171,7 @@ mod tests {
                 options: BTreeMap::new(),
                 sync: SyncPolicy::default(),
                 credentials: None,
+                uses_former_secondary: false,
             };
             (path.to_owned(), row)
         };

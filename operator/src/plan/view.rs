@@ -157,7 +157,10 @@ impl View {
         self.has_gateway_access = report.has_gateway_access;
         self.has_volume_pods = report.has_volume_pods;
         self.usage_seen = self.seen;
-        let rows = report.mounts.into_iter().filter_map(row);
+        let rows = report
+            .mounts
+            .into_iter()
+            .filter_map(|mount| row(mount, &self.usage));
         self.table = Arc::new(rows.collect());
         let known = report.workers.len() as u32;
         let [least, most] = HEARTBEATS;
@@ -239,7 +242,7 @@ impl View {
         for (path, change) in changes {
             let table = Arc::make_mut(&mut self.table);
             match &change.row {
-                Some(row) => table.insert(path.clone(), row.clone()),
+                Some(row) => table.insert(path.clone(), row.after(table.get(path))),
                 None => table.remove(path),
             };
         }
@@ -304,13 +307,16 @@ impl View {
     }
 }
 
-fn row(mount: v1::Mount) -> Option<(String, Row)> {
+fn row(mount: v1::Mount, usage: &BTreeMap<String, v1::MountUsage>) -> Option<(String, Row)> {
     let (_, spec) = mount_from_wire(mount).ok()?;
     let row = Row {
         uri: spec.uri,
         options: spec.options,
         sync: spec.sync,
         credentials: spec.credentials,
+        uses_former_secondary: usage
+            .get(&spec.path)
+            .is_some_and(|it| it.uses_former_secondary),
     };
     Some((spec.path, row))
 }
@@ -379,6 +385,39 @@ mod tests {
             view.set_quorum(&answers);
             assert_eq!(view.quorum.unwrap().members.len(), 1, "3 was removed");
         }
+    }
+
+    #[test]
+    fn a_removed_store_is_in_use_until_the_masters_report_otherwise() {
+        let path = "/a/b".to_owned();
+        let view = |secondary: Option<&str>, uses_former_secondary| {
+            let option = secondary.map(|uri| ("secondary".to_owned(), uri.to_owned()));
+            let mut view = View::default();
+            view.set_report(v1::ReportResponse {
+                mounts: vec![v1::Mount {
+                    path: path.clone(),
+                    sync: "60s".to_owned(),
+                    options: option.into_iter().collect(),
+                    ..v1::Mount::default()
+                }],
+                usage: vec![v1::MountUsage {
+                    uses_former_secondary,
+                    ..v1::MountUsage::default()
+                }],
+                ..v1::ReportResponse::default()
+            });
+            view
+        };
+        let (mut called, done) = (view(Some("s3://old"), false), view(None, false));
+        let change = Change {
+            at: Timestamp::default(),
+            row: done.table.get(&path).cloned(),
+        };
+        for _ in 0..2 {
+            called.apply_changes([(&path, &change)]);
+            assert_eq!(called.table, view(None, true).table);
+        }
+        assert_ne!(called.table, done.table);
     }
 
     #[test]

@@ -2,7 +2,6 @@
 
 use forebay_client::Master;
 use forebay_console::{Backend, Cluster, Dataset, Refusal, Scope};
-use forebay_proto::v1::ReportRequest;
 use hyper::{HeaderMap, StatusCode};
 
 pub(super) struct Whole(pub(super) Master);
@@ -10,14 +9,11 @@ pub(super) struct Whole(pub(super) Master);
 #[async_trait::async_trait]
 impl Backend for Whole {
     async fn scope(&self, _: &HeaderMap) -> Result<Scope, Refusal> {
-        let ask = || {
-            let mut admin = self.0.admin();
-            async move { admin.report(ReportRequest {}).await }
-        };
-        let report = self.0.retrying("report", ask).await;
-        let report = report
-            .map_err(|error| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
-        let datasets = report.into_inner().mounts.into_iter().map(|mount| Dataset {
+        let report =
+            self.0.report().await.map_err(|error| {
+                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+            })?;
+        let datasets = report.mounts.into_iter().map(|mount| Dataset {
             name: mount
                 .path
                 .strip_prefix('/')

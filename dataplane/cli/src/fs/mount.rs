@@ -5,8 +5,16 @@ use crate::{
     failure::Failure,
     mount_arg,
 };
-use forebay_client::Master;
+use forebay_client::{Error, Master};
 use forebay_rpc::Dialer;
+use forebay_types::{Code, MountId};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// How long requests to a removed secondary store are waited for, …
+const FORMER_STORE_WAIT: Duration = Duration::from_mins(10);
+/// … and how often the masters are asked.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Does nothing if an equal mount exists.
 pub(crate) async fn mount(
@@ -21,9 +29,29 @@ pub(crate) async fn mount(
         options: args.options.clone(),
     };
     for spec in mount_arg::mounts(&wanted)? {
-        master.mount(&spec).await?;
+        await_former_store(&master, master.mount(&spec).await?).await?;
     }
     Ok(())
+}
+
+/// Returns when a secondary store that was removed from a mount can be switched off.
+async fn await_former_store(master: &Master, mount: MountId) -> Result<(), Error> {
+    let mut since = None;
+    loop {
+        let mut usage = master.report().await?.usage.into_iter();
+        if !usage.any(|usage| usage.mount == mount.0 && usage.uses_former_secondary) {
+            return Ok(());
+        }
+        let since = since.get_or_insert_with(|| {
+            eprintln!("waiting for the last requests to the former secondary store");
+            Instant::now()
+        });
+        if since.elapsed() >= FORMER_STORE_WAIT {
+            let text = "the mount has changed, but its former secondary store is still in use: keep it running, and repeat this command";
+            return Err(Error::new(Code::Timeout, text));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 pub(crate) async fn unmount(

@@ -12,7 +12,7 @@ use forebay_types::{
     mount_option::{LOCKS, LOCKS_CLUSTER},
     policy::is_within,
 };
-use forebay_ufs::{Meter, UnderStore, sync_timeout};
+use forebay_ufs::{Meter, SecondariesInUse, UnderStore, sync_timeout};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -46,6 +46,7 @@ pub(crate) struct Opened {
 pub(crate) struct Mounts {
     meta: Arc<Meta>,
     pub(crate) requests: Meter,
+    pub(crate) secondaries: SecondariesInUse,
     open: OpenUnderStore,
     stores: Mutex<BTreeMap<MountId, OpenStore>>,
     /// When a store last passed a health check.
@@ -63,6 +64,7 @@ impl Mounts {
             meta,
             open,
             requests: Meter::default(),
+            secondaries: SecondariesInUse::default(),
             stores: Mutex::default(),
             healthy: Mutex::default(),
             switched: Mutex::default(),
@@ -278,6 +280,8 @@ impl Mounts {
 
     /// The under store of a mount.
     pub(crate) fn store(&self, id: MountId) -> Result<Arc<dyn UnderStore>> {
+        // First, so that the store of an older row never replaces that of a newer one.
+        let mut stores = self.stores.lock();
         let row = self.meta.mount(id).ok_or_else(|| {
             let text = format!("mount {id} is no longer in the mount table");
             Error::new(Code::NotFound, text)
@@ -286,26 +290,26 @@ impl Mounts {
             let text = format!("the mount at {} has no under store", row.spec.path);
             return Err(Error::new(Code::Unsupported, text));
         }
-        let mut stores = self.stores.lock();
         if let Some((spec, store)) = stores.get(&id)
             && spec.same_store(&row.spec)
         {
             return Ok(store.clone());
         }
         let store = (self.open)(&row.spec)?;
-        self.expect_file_system(id, &*store)?;
-        self.requests.watch(id, &store);
+        self.adopt(id, &row.spec, &store)?;
         stores.retain(|id, _| self.meta.mount(*id).is_some());
         stores.insert(id, (row.spec, store.clone()));
         self.doubt(id);
         Ok(store)
     }
 
-    /// Tells a store that was just opened which file system held its data before.
-    fn expect_file_system(&self, id: MountId, store: &dyn UnderStore) -> Result<()> {
+    /// Tells a store that was just opened which file system held its data before, and watches its use.
+    fn adopt(&self, id: MountId, spec: &MountSpec, store: &Arc<dyn UnderStore>) -> Result<()> {
         if let Some(file_system) = self.meta.file_system(id)? {
             store.expect_file_system(&file_system);
         }
+        self.requests.watch(id, store);
+        self.secondaries.watch_store(id, spec.secondary(), &**store);
         Ok(())
     }
 
@@ -369,8 +373,7 @@ impl Mounts {
         if let (Some((id, row)), Some(store)) = (self.at(&spec.path), store)
             && *row.spec == *spec
         {
-            self.expect_file_system(id, &*store)?;
-            self.requests.watch(id, &store);
+            self.adopt(id, spec, &store)?;
             self.stores.lock().insert(id, (row.spec, store));
             self.doubt(id);
         }

@@ -12,7 +12,7 @@ use crate::{
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
-    workers::dirty::require_clean,
+    workers::{dirty::require_clean, former_stores::using_former_secondary},
 };
 use forebay_consensus::Member;
 use forebay_meta::{ProblemReason, WarmupSpec};
@@ -192,6 +192,7 @@ impl Admin for AdminService {
         let mut at_file_limit: BTreeSet<_> = rows.iter().map(|(_, m)| m.spec.tenant()).collect();
         at_file_limit.retain(|tenant| meta.file_limit(tenant, 0).is_some());
         let renames = meta.renames();
+        let using_former = using_former_secondary(&term, now)?;
         let usage = rows.iter().map(|(id, mount)| {
             let renames = renames.iter().filter(|(_, rename)| rename.mount == *id);
             let listed = meta.usage(*id).unwrap_or_default();
@@ -206,6 +207,7 @@ impl Admin for AdminService {
                     .collect(),
                 events: term.events.status(*id),
                 moving: term.moves.status(*id),
+                uses_former_secondary: using_former.contains(id),
                 at_file_limit: at_file_limit.contains(mount.spec.tenant()),
                 at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),
                 ..usage

@@ -29,6 +29,8 @@ pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Re
         .await;
     // Not the message: it may name the URI, and that a secret.
     entry.close(&mounted.as_ref().map_err(|error| error.code));
+    // Workers learn of it with their next heartbeat.
+    term.publish();
     term.moves.sweep();
     if gains_store && mounted.is_ok() {
         term.shutdown.spawn(term.moves.clone().show_both(path));

@@ -2,6 +2,7 @@
 
 pub(crate) mod dirty;
 pub(crate) mod fleet;
+pub(crate) mod former_stores;
 mod heartbeat_interval;
 pub(crate) mod registry;
 pub(crate) mod topology_log;

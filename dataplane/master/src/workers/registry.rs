@@ -15,7 +15,7 @@ use forebay_proto::v1;
 use forebay_types::{Address, Code, Level, MountId, WorkerId};
 use parking_lot::{Mutex, RwLock};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
@@ -24,6 +24,8 @@ use tokio::time::sleep_until;
 /// A worker is forgotten after this time without a heartbeat.
 const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
 
+/// How long a silent worker is assumed to go on using its stores.
+const MAYBE_RUNNING: Duration = Duration::from_mins(1);
 /// How long a heartbeat is assumed to travel.
 const IN_FLIGHT: Duration = Duration::from_millis(200);
 
@@ -413,6 +415,16 @@ impl Workers {
             }
         }
         usage
+    }
+
+    /// The secondary stores that workers may still ask.
+    pub(crate) fn secondaries(&self, now: Instant) -> BTreeSet<(MountId, u64)> {
+        let known = self.known.lock();
+        let recent = known.values().filter(|w| now < w.seen + MAYBE_RUNNING);
+        recent
+            .flat_map(|w| &w.mounts)
+            .flat_map(|m| m.secondaries.iter().map(|id| (MountId(m.mount), *id)))
+            .collect()
     }
 
     /// The dirty files of a mount on the live workers, by directory.

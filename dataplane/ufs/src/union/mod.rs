@@ -5,6 +5,7 @@
 
 mod api;
 mod directories;
+mod in_use;
 mod listing;
 mod overlap;
 mod reading;
@@ -12,6 +13,7 @@ mod reading;
 mod tests;
 mod writer;
 
+pub use in_use::{SecondariesInUse, secondary_id};
 pub(crate) use overlap::require_apart;
 pub use overlap::require_distinct;
 

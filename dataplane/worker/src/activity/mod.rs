@@ -9,7 +9,7 @@ use forebay_cache::{
 };
 use forebay_proto::v1::{InspectResponse, Traffic};
 use forebay_types::{FileRef, MountId};
-use forebay_ufs::Meter;
+use forebay_ufs::{Meter, SecondariesInUse};
 use hot::HotFiles;
 use parking_lot::Mutex;
 use sample::Sample;
@@ -33,6 +33,7 @@ pub(crate) enum Use {
 #[derive(Default)]
 pub(crate) struct Activity {
     pub(crate) requests: Meter,
+    pub(crate) secondaries: SecondariesInUse,
     state: Mutex<State>,
 }
 

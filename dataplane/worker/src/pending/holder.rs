@@ -116,7 +116,7 @@ impl Engine {
         // The origin must not choose where an unsent file is retried.
         row.mount_path.clone_from(&mounted.spec().path);
         // Gets its credentials while the masters are reachable.
-        mounted.store().await?;
+        self.sources.store_of(mount).await?;
         let mut before = self.replaceable(&row)?;
         // A certificate is not enough to have objects stored: a worker that the masters admit must know the random id.
         if before.is_empty()

@@ -109,7 +109,7 @@ impl Engine {
             return Ok(false);
         }
         // Gets its credentials while the masters are reachable.
-        mounted.store().await?;
+        self.sources.store_of(mount).await?;
         // The FUSE host and the keeper share this open file, so the lock lasts as long as one of them has it.
         content
             .try_lock_shared()

@@ -125,10 +125,14 @@ impl Registrant for Reporter {
         let (activity, view) = (&self.engine.sources.activity, self.engine.sources.view());
         activity.forget_idle_files();
         activity.set_capacity(self.worker().capacity);
-        for (mount, traffic) in activity.traffic(|mount| view.mounts.contains_key(&mount)) {
+        let exists = |mount| view.mounts.contains_key(&mount);
+        for (mount, traffic) in activity.traffic(exists) {
             let counters = mounts.entry(mount).or_default();
             (counters.opens, counters.opens_whole) = (traffic.opens, traffic.opens_whole);
             counters.traffic = Some(traffic);
+        }
+        for (mount, ids) in activity.secondaries.by_mount(exists) {
+            mounts.entry(mount).or_default().secondaries.extend(ids);
         }
         for (id, mounted) in &view.mounts {
             // An empty list would mean that nothing has changed.

@@ -131,6 +131,12 @@ impl Sources {
         for limiter in &self.limiters {
             limiter.retain_mounts(|mount| view.mounts.contains_key(&mount));
         }
+        for (id, mounted) in &view.mounts {
+            let user = Arc::downgrade(mounted);
+            self.activity
+                .secondaries
+                .watch(*id, mounted.spec().secondary(), user);
+        }
         self.view.send_replace(Arc::new(view));
     }
 
@@ -250,36 +256,56 @@ impl Sources {
         let known = self.view.borrow().mounts.get(&mount).cloned();
         match known {
             Some(mounted) => Ok(mounted),
-            None => Box::pin(self.wait_for(mount)).await,
+            None => Box::pin(self.wait_for(mount, None)).await.ok_or_else(|| {
+                let text = format!(
+                    "mount {mount} is not in the mount table: it was unmounted, or the master is unreachable"
+                );
+                Error::new(Code::NotFound, text)
+            }),
         }
     }
 
     pub(crate) async fn store_of(&self, mount: MountId) -> Result<Arc<dyn UnderStore>> {
-        let opened = self.mounted(mount).await?.store().await;
-        if opened.is_err() {
-            // Its settings may have changed.
-            self.suspect();
-        }
-        opened
+        self.open(&mut self.mounted(mount).await?).await
     }
 
-    async fn wait_for(&self, mount: MountId) -> Result<Arc<MountedStore>> {
+    /// The store of a mount. If the masters no longer have its credentials, `mounted` gets the new settings first.
+    pub(crate) async fn open(
+        &self,
+        mounted: &mut Arc<MountedStore>,
+    ) -> Result<Arc<dyn UnderStore>> {
+        let mut opened = mounted.store().await;
+        if opened
+            .as_ref()
+            .is_err_and(|error| error.code == Code::Stale)
+            && let Some(newer) = Box::pin(self.wait_for(mounted.id, Some(mounted))).await
+        {
+            *mounted = newer;
+            opened = mounted.store().await;
+        }
+        opened.map_err(|error| {
+            // Its settings may have changed.
+            self.suspect();
+            match error.code {
+                // Callers would take it for the change of a file.
+                Code::Stale => Error::new(Code::Unavailable, error.message),
+                _ => error,
+            }
+        })
+    }
+
+    /// Asks for the topology, and waits until it has the mount, with other settings than `outdated`.
+    async fn wait_for(
+        &self,
+        mount: MountId,
+        outdated: Option<&Arc<MountedStore>>,
+    ) -> Option<Arc<MountedStore>> {
         self.suspect();
         let mut views = self.view.subscribe();
-        let known = timeout(
-            MOUNT_WAIT,
-            views.wait_for(|v| v.mounts.contains_key(&mount)),
-        )
-        .await;
-        match known {
-            Ok(Ok(view)) => Ok(view.mounts[&mount].clone()),
-            _ => Err(Error::new(
-                Code::NotFound,
-                format!(
-                    "mount {mount} is not in the mount table: it was unmounted, or the master is unreachable"
-                ),
-            )),
-        }
+        let is_new = |found: &Arc<_>| outdated.is_none_or(|old| !Arc::ptr_eq(old, found));
+        let known = views.wait_for(|view| view.mounts.get(&mount).is_some_and(is_new));
+        let view = timeout(MOUNT_WAIT, known).await.ok()?.ok()?;
+        view.mounts.get(&mount).cloned()
     }
 }
 

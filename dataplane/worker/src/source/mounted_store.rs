@@ -30,7 +30,7 @@ type Attempt = (Instant, Shared<BoxFuture<'static, Opened>>);
 
 /// A mount and its under store.
 pub struct MountedStore {
-    id: MountId,
+    pub(super) id: MountId,
     spec: ShownMount,
     open: OpenStore,
     attempt: Mutex<Option<Attempt>>,
@@ -60,7 +60,8 @@ impl MountedStore {
         &self.spec
     }
 
-    pub(crate) async fn store(&self) -> Opened {
+    /// `Stale`: the masters have newer settings.
+    pub(super) async fn store(&self) -> Opened {
         let attempt = {
             let mut last = self.attempt.lock();
             let usable = last.as_ref().filter(|(started, attempt)| {
@@ -95,9 +96,15 @@ pub(crate) fn opener(
                     Some(wanted) => Some(fetch(&master, id, wanted).await?),
                     None => None,
                 };
+                let spec = spec.with(credentials);
                 under_stores
-                    .open(&spec.with(credentials))
-                    .inspect(|store| activity.requests.watch(id, store))
+                    .open(&spec)
+                    .inspect(|store| {
+                        activity.requests.watch(id, store);
+                        activity
+                            .secondaries
+                            .watch_store(id, spec.secondary(), &**store);
+                    })
                     .map_err(|error| Error::new(error.code, chain(&error)))
             };
             opened.await.map_err(|error| {
@@ -118,12 +125,13 @@ async fn fetch(master: &Master, id: MountId, wanted: &SealedId) -> Result<Sealed
             registry.credentials(request).await
         }
     };
-    let answer = master.retrying("credentials", ask).await?;
-    let sealed = Sealed(answer.into_inner().credentials);
-    if sealed.id() == *wanted {
-        return Ok(sealed);
-    }
-    // These may be credentials for another endpoint, which must not see them.
-    let text = "the settings of the mount have just changed";
-    Err(Error::new(Code::Unavailable, text))
+    let sealed = match master.retrying("credentials", ask).await {
+        Err(error) if error.code == Code::NotFound => None,
+        answer => Some(Sealed(answer?.into_inner().credentials)),
+    };
+    // Others may be credentials for another endpoint, which must not see them.
+    let changed = || Error::new(Code::Stale, "the settings of the mount have just changed");
+    sealed
+        .filter(|sealed| sealed.id() == *wanted)
+        .ok_or_else(changed)
 }

@@ -144,8 +144,8 @@ impl Engine {
                     mark: String::new(),
                 };
                 let abort = async {
-                    let mounted = self.written(mount).await?;
-                    let store = mounted.store().await?;
+                    let mut mounted = self.written(mount).await?;
+                    let store = self.sources.open(&mut mounted).await?;
                     let secondary = store
                         .side(Side::Secondary)
                         .filter(|_| mounted.spec().uri != record.uri);

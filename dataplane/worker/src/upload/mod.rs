@@ -134,7 +134,7 @@ impl Engine {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let (store, spec) = (mounted.store().await?, mounted.spec());
+            let (store, spec) = (self.sources.open(&mut mounted).await?, mounted.spec());
             let stored = self
                 .store_content(spec, &*store, content, to.clone())
                 .await?;
@@ -191,7 +191,8 @@ impl Engine {
 
     /// Deletes an object if it has this content.
     pub(crate) async fn retract(&self, content: Arc<File>, from: &Upload) -> Result<()> {
-        let store = &*self.written(from.mount).await?.store().await?;
+        let mut mounted = self.written(from.mount).await?;
+        let store = &*self.sources.open(&mut mounted).await?;
         if let Some(found) = self.find(store, &content, &from.key).await?
             && let Some(writer) = store.writer()
         {

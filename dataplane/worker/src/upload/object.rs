@@ -13,11 +13,11 @@ use std::{fs::File, sync::Arc};
 impl Engine {
     /// See [`forebay_client::LocalWorker::put`].
     pub(crate) async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Fingerprint> {
-        let mounted = self.written(MountId(to.mount)).await?;
+        let mut mounted = self.written(MountId(to.mount)).await?;
         if !mounted.spec().is_writable() {
             return Err(Error::new(Code::ReadOnly, "the mount can only be read"));
         }
-        let store = mounted.store().await?;
+        let store = self.sources.open(&mut mounted).await?;
         let none = || {
             Error::new(
                 Code::Unsupported,

@@ -7,7 +7,7 @@ use super::{Multipart, PARTS, writer_of};
 use crate::engine::Engine;
 use bytes::Bytes;
 use forebay_client::{Error, Result, StreamEvent, Upload};
-use forebay_types::{Code, ContentId, MountId};
+use forebay_types::{Code, ContentId, MountId, Side};
 use forebay_ufs::PART_SIZE;
 use futures::{Stream, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -98,12 +98,14 @@ impl Engine {
         stop: CancellationToken,
     ) -> Result<()> {
         let start = async {
-            let mounted = self.written(mount).await?;
+            let mut mounted = self.written(mount).await?;
             // Nobody waits for those uploads, and temporary files must not reach the store.
             if mounted.spec().writes_back() {
                 return Ok(None);
             }
-            let store = mounted.store().await?;
+            let store = self.sources.open(&mut mounted).await?;
+            // A file can stay open for days, and must not keep a removed secondary store in use.
+            let store = store.side(Side::Primary).unwrap_or(&store).clone();
             let started = self.start_upload(writer_of(&*store)?, mount, key).await;
             started.map(|started| Some((store, started)))
         };

@@ -1,8 +1,8 @@
 //! Trouble with the cache or the store: served from elsewhere, byte for byte.
 
-use crate::support::{MIB, Rig, content, pread, put, until};
+use crate::support::{MIB, MOUNT, Rig, content, pread, put, until};
 use bytes::Bytes;
-use forebay_client::{Ensured, LeaseEvent, LocalFile, LocalWorker};
+use forebay_client::{Ensured, Error, LeaseEvent, LocalFile, LocalWorker};
 use forebay_types::{Code, FileRef, MountId};
 use forebay_ufs::memory::{MemStore, Operation};
 use proptest::prelude::*;
@@ -46,6 +46,26 @@ async fn a_file_that_does_not_fit_is_served_without_the_cache_and_counted() {
     };
     assert!(whole == data);
     assert!(rig.metrics.uncached_reads.get() > 0);
+}
+
+#[tokio::test]
+async fn a_store_whose_credentials_have_just_changed_is_opened_with_the_new_ones() {
+    let (store, data) = (MemStore::new(), content(1, 100));
+    let file = put(&store, "a", data.clone()).await;
+    let rig = Rig::new(Arc::new(store.clone()), MIB);
+    rig.mount_opening(MOUNT, Err(Error::new(Code::Stale, "changed")));
+    let next_topology = async {
+        rig.sources.outdated().await;
+        rig.mount(MOUNT, Arc::new(store));
+    };
+    let (read, ()) = tokio::join!(rig.local.read(&file, 0..100), next_topology);
+    assert_eq!(read.unwrap(), data);
+
+    rig.mount_opening(MOUNT, Err(Error::new(Code::Stale, "changed")));
+    let other = put(&MemStore::new(), "b", data).await;
+    let late = rig.local.read(&other, 0..100).await.unwrap_err();
+    assert_eq!(late.code, Code::Unavailable);
+    assert!(rig.stale.lock().unwrap().is_empty(), "no file has changed");
 }
 
 #[tokio::test]

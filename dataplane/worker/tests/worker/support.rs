@@ -37,7 +37,7 @@ pub(crate) const MOUNT: MountId = MountId(1);
 
 pub(crate) struct Rig {
     pub(crate) engine: Arc<Engine>,
-    sources: Arc<Sources>,
+    pub(crate) sources: Arc<Sources>,
     pub(crate) local: Arc<LocalSession>,
     pub(crate) store: Arc<Store>,
     pub(crate) metrics: Metrics,
@@ -73,7 +73,7 @@ impl Rig {
             256 * MIB,
             metrics.clone(),
         ));
-        let mounts = HashMap::from([(MOUNT, mounted(under))]);
+        let mounts = HashMap::from([(MOUNT, mounted(Ok(under)))]);
         let topology = Topology::new("test".into(), Vec::new(), Vec::new());
         sources.set_view(View {
             topology: Arc::new(topology),
@@ -114,6 +114,15 @@ impl Rig {
 
     /// Adds a mount.
     pub(crate) fn mount(&self, id: MountId, under: Arc<dyn UnderStore>) {
+        self.mount_opening(id, Ok(under));
+    }
+
+    /// The same with the result of opening its store.
+    pub(crate) fn mount_opening(
+        &self,
+        id: MountId,
+        under: forebay_client::Result<Arc<dyn UnderStore>>,
+    ) {
         let mut view = (*self.sources.view()).clone();
         view.mounts.insert(id, mounted(under));
         self.sources.set_view(view);
@@ -139,7 +148,7 @@ impl Drop for Rig {
     }
 }
 
-fn mounted(under: Arc<dyn UnderStore>) -> Arc<MountedStore> {
+fn mounted(under: forebay_client::Result<Arc<dyn UnderStore>>) -> Arc<MountedStore> {
     let spec = ShownMount {
         path: "/".into(),
         uri: "mem:".into(),
@@ -149,7 +158,7 @@ fn mounted(under: Arc<dyn UnderStore>) -> Arc<MountedStore> {
     };
     let open: OpenStore = Arc::new(move |_, _| {
         let under = under.clone();
-        async { Ok(under) }.boxed()
+        async { under }.boxed()
     });
     Arc::new(MountedStore::new(MOUNT, spec, open))
 }

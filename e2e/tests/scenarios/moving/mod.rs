@@ -2,6 +2,7 @@
 
 mod copies;
 mod policy;
+mod switching_off;
 mod under_load;
 
 use crate::world::{BUCKET, eventually};

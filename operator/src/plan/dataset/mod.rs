@@ -483,6 +483,15 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
     let pending = found
         .iter()
         .any(|f| f.verdict.standing == Standing::Pending);
+    let leaving = found
+        .iter()
+        .find(|f| f.verdict.uses_former_secondary)
+        .map(|f| {
+            format!(
+                "the former secondary store of {} is still in use: keep it running",
+                f.path
+            )
+        });
     let ready = if let Some((reason, message)) = together(&|f| !f.verdict.readable) {
         Finding::no(READY, reason, message)
     } else if let Some(hidden) = hidden {
@@ -504,7 +513,9 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
             )
         });
         Finding {
-            outdated: former.is_some() || found.iter().any(|f| f.verdict.has_other_secondary),
+            outdated: former.is_some()
+                || leaving.is_some()
+                || found.iter().any(|f| f.verdict.has_other_secondary),
             ..Finding::yes(READY, Reason::Readable, message)
         }
     };
@@ -515,6 +526,8 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
     };
     let progressing = if pending || calling {
         Finding::yes(PROGRESSING, Reason::Mounting, "mounts are being changed")
+    } else if let Some(message) = leaving {
+        Finding::yes(PROGRESSING, Reason::Mounting, message)
     } else if fit.fault().is_some() {
         Finding::yes(
             PROGRESSING,

@@ -28,6 +28,22 @@ pub struct Row {
     pub sync: SyncPolicy,
     /// Identifies the credentials.
     pub credentials: Option<SealedId>,
+    /// Masters or workers may still ask a secondary store that the mount no longer has.
+    pub uses_former_secondary: bool,
+}
+
+impl Row {
+    /// What to assume after a call has replaced `before`, until the masters report again.
+    #[must_use]
+    pub fn after(&self, before: Option<&Row>) -> Row {
+        let has_lost = |uri| self.options.get(SECONDARY) != Some(uri);
+        Row {
+            uses_former_secondary: before.is_some_and(|before| {
+                before.uses_former_secondary || before.options.get(SECONDARY).is_some_and(has_lost)
+            }),
+            ..self.clone()
+        }
+    }
 }
 
 /// A mount that a Dataset specifies.
@@ -63,6 +79,7 @@ impl Wanted {
             options: self.options.clone(),
             sync: self.sync,
             credentials: self.credentials.as_ref().map(Sealed::id),
+            uses_former_secondary: false,
         }
     }
 
@@ -153,6 +170,8 @@ pub struct Verdict {
     pub former: Option<String>,
     /// Whether a change of `secondary` has not been applied yet.
     pub has_other_secondary: bool,
+    /// As in [`Row`].
+    pub uses_former_secondary: bool,
     pub call: Option<Call>,
     pub requeue_after: Option<Duration>,
 }
@@ -174,13 +193,15 @@ impl Verdict {
         let has_other_secondary =
             row.is_some_and(|row| row.options.get(SECONDARY) != wanted.options.get(SECONDARY));
         let former = uri.filter(|uri| in_use && **uri != wanted.uri);
+        let uses_former_secondary = row.is_some_and(|row| row.uses_former_secondary);
         Verdict {
             standing,
             readable: uri.is_some() && (in_use || uri == Some(&wanted.uri) && !has_other_secondary),
             has_other_secondary,
+            uses_former_secondary,
             former: former.cloned(),
             call: None,
-            requeue_after: None,
+            requeue_after: uses_former_secondary.then_some(RETRY_FIRST),
         }
     }
 }
@@ -196,7 +217,7 @@ pub fn judge(
     let row = table.get(&wanted.path);
     let mut verdict = Verdict::of(Standing::Mounted, wanted, table, in_use);
     let same = attempt.filter(|a| a.wanted.as_ref() == Some(wanted));
-    if row.is_some_and(|row| *row == wanted.row()) {
+    if row.is_some_and(|row| *row == wanted.row().after(Some(row))) {
         return verdict;
     }
     let removed = row.and_then(|row| row.options.get(SECONDARY));

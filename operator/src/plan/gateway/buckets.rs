@@ -159,6 +159,7 @@ mod tests {
                 options: BTreeMap::new(),
                 sync: SyncPolicy::Auto,
                 credentials: None,
+                uses_former_secondary: false,
             };
             (path.to_owned(), row)
         });

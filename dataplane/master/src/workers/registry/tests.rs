@@ -120,6 +120,31 @@ fn what_a_heartbeat_leaves_out_stays() {
 }
 
 #[test]
+fn a_silent_worker_keeps_its_secondary_stores_in_use_for_a_while() {
+    let start = Instant::now();
+    let workers = Workers::new(1, false, start);
+    let mounts = vec![v1::MountCounters {
+        mount: 1,
+        secondaries: vec![7],
+        ..v1::MountCounters::default()
+    }];
+    workers
+        .register(
+            v1::RegisterRequest {
+                mounts,
+                ..worker(3)
+            },
+            None,
+            start,
+        )
+        .unwrap();
+    let silent = start + MAYBE_RUNNING / 2;
+    assert!(!workers.is_live(WorkerId(3), silent));
+    assert_eq!(workers.secondaries(silent), [(MountId(1), 7)].into());
+    assert!(workers.secondaries(start + MAYBE_RUNNING).is_empty());
+}
+
+#[test]
 fn what_live_workers_have_of_a_mount_is_known() {
     let start = Instant::now();
     let workers = Workers::new(1, false, start);

@@ -434,6 +434,7 @@ fn orphaned_mounts_are_unmounted() {
         options: BTreeMap::new(),
         sync: "60s".parse().unwrap(),
         credentials: None,
+        uses_former_secondary: false,
     };
     let table: Table = [
         ("/ns/gone", "s3://b"),

@@ -110,6 +110,7 @@ fn row(uri: &str, key: &str) -> Row {
         options: [(NETWORKS.key.to_owned(), "public,private".to_owned())].into(),
         sync: "auto".parse().unwrap(),
         credentials: Some(sealed(uri, key).id()),
+        uses_former_secondary: false,
     }
 }
 

@@ -223,6 +223,19 @@ fn the_removal_of_a_secondary_store_waits_for_its_files() {
 }
 
 #[test]
+fn the_removal_of_a_secondary_store_waits_for_its_last_requests() {
+    let mut case = Case::default();
+    assert!(!case.plan().findings[0].outdated);
+    let row = case.table.as_mut().unwrap().get_mut("/ns/d").unwrap();
+    row.uses_former_secondary = true;
+    let plan = case.plan();
+    assert_eq!(said(&plan), "Readable Mounting !Healthy");
+    assert!(plan.findings[0].outdated, "kubectl wait must go on waiting");
+    assert!(plan.findings[1].message.ends_with("keep it running"));
+    assert!(plan.calls.is_empty() && plan.requeue_after.is_some());
+}
+
+#[test]
 fn events_that_do_not_arrive_degrade_the_dataset() {
     for (secret, state, shown, reason, message) in [
         ("hook", State::Waiting, "Waiting", "!Healthy", ""),
