@@ -61,18 +61,12 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let left = hdfs.files(TABLE)?;
     ensure!(left.is_empty(), "HDFS still has {left:?}");
 
-    let refusals = [
-        "get",
-        "event",
-        "--field-selector=reason=SecondaryNotEmpty",
-        "-o=name",
-    ];
-    let refused = kubectl.run(&refusals)?;
+    let refused = refusals(trial)?;
     apply("3-s3")?;
     trial.ready("default", "orders")?;
     drop(hdfs);
     ensure!(
-        kubectl.run(&refusals)? == refused,
+        refusals(trial)? == refused,
         "the early refusal was reported again"
     );
     let written = progress(trial, APPENDER);
@@ -99,6 +93,14 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         "{parts} parts, moved in {took} s; leader killed after {} of the first {FIRST_PARTS}, worker after {}",
         kills[0], kills[1]
     ))
+}
+
+/// How many events name a file that is not moved yet.
+fn refusals(trial: &Trial) -> anyhow::Result<usize> {
+    let messages = trial
+        .kubectl
+        .run(&["get", "event", "-o=jsonpath={.items[*].message}"])?;
+    Ok(messages.matches("only the secondary store has").count())
 }
 
 /// On the network of the nodes, under the name that the example uses.

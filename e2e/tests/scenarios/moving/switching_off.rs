@@ -17,7 +17,7 @@ use std::{
 
 /// More than one part of an upload.
 const LARGE: usize = 40 << 20;
-/// Longer than masters and workers need to let go of an idle store.
+/// Longer than masters and workers need to release an idle store.
 const IDLE_RELEASE: Duration = Duration::from_secs(10);
 
 fn migrated() -> Cluster {
