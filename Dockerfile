@@ -12,7 +12,7 @@ WORKDIR /src
 COPY scripts/install-deps scripts/
 RUN scripts/install-deps
 
-# For other images to copy (docs/hadoop.md).
+# For other images to copy (docs/clients/hadoop.md).
 FROM tools AS jar
 RUN scripts/install-deps hadoop
 COPY clients/hadoop clients/hadoop

@@ -1,7 +1,7 @@
 # make demo            see it work, no bucket needed
 # make test            formats, lints, and all tests that need no other servers
 # make t CRATE=master  the tests of one crate; TEST=name selects some of them
-# make test-all        every suite; docs/contributing.md lists them
+# make test-all        every suite; docs/internals/contributing.md lists them
 # make build           the optimized programs; make package and make image pack them
 # Nothing here needs preparation: missing system packages are installed first (scripts/install-deps).
 
@@ -59,13 +59,13 @@ demo: deps
 	$(CARGO) build $(PROFILE) --workspace --bin forebay --bin forebay-demo
 	$(BIN)/forebay-demo
 
-# An archive and a Debian package (docs/install.md).
+# An archive and a Debian package (docs/start/install.md).
 PACKAGES := $(CACHE)/packages
 package: build
 	@scripts/install-deps package
 	scripts/package $(BIN) $(PACKAGES)
 
-# The image of all parts as an archive, without Docker or a registry (docs/install.md).
+# The image of all parts as an archive, without Docker or a registry (docs/start/install.md).
 IMAGE ?= forebay:dev
 image: build hadoop-jar
 	WORKUSER=65532:65532 EXTRA=$(HADOOP_JAR)=/usr/share/forebay/forebay-hadoop.jar \
@@ -126,7 +126,7 @@ include clients/s3/s3.mk
 references: test-build
 	PYTHONPATH=scripts python3 -B -m references $(TEST_BIN) $(if $(UPDATE_DOCS),--write)
 
-# Programs and sources keep every interface that e2e/releases records (docs/contributing.md).
+# Programs and sources keep every interface that e2e/releases records (docs/internals/contributing.md).
 INTERFACES := PYTHONPATH=scripts $(TOOLS)/interfaces/bin/python -B -m
 interfaces: test-build interfaces-tools
 	$(INTERFACES) unittest discover --quiet --start-directory scripts/interfaces/tests

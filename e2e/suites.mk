@@ -70,7 +70,7 @@ e2e-upgrade: test-build kubernetes
 	scripts/build-revision 22311e7 $(CACHE)/clear-text
 	$(SCENARIOS) --upgrade-from $(CACHE)/clear-text
 
-## Releases (docs/contributing.md)
+## Releases (docs/internals/contributing.md)
 
 RELEASES := $(CACHE)/releases
 COMMIT_0.1 := e4ad3e5
@@ -194,7 +194,7 @@ fuzz: test-build
 	FUZZ_SECONDS=$$(( $(SECONDS) / $$(grep -r --include='*.rs' 'fn fuzz_' csi dataplane e2e | wc -l) + 1 )) \
 	$(UNLIMITED) --tests --quiet -- --test-threads=1 --show-output fuzz_
 
-# Clusters under simulated faults (docs/simulation.md): SEEDS=n seeds, FROM=n on, on all cores; or one SEED=n, told step
+# Clusters under simulated faults (docs/internals/simulation.md): SEEDS=n seeds, FROM=n on, on all cores; or one SEED=n, told step
 # by step, under its own SCHEDULE or the one given.
 simulate: deps
 	$(UNLIMITED) --lib sim::tests::simulate -- --ignored --exact --nocapture

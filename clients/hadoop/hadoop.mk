@@ -1,4 +1,4 @@
-# The Hadoop file system forebay:// (docs/hadoop.md). Part of the Makefile.
+# The Hadoop file system forebay:// (docs/clients/hadoop.md). Part of the Makefile.
 
 .PHONY: hadoop-jar hadoop hadoop-engines
 

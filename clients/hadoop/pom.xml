@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Hadoop file system forebay:// (docs/hadoop.md). `make hadoop-jar` builds it. -->
+<!-- The Hadoop file system forebay:// (docs/clients/hadoop.md). `make hadoop-jar` builds it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.forebay</groupId>

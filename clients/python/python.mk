@@ -1,4 +1,4 @@
-# The Python package (docs/python.md). Part of the Makefile.
+# The Python package (docs/clients/python.md). Part of the Makefile.
 
 .PHONY: python-env test-python test-python-training bench-python
 

@@ -1,4 +1,4 @@
-# Real clients of the S3 gateway (docs/engines.md), and its benchmarks. Part of the Makefile.
+# Real clients of the S3 gateway (docs/clients/engines.md), and its benchmarks. Part of the Makefile.
 
 .PHONY: s3-clients s3a test-s3 test-s3-spark test-s3-trino bench-gateway bench-tpch
 

@@ -1,4 +1,4 @@
-# Measurements, always with the optimized programs (docs/benchmark.md). Part of the Makefile.
+# Measurements, always with the optimized programs (docs/reference/benchmark.md). Part of the Makefile.
 
 .PHONY: bench-build bench bench-quick bench-pods rclone policies compare-masters scale chaos fleet operator-scale
 

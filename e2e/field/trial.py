@@ -634,7 +634,7 @@ def archived_load(b):
 
 @case
 def documented_hint(b):
-    """the command `fs ahead` of docs/datasets.md caches files before they are read"""
+    """the command `fs ahead` of docs/guides/datasets.md caches files before they are read"""
     for n in range(300):
         b.ctl(op="put", key=f"d/{n}", size=1000)
     b.mount()
@@ -653,7 +653,7 @@ def documented_hint(b):
 
 @case
 def requests(b):
-    """common operations cost no more requests than docs/costs.md says"""
+    """common operations cost no more requests than docs/operate/costs.md says"""
     for n in range(2500):
         b.ctl(op="put", key=f"long/f{n:05}", size=1000)
         b.ctl(op="put", key=f"listed/f{n:05}", size=1000)

@@ -2,14 +2,14 @@
 export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=test GIT_COMMITTER_NAME=test EMAIL=test@example.org
 git init -q -b main "$DISK/origin"
 cp -r "$SOURCES/docs" "$SOURCES/scripts" "$DISK/origin"
-ln -s docs/local.md "$DISK/origin/link"
+ln -s docs/start/local.md "$DISK/origin/link"
 git -C "$DISK/origin" add .
 git -C "$DISK/origin" commit -q -m first
 
 git clone -q "file://$DISK/origin" clone
 cd clone
 git switch -q -c change
-echo more >>docs/local.md
+echo more >>docs/start/local.md
 git mv scripts tools
 git commit -q -a -m second
 git switch -q main

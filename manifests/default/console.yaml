@@ -1,4 +1,4 @@
-# The console, which `kubectl forebay` reaches through the proxy of the API server (docs/console.md).
+# The console, which `kubectl forebay` reaches through the proxy of the API server (docs/operate/console.md).
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-"""docs/commands.md, from the `--help` of the programs."""
+"""docs/reference/commands.md, from the `--help` of the programs."""
 
 import re
 import textwrap

@@ -1,4 +1,4 @@
-"""docs/configuration.md, from the structs that the files are deserialized into."""
+"""docs/reference/configuration.md, from the structs that the files are deserialized into."""
 
 import re
 import tempfile

@@ -1,4 +1,4 @@
-"""docs/metrics.md, from what the daemons serve.
+"""docs/reference/metrics.md, from what the daemons serve.
 
 A daemon serves no metric with labels before its first sample, and those of TLS only with
 certificates. Therefore the registrations in the sources are read too, and must agree with what is
@@ -58,7 +58,7 @@ SECTIONS = [
     ),
     Section(
         "Dataset",
-        "Served by the leading master for [the 200 busiest Datasets](monitoring.md).",
+        "Served by the leading master for [the 200 busiest Datasets](../operate/monitoring.md).",
         None,
         ["dataplane/master/src/insight/metrics.rs"],
     ),

@@ -1,4 +1,4 @@
-"""Prints the speed of `PrefetchSampler` and of fsspec beside their targets (docs/python.md)."""
+"""Prints the speed of `PrefetchSampler` and of fsspec (docs/clients/python.md)."""
 
 import os
 import random

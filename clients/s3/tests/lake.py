@@ -90,8 +90,8 @@ def s3a(service: Service, bucket: str = "") -> dict[str, str]:
 
 
 def recipes(language: str) -> list[str]:
-    """Returns the blocks of code in docs/engines.md."""
-    page = (REPOSITORY / "docs/engines.md").read_text()
+    """Returns the blocks of code in docs/clients/engines.md."""
+    page = (REPOSITORY / "docs/clients/engines.md").read_text()
     return re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
 
 

@@ -1,4 +1,4 @@
-"""The recipes of docs/engines.md run as they are written, one after the other."""
+"""The recipes of docs/clients/engines.md run as they are written, one after the other."""
 
 import subprocess
 import sys

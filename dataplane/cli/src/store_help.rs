@@ -33,7 +33,8 @@ fn remote_uris() -> String {
 
 /// The options of each under store, as a section at the end of the help.
 pub(crate) fn options() -> String {
-    let mut text = "Options of under stores, in addition to sync (see docs/options.md):".to_owned();
+    let mut text =
+        "Options of under stores, in addition to sync (see docs/reference/options.md):".to_owned();
     for store in STORES.iter().filter(|store| !store.options.is_empty()) {
         let mut line = format!("  {:<3}", store.scheme);
         for option in store.options {

@@ -23,7 +23,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The message about a process of that version.
 pub fn conflict(who: impl Display) -> String {
     format!(
-        "{who} runs Forebay 0.1, which cannot run beside later versions: stop all processes of the cluster, then upgrade them (see docs/upgrade.md)"
+        "{who} runs Forebay 0.1, which cannot run beside later versions: stop all processes of the cluster, then upgrade them (see docs/operate/upgrade.md)"
     )
 }
 

@@ -16,7 +16,7 @@ pub struct Rates {
 }
 
 impl Rates {
-    /// Those of `docs/costs.md`.
+    /// Those of `docs/operate/costs.md`.
     pub const AMAZON_S3: Rates = Rates {
         million_gets: 0.40,
         million_lists: 5.0,

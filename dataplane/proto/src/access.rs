@@ -62,7 +62,7 @@ mod tests {
     /// All methods of all services.
     const METHODS: &str = include_str!(concat!(env!("OUT_DIR"), "/methods.txt"));
 
-    /// The table of `docs/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
+    /// The table of `docs/operate/security.md`: for each service or method who may call it. M: masters, W: workers, N: FUSE
     /// hosts, G: gateways, O: the operator, -: everybody.
     const TABLE: &[(&str, &str)] = &[
         ("/Admin/", "M O"),

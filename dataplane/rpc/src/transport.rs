@@ -121,7 +121,7 @@ impl Transport {
             }
             Err(error) if is_clear_text(&error) => Err(io::Error::other(
                 "it answers without TLS: give it a certificate; if it runs Forebay 0.1, stop all processes of the \
-                 cluster, then upgrade them (see docs/upgrade.md)",
+                 cluster, then upgrade them (see docs/operate/upgrade.md)",
             )),
             Err(error) => Err(error),
         }

@@ -2,8 +2,8 @@
 //! capabilities.
 //!
 //! The rules and descriptions of the Kubernetes API, the help of the command line, error messages
-//! and `docs/options.md` are derived from it. This crate does no I/O; the crate
-//! `forebay-ufs` opens the stores. `docs/contributing.md` lists the steps to add one.
+//! and `docs/reference/options.md` are derived from it. This crate does no I/O; the crate
+//! `forebay-ufs` opens the stores. `docs/internals/contributing.md` lists the steps to add one.
 
 mod events;
 mod moving;

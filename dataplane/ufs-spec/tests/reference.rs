@@ -1,10 +1,10 @@
-//! `docs/options.md` is written from the declarations.
+//! `docs/reference/options.md` is written from the declarations.
 
 use forebay_types::Level;
 use forebay_ufs_spec::{DefaultValue, STORES, StoreOption, StoreSpec, ValueType};
 use std::{cmp::Reverse, collections::BTreeMap, env, fmt::Write as _, fs};
 
-const PAGE: &str = "../../docs/options.md";
+const PAGE: &str = "../../docs/reference/options.md";
 
 const HEAD: &str = "\
 # Options of under stores
@@ -45,7 +45,7 @@ fn the_page_describes_every_store_and_option() {
     }
     assert!(
         fs::read_to_string(PAGE).unwrap_or_default() == page,
-        "docs/options.md is not up to date: run make t CRATE=ufs-spec UPDATE_DOCS=1"
+        "docs/reference/options.md is not up to date: run make t CRATE=ufs-spec UPDATE_DOCS=1"
     );
 }
 
@@ -124,7 +124,9 @@ fn table(options: &[&StoreOption]) -> String {
         };
         let since = match option.level {
             Level::BASE => String::new(),
-            level => format!(" (needs [feature level](upgrade.md#feature-levels) {level})"),
+            level => {
+                format!(" (needs [feature level](../operate/upgrade.md#feature-levels) {level})")
+            }
         };
         let (key, help, values) = (option.key, option.help, values(option.value));
         let _ = writeln!(
@@ -143,7 +145,7 @@ fn values(of: ValueType) -> String {
         ValueType::Path => "path".to_owned(),
         ValueType::Boolean => "`true`, `false`".to_owned(),
         ValueType::Number(least, most) => format!("{least} to {most}"),
-        ValueType::Events => "a [source of events](events.md)".to_owned(),
+        ValueType::Events => "a [source of events](../guides/events.md)".to_owned(),
         ValueType::Quotas => "`SIZE`, `DIRECTORY=SIZE`, or several with commas".to_owned(),
         ValueType::Mode => "octal digits such as `0755`".to_owned(),
         ValueType::Duration => "time such as `500ms`, `10s`, `2m`".to_owned(),

@@ -6,7 +6,7 @@
 //! logged.
 //!
 //! Each under store is a folder of `backend/`, and its declaration is a file of the crate
-//! `forebay-ufs-spec`. `docs/contributing.md` lists the steps to add one.
+//! `forebay-ufs-spec`. `docs/internals/contributing.md` lists the steps to add one.
 
 mod address_filter;
 mod backend;

@@ -1,4 +1,4 @@
-//! The upgrade from a version without certificates, by the steps of `docs/upgrade.md`, while pods read.
+//! The upgrade from a version without certificates, by the steps of `docs/operate/upgrade.md`, while pods read.
 
 use anyhow::{Context as _, ensure};
 use forebay_testkit::kubernetes::{IMAGE, MANIFESTS, PATIENCE, Reader, Trial};

@@ -1,4 +1,4 @@
-//! Version 0.1 is stopped and upgraded by the steps of `docs/upgrade.md`, and keeps its metadata and cache.
+//! Version 0.1 is stopped and upgraded by the steps of `docs/operate/upgrade.md`, and keeps its metadata and cache.
 
 use super::upgrade::{EARLIER, await_members, install};
 use anyhow::ensure;

@@ -108,7 +108,7 @@ fn start_hdfs(trial: &Trial, cluster: &ThrowAway) -> anyhow::Result<Hdfs> {
     let host = cluster.setting("HOST_IP")?;
     let properties = [
         ("dfs.permissions.enabled", "true"),
-        // Saves half a second for most files (docs/hdfs.md).
+        // Saves half a second for most files (docs/stores/hdfs.md).
         ("dfs.namenode.file.close.num-committed-allowed", "1"),
     ];
     let hdfs = Hdfs::start(host.parse()?, &properties, None)?;

@@ -1,4 +1,4 @@
-//! The last release is upgraded to this version and rolled back, by the steps of `docs/upgrade.md`, while pods read and
+//! The last release is upgraded to this version and rolled back, by the steps of `docs/operate/upgrade.md`, while pods read and
 //! write.
 
 use super::writer::Writer;

@@ -1,4 +1,4 @@
-"""The console with very many Datasets, and a search in very many files (docs/console.md)."""
+"""The console with many Datasets, and a search in very many files (docs/operate/console.md)."""
 
 import argparse
 import hashlib

@@ -210,7 +210,7 @@ spec:
       annotations:
         description: The condition Degraded of the Dataset has the error; see kubectl
           get datasets -A.
-        runbook: docs/troubleshooting.md#forebayuploadsfailing
+        runbook: docs/operate/troubleshooting.md#forebayuploadsfailing
         summary: A worker cannot upload files that pods have written.
       expr: forebay_worker_dirty_failed_files > 0
       for: 5m
@@ -219,7 +219,7 @@ spec:
     - alert: ForebayDirtyFilesTooOld
       annotations:
         description: Do not remove their nodes. See status.dirty of the Datasets.
-        runbook: docs/troubleshooting.md#forebaydirtyfilestooold
+        runbook: docs/operate/troubleshooting.md#forebaydirtyfilestooold
         summary: Files have existed only on workers for more than 30 minutes.
       expr: forebay_worker_dirty_age_seconds > 1800
       labels:
@@ -228,7 +228,7 @@ spec:
       annotations:
         description: Only cached files can be opened. Check that most of its masters
           run and reach each other.
-        runbook: docs/troubleshooting.md#forebaynoleader
+        runbook: docs/operate/troubleshooting.md#forebaynoleader
         summary: No master leads a CacheCluster.
       expr: max by (namespace, app_kubernetes_io_instance) (forebay_master_raft_is_leader
         or up{app_kubernetes_io_component="master"} * 0) == 0
@@ -239,7 +239,7 @@ spec:
       annotations:
         description: Its files are fetched from the stores again. Check its node and
           its log.
-        runbook: docs/troubleshooting.md#forebayworkermissing
+        runbook: docs/operate/troubleshooting.md#forebayworkermissing
         summary: A worker pod is not registered with its masters.
       expr: count by (namespace, app_kubernetes_io_instance) (up{app_kubernetes_io_component="worker"})
         > max by (namespace, app_kubernetes_io_instance) (forebay_master_workers_live
@@ -250,7 +250,7 @@ spec:
     - alert: ForebayTierFaulty
       annotations:
         description: The label dir names it. Free space on that disk, or replace it.
-        runbook: docs/troubleshooting.md#forebaytierfaulty
+        runbook: docs/operate/troubleshooting.md#forebaytierfaulty
         summary: A cache tier is out of service, or its disk is too full.
       expr: forebay_worker_tier_faulty == 1
       for: 5m
@@ -260,7 +260,7 @@ spec:
       annotations:
         description: Only cached files can be read. The condition of the Dataset names
           the store; check its endpoint and the network.
-        runbook: docs/troubleshooting.md#forebaystoreunreachable
+        runbook: docs/operate/troubleshooting.md#forebaystoreunreachable
         summary: An under store does not answer.
       expr: forebay_master_stores_unreachable > 0 and forebay_master_raft_is_leader
         == 1
@@ -271,7 +271,7 @@ spec:
       annotations:
         description: Changes show only after a listing. See status.events of the Dataset,
           and check its queue or webhook.
-        runbook: docs/troubleshooting.md#forebayeventslate
+        runbook: docs/operate/troubleshooting.md#forebayeventslate
         summary: The events of a store do not arrive, or pile up.
       expr: forebay_master_events_healthy == 0 or forebay_master_events_backlog >
         1000
@@ -282,7 +282,7 @@ spec:
       annotations:
         description: The data was dropped and is fetched again. Check the disk and
           the memory of the node.
-        runbook: docs/troubleshooting.md#forebaycorruptpages
+        runbook: docs/operate/troubleshooting.md#forebaycorruptpages
         summary: A worker has found cached data with a wrong checksum.
       expr: increase(forebay_worker_corrupt_pages_total[1h]) > 0
       labels:

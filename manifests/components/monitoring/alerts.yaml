@@ -14,14 +14,14 @@ spec:
       annotations:
         summary: A worker cannot upload files that pods have written.
         description: The condition Degraded of the Dataset has the error; see kubectl get datasets -A.
-        runbook: docs/troubleshooting.md#forebayuploadsfailing
+        runbook: docs/operate/troubleshooting.md#forebayuploadsfailing
     - alert: ForebayDirtyFilesTooOld
       expr: forebay_worker_dirty_age_seconds > 1800
       labels: {severity: critical}
       annotations:
         summary: Files have existed only on workers for more than 30 minutes.
         description: Do not remove their nodes. See status.dirty of the Datasets.
-        runbook: docs/troubleshooting.md#forebaydirtyfilestooold
+        runbook: docs/operate/troubleshooting.md#forebaydirtyfilestooold
     - alert: ForebayNoLeader
       expr: max by (namespace, app_kubernetes_io_instance) (forebay_master_raft_is_leader or up{app_kubernetes_io_component="master"} * 0) == 0
       for: 2m
@@ -29,7 +29,7 @@ spec:
       annotations:
         summary: No master leads a CacheCluster.
         description: Only cached files can be opened. Check that most of its masters run and reach each other.
-        runbook: docs/troubleshooting.md#forebaynoleader
+        runbook: docs/operate/troubleshooting.md#forebaynoleader
     - alert: ForebayWorkerMissing
       expr: count by (namespace, app_kubernetes_io_instance) (up{app_kubernetes_io_component="worker"}) > max by (namespace, app_kubernetes_io_instance) (forebay_master_workers_live and forebay_master_raft_is_leader == 1)
       for: 10m
@@ -37,7 +37,7 @@ spec:
       annotations:
         summary: A worker pod is not registered with its masters.
         description: Its files are fetched from the stores again. Check its node and its log.
-        runbook: docs/troubleshooting.md#forebayworkermissing
+        runbook: docs/operate/troubleshooting.md#forebayworkermissing
     - alert: ForebayTierFaulty
       expr: forebay_worker_tier_faulty == 1
       for: 5m
@@ -45,7 +45,7 @@ spec:
       annotations:
         summary: A cache tier is out of service, or its disk is too full.
         description: The label dir names it. Free space on that disk, or replace it.
-        runbook: docs/troubleshooting.md#forebaytierfaulty
+        runbook: docs/operate/troubleshooting.md#forebaytierfaulty
     - alert: ForebayStoreUnreachable
       expr: forebay_master_stores_unreachable > 0 and forebay_master_raft_is_leader == 1
       for: 5m
@@ -53,7 +53,7 @@ spec:
       annotations:
         summary: An under store does not answer.
         description: Only cached files can be read. The condition of the Dataset names the store; check its endpoint and the network.
-        runbook: docs/troubleshooting.md#forebaystoreunreachable
+        runbook: docs/operate/troubleshooting.md#forebaystoreunreachable
     - alert: ForebayEventsLate
       expr: forebay_master_events_healthy == 0 or forebay_master_events_backlog > 1000
       for: 15m
@@ -61,11 +61,11 @@ spec:
       annotations:
         summary: The events of a store do not arrive, or pile up.
         description: Changes show only after a listing. See status.events of the Dataset, and check its queue or webhook.
-        runbook: docs/troubleshooting.md#forebayeventslate
+        runbook: docs/operate/troubleshooting.md#forebayeventslate
     - alert: ForebayCorruptPages
       expr: increase(forebay_worker_corrupt_pages_total[1h]) > 0
       labels: {severity: warning}
       annotations:
         summary: A worker has found cached data with a wrong checksum.
         description: The data was dropped and is fetched again. Check the disk and the memory of the node.
-        runbook: docs/troubleshooting.md#forebaycorruptpages
+        runbook: docs/operate/troubleshooting.md#forebaycorruptpages

@@ -1,4 +1,4 @@
-//! Names, labels and addresses of the objects of a CacheCluster: `docs/architecture.md` has the
+//! Names, labels and addresses of the objects of a CacheCluster: `docs/internals/architecture.md` has the
 //! table.
 
 use forebay_crds::{CacheCluster, Dataset};

@@ -1,4 +1,4 @@
-//! Reasons of conditions and events: `docs/troubleshooting.md` explains each of them.
+//! Reasons of conditions and events: `docs/operate/troubleshooting.md` explains each of them.
 
 use std::fmt;
 
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn every_reason_is_explained_to_users() {
-        let page = std::fs::read_to_string("../docs/troubleshooting.md").unwrap();
+        let page = std::fs::read_to_string("../docs/operate/troubleshooting.md").unwrap();
         let entry = |line: &str| {
             let name = line.strip_prefix("| `")?.split('`').next()?;
             // Other tables start with errors and commands.

@@ -64,7 +64,7 @@ async fn the_chart_installs_on_the_version_that_it_and_the_manual_name() {
     let minor = version["minor"].as_str().unwrap().trim_end_matches('+');
     for (file, claim) in [
         (
-            "../docs/install.md",
+            "../docs/start/install.md",
             format!("Kubernetes 1.{minor} or newer"),
         ),
         (

@@ -1,5 +1,5 @@
 //! Deterministic simulation: the real node, log, bookkeeping and metadata of a whole cluster in
-//! one thread, under a schedule of faults that a seed decides. See `docs/simulation.md`.
+//! one thread, under a schedule of faults that a seed decides. See `docs/internals/simulation.md`.
 //!
 //! Only what touches threads, clocks, disks and sockets is replaced: [`process`] does what the
 //! driver and its threads do.

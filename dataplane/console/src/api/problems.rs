@@ -24,7 +24,7 @@ fn finding(subject: &str, id: &str, Problem { reason, message }: &Problem) -> Fi
             "check the queue or webhook; until then, changes show after the sync interval"
                 .to_owned()
         }
-        _ => format!("see {reason} in docs/troubleshooting.md"),
+        _ => format!("see {reason} in docs/operate/troubleshooting.md"),
     };
     let (what, remedy) = cuts
         .find(|(_, rest)| is_remedy(rest))
@@ -155,7 +155,7 @@ mod tests {
         );
         assert_eq!(
             remedy("pod a: user unknown"),
-            "see Reason in docs/troubleshooting.md"
+            "see Reason in docs/operate/troubleshooting.md"
         );
     }
 }

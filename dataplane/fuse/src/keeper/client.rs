@@ -165,7 +165,7 @@ impl KeeperClient {
                     if std::mem::replace(&mut known, found) != found && found < VERSION {
                         tracing::info!(
                             version = found,
-                            "the keeper is older than this FUSE host: restart it to upgrade it (see docs/upgrade.md)"
+                            "the keeper is older than this FUSE host: restart it to upgrade it (see docs/operate/upgrade.md)"
                         );
                     }
                 }

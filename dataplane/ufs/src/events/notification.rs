@@ -95,7 +95,8 @@ struct PathChange {
 }
 
 fn malformed(why: impl std::fmt::Display) -> Error {
-    let text = format!("cannot read the notification: {why}: see docs/events.md for its forms");
+    let text =
+        format!("cannot read the notification: {why}: see docs/guides/events.md for its forms");
     Error::new(Code::InvalidArgument, text)
 }
 

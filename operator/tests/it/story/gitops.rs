@@ -23,7 +23,7 @@ fn all_are(server: &ApiServer, tool: &str, expected: &str) {
 
 /// The settings of Argo CD that the documentation recommends.
 fn argocd_cm() -> String {
-    let guide = fs::read_to_string("../docs/gitops.md").unwrap();
+    let guide = fs::read_to_string("../docs/operate/gitops.md").unwrap();
     let data = guide.split("```yaml\n").nth(1).unwrap();
     format!(
         "apiVersion: v1\nkind: ConfigMap\n\
