@@ -32,3 +32,9 @@ def link(text: str, heading: str) -> str:
 
 def escape(plain: str) -> str:
     return re.sub(r"[*<\\]", r"\\\g<0>", plain)
+
+
+def prose(text: str) -> str:
+    """Plain text with code spans, as one line."""
+    parts = re.split(r"(`[^`]*`)", " ".join(text.split()))
+    return "".join(part if part.startswith("`") else escape(part) for part in parts)
