@@ -1,4 +1,6 @@
-# Reads the Dataset of first.yaml: kubectl logs reader
+# Reads the Dataset of first.yaml. To see the result:
+#   kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/reader --timeout=30m
+#   kubectl logs reader
 apiVersion: v1
 kind: Pod
 metadata: {name: reader}
