@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how soon changes show in mounts, and what events cost (docs/guides/events.md).
+"""Measures how soon changes show in mounts, and what events cost (docs/reference/benchmark.md).
 
 Each cluster is a `forebay local` of a directory, so the latency of a store is not included.
 """

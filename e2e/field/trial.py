@@ -634,7 +634,7 @@ def archived_load(b):
 
 @case
 def documented_hint(b):
-    """the command `fs ahead` of docs/guides/datasets.md caches files before they are read"""
+    """the command `fs ahead` of docs/guides/warm-ups.md caches files before they are read"""
     for n in range(300):
         b.ctl(op="put", key=f"d/{n}", size=1000)
     b.mount()

@@ -1,4 +1,4 @@
-"""Prints the speed of `PrefetchSampler` and of fsspec (docs/clients/python.md)."""
+"""Prints the speed of `PrefetchSampler` and of fsspec (docs/reference/benchmark.md)."""
 
 import os
 import random

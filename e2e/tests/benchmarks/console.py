@@ -1,4 +1,4 @@
-"""The console with many Datasets, and a search in very many files (docs/operate/console.md)."""
+"""The console with many Datasets, and a search in many files (docs/reference/benchmark.md)."""
 
 import argparse
 import hashlib
