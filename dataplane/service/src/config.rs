@@ -3,7 +3,7 @@
 
 use figment::{
     Figment, Metadata, Profile, Provider,
-    error::Kind,
+    error::{Actual, Kind},
     providers::{Format, Toml},
     value::{Dict, Map, Value},
 };
@@ -15,14 +15,26 @@ const PREFIX: &str = "FOREBAY_";
 
 /// Variables with this prefix that are not configuration: those of [`crate::telemetry`], that of the
 /// command line, and those of the project's own tests and benchmarks, whose child processes inherit them.
-const NOT_KEYS: [&str; 6] = [
+const NOT_KEYS: [&str; 7] = [
     "FOREBAY_LOG",
     "FOREBAY_LOG_FORMAT",
     "FOREBAY_KERNEL_FEATURES",
     "FOREBAY_BIN",
     "FOREBAY_BENCH_DIR",
     "FOREBAY_CERTIFICATES",
+    "FOREBAY_WEBHOOK_TOKEN",
 ];
+
+/// Prefix of the variables for the flags of the operator.
+const OPERATOR_PREFIX: &str = "FOREBAY_OPERATOR_";
+
+/// The top-level keys of all commands. Commands share their environment, so each ignores the variables
+/// of the others. `make references` compares this list with the configurations.
+const ALL_KEYS: &str = "advertise allow_other data_dir endpoint eviction high_watermark host_socket \
+    http https id insecure join keep_cores_awake keeper key_file kubelet_endpoint listen \
+    lock_timeout_seconds low_watermark master memory mount_point mounter mounts node_name passthrough \
+    peers registration_dir revision s3 scrub seal_key socket sockets_dir spread_reads state_dir \
+    takeover_seconds tiers tls webhook_listen webhook_token_file worker_socket writable";
 
 /// Names of the two layers in errors.
 const FILE: &str = "file";
@@ -49,33 +61,52 @@ fn load_from<T: DeserializeOwned>(
     file: Option<&Path>,
     variables: impl Iterator<Item = (String, String)>,
 ) -> Result<T, ConfigError> {
-    let variables: BTreeMap<String, String> = variables.filter(is_key).collect();
-    let mut figment = Figment::new();
-    if let Some(file) = file {
-        figment = figment.merge(Layer {
-            name: FILE,
-            values: read(file)?,
-        });
+    let mut variables: BTreeMap<String, String> = variables.filter(is_key).collect();
+    let values = file.map(read).transpose()?;
+    loop {
+        let error = match layers(values.clone(), &variables).extract() {
+            Ok(config) => return Ok(config),
+            Err(error) => error,
+        };
+        let before = variables.len();
+        if let Some(other) = key_of_another_command(&error) {
+            variables.retain(|name, _| key_of(name).split('.').next() != Some(other));
+        }
+        if variables.len() == before {
+            // Only the first error is reported; the next run reports the next one.
+            return Err(ConfigError(describe(error, file, &variables)));
+        }
     }
-    for (name, text) in &variables {
-        let key = name[PREFIX.len()..].to_ascii_lowercase().replace("__", ".");
+}
+
+fn layers(file: Option<Dict>, variables: &BTreeMap<String, String>) -> Figment {
+    let file = file.map(|values| Layer { name: FILE, values });
+    let variables = variables.iter().map(|(name, text)| {
         let value = text.parse::<Value>().unwrap_or_else(|never| match never {});
-        let values = figment::util::nest(&key, value)
-            .into_dict()
-            .unwrap_or_default();
-        figment = figment.merge(Layer {
+        let values = figment::util::nest(&key_of(name), value).into_dict();
+        Layer {
             name: ENVIRONMENT,
-            values,
-        });
+            values: values.unwrap_or_default(),
+        }
+    });
+    (file.into_iter().chain(variables)).fold(Figment::new(), Figment::merge)
+}
+
+/// `tls.dir` for `FOREBAY_TLS__DIR`.
+fn key_of(variable: &str) -> String {
+    variable[PREFIX.len()..]
+        .to_ascii_lowercase()
+        .replace("__", ".")
+}
+
+/// The unknown key that caused an error, if another command has it.
+fn key_of_another_command(error: &figment::Error) -> Option<&'static str> {
+    match &error.kind {
+        Kind::UnknownField(field, _) if error.path.iter().all(|key| key == field) => {
+            ALL_KEYS.split(' ').find(|key| key == field)
+        }
+        _ => None,
     }
-    // Only the first error is reported; the next run reports the next one.
-    figment.extract().map_err(|errors| {
-        let first = errors
-            .into_iter()
-            .next()
-            .expect("an error holds at least itself");
-        ConfigError(describe(first, file, &variables))
-    })
 }
 
 /// Whether a variable is a configuration key: it has the prefix, and is neither a log setting nor
@@ -93,6 +124,7 @@ fn is_key((name, value): &(String, String)) -> bool {
     name.len() > PREFIX.len()
         && name.starts_with(PREFIX)
         && !NOT_KEYS.contains(&name.as_str())
+        && !name.starts_with(OPERATOR_PREFIX)
         && !service_link
 }
 
@@ -162,12 +194,19 @@ fn describe(
         ),
         Kind::MissingField(field) => {
             path.push(field.into_owned());
-            let variable = format!("{PREFIX}{}", path.join("__").to_ascii_uppercase());
-            (
-                "missing".to_owned(),
-                format!(": set it in the file or as {variable}"),
-            )
+            // A variable replaces a list as a whole, so there is none for a key of an entry.
+            let remedy = if path.iter().any(|key| key.parse::<usize>().is_ok()) {
+                ": add it to that entry of the list".to_owned()
+            } else {
+                let variable = path.join("__").to_ascii_uppercase();
+                format!(": set it in the file or as {PREFIX}{variable}")
+            };
+            ("missing".to_owned(), remedy)
         }
+        Kind::InvalidType(Actual::Map, expected) if expected == "a sequence" => (
+            "is a list".to_owned(),
+            ": give it as a whole, such as [{key=\"value\"}, {key=\"other\"}]".to_owned(),
+        ),
         Kind::InvalidType(found, expected) | Kind::InvalidValue(found, expected) => {
             (format!("found {found}"), format!(": use {expected}"))
         }
@@ -309,6 +348,11 @@ mod tests {
             ("FOREBAY_MASTER_PORT", "tcp://10.0.0.1:80"),
             ("FOREBAY_MASTER_PORT_80_TCP", "tcp://10.0.0.1:80"),
             ("FOREBAY_MASTER_PORT_80_TCP_ADDR", "10.0.0.1"),
+            ("FOREBAY_WEBHOOK_TOKEN", "0123456789abcdef"),
+            ("FOREBAY_OPERATOR_IMAGE", "forebay:1"),
+            // Keys of other commands.
+            ("FOREBAY_MASTER", "m:7000"),
+            ("FOREBAY_TLS__DIR", "/tls"),
             ("HOME", "/root"),
         ];
         assert_eq!(with("", &variables), Ok(Settings::default()));
@@ -350,8 +394,19 @@ mod tests {
             (
                 "[[tiers]]\nsize = 1",
                 no,
-                "configuration file F: key 'tiers.0.dir': missing: set it in the file or as \
-                 FOREBAY_TIERS__0__DIR",
+                "configuration file F: key 'tiers.0.dir': missing: add it to that entry of the list",
+            ),
+            (
+                "",
+                &[("FOREBAY_TIERS__0__DIR", "/a")],
+                "environment: key 'tiers': is a list: give it as a whole, such as \
+                 [{key=\"value\"}, {key=\"other\"}]",
+            ),
+            (
+                "master = 'm:1'",
+                &[("FOREBAY_MASTER", "m:1")],
+                "configuration file F: key 'master': unknown key: remove it, or use one of \
+                 port, name, cache, tiers",
             ),
             (
                 "",
