@@ -4,7 +4,7 @@ use crate::{args::MountArgs, failure::Failure};
 use forebay_types::{MountSpec, Side, SyncPolicy, mount_option::SECONDARY};
 use forebay_ufs_spec::{
     STORES, local, one_of,
-    spelling::{SYNC, normalize, option_key},
+    spelling::{SYNC, normalize, option_key, trailing_blank},
     store_of,
 };
 use std::{collections::BTreeMap, path::Path};
@@ -72,6 +72,10 @@ pub(crate) fn with_options(
     for mount in &mut mounts {
         if let Some(uri) = mount.secondary().map(absolute).transpose()? {
             mount.options.insert(SECONDARY.to_owned(), uri);
+        }
+        let uris = [Some(mount.uri.as_str()), mount.secondary()];
+        for warning in uris.into_iter().flatten().filter_map(trailing_blank) {
+            eprintln!("forebay: warning: mount at {}: {warning}", mount.path);
         }
     }
     Ok(mounts)

@@ -118,6 +118,17 @@ pub fn without_wildcard(uri: &str) -> &str {
     directory.unwrap_or(uri)
 }
 
+/// The warning for a URI that ends in white space. It is kept, because a directory may have such a name.
+pub fn trailing_blank(uri: &str) -> Option<String> {
+    let name = uri
+        .rsplit('/')
+        .next()
+        .filter(|_| uri.ends_with(char::is_whitespace))?;
+    Some(format!(
+        "the URI ends in a blank, so it names {name:?}: remove the blank; if it belongs to the name, end the URI with '/'"
+    ))
+}
+
 /// Adds the options that the URI implies.
 fn uri(typed: &str, options: &mut BTreeMap<String, String>) -> Result<String, String> {
     let Some((scheme, rest)) = typed.split_once("://") else {

@@ -125,3 +125,27 @@ fn what_the_bucket_would_refuse_is_refused_at_once() {
         assert_eq!(refused.map_err(errno), Err(Some(Errno::NAMETOOLONG)));
     }
 }
+
+#[test]
+fn a_stray_blank_is_named() {
+    let world = World::new();
+    for name in ["a", "b "] {
+        world.put(name, 1, 1000);
+    }
+    let _local = world.local("64MiB", &[]);
+    let list = world.dir.path().join("list");
+    fs::write(&list, "b \na \n a\n").unwrap();
+    let said = ahead(&world.mount_point(), &list);
+    assert!(said.status.success());
+    assert_eq!(
+        String::from_utf8(said.stderr).unwrap(),
+        "forebay: warning: there is no file \"a \": remove the blanks around the names\n"
+    );
+    for (prefix, is_named) in [("train ", true), ("train/ ", true), ("train /", false)] {
+        let doctor = Forebay::new("doctor").unwrap();
+        let doctor = doctor.s3(&world.server.endpoint, Some(&world.credentials));
+        let said = doctor.arg(format!("s3://{BUCKET}/{prefix}")).run().unwrap();
+        let said = String::from_utf8(said.stderr).unwrap();
+        assert_eq!(said.contains("the URI ends in a blank"), is_named, "{said}");
+    }
+}

@@ -293,7 +293,8 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                 })
                 .or_else(|| moving::trouble(dataset, usage))
                 .or_else(|| events::trouble(observed, usage))
-                .or_else(|| cache::trouble(dataset, cluster));
+                .or_else(|| cache::trouble(dataset, cluster))
+                .or_else(|| Some((Reason::InvalidMount, status::stray_blank(dataset, usage)?)));
             if let (Some(healthy), Some((reason, message))) = (healthy, trouble) {
                 *healthy = Finding::yes(DEGRADED, reason, message);
             }

@@ -9,6 +9,7 @@ use forebay_crds::{
     CacheStatus, Dataset, DatasetStatus, DatasetSummary, DirtyStatus, OpensStatus, UnderStoreStatus,
 };
 use forebay_proto::v1::{DirtyFiles, MountUsage};
+use forebay_ufs_spec::spelling::trailing_blank;
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::{SignedDuration, Timestamp},
@@ -154,6 +155,16 @@ pub fn reached_limits(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -
     })
 }
 
+/// A message about a mount without files whose URI ends in a blank.
+pub fn stray_blank(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<String> {
+    let root = root(&Key::of(dataset));
+    dataset.spec.mounts.iter().find_map(|it| {
+        let why = trailing_blank(&it.uri)?;
+        let usage = usage.get(&mount::path(&root, &it.path))?;
+        (usage.files == 0).then(|| format!("mount {}: {why}", it.path))
+    })
+}
+
 /// The synchronization time to report, which is updated rarely: each time is a write.
 fn synced_at(before: &UnderStoreStatus, now: &UnderStoreStatus) -> Option<Time> {
     let same = UnderStoreStatus {
@@ -202,6 +213,20 @@ mod tests {
             stale_since_ns: 0,
             ..MountUsage::default()
         }
+    }
+
+    #[test]
+    fn a_blank_at_the_end_of_a_uri_is_named_while_there_are_no_files() {
+        let mut dataset = dataset();
+        let with = |files| BTreeMap::from([("/ns/d".to_owned(), MountUsage { files, ..usage(0) })]);
+        assert_eq!(stray_blank(&dataset, &with(0)), None);
+        dataset.spec.mounts[0].uri.push_str("/train ");
+        assert!(
+            stray_blank(&dataset, &with(0))
+                .unwrap()
+                .contains("\"train \"")
+        );
+        assert_eq!(stray_blank(&dataset, &with(1)), None);
     }
 
     #[test]
