@@ -1,4 +1,5 @@
-//! The disks of nodes: which directories workers get, and that what they leave is erased, also by a node that was off.
+//! The disks of nodes: which directories workers get, and that what they leave is erased, also by a node that has
+//! left the cluster and was off.
 
 use anyhow::{Context, ensure};
 use forebay_testkit::kubernetes::{PATIENCE, Trial};
@@ -47,6 +48,14 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         reader.delete()?;
     }
     trial.delete("default", &["dataset/disks"])?;
+    // From now on, the specification names neither the node nor the directory that have the files.
+    let other = format!(
+        "spec: {{workers: [{{name: other, nodeSelector: {{kubernetes.io/hostname: {home}}}, tiers: [{{medium: MEM, quota: 64Mi}}]}}]}}"
+    );
+    kubectl.run(&["patch", "cachecluster/disks", "--type=merge", "-p", &other])?;
+    let former = "app.kubernetes.io/instance=disks,forebay.io/group=default";
+    let former = ["get", "pods", "-o=name", "-l", former];
+    kubectl.until("the former workers end", PATIENCE, &former, str::is_empty)?;
     nodes.power_off(victim)?;
     let node = format!("node/{victim}");
     kubectl.wait(&[&node], "condition=Ready=Unknown", PATIENCE)?;

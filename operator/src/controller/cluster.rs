@@ -19,7 +19,8 @@ use crate::{
     plan::{
         admission::host_path::HostPaths,
         cluster::{
-            self, Plan, master::DATA, observed::Observed, observed_pod::ObservedPod, worker::WORKER,
+            self, Plan, footprint, master::DATA, observed::Observed, observed_pod::ObservedPod,
+            worker::WORKER,
         },
         condition,
         dataset::{self, mount::Fault, volume},
@@ -117,6 +118,9 @@ impl ClusterController {
         let not_grown = self.not_grown.lock().get(&names.uid).cloned();
         let short = seen.short_of_pods();
         let refused = self.refused(&short).await;
+        let footprint = footprint::key(&names, &self.system);
+        let footprint = Ref::new(&footprint.name).within(&footprint.namespace);
+        let footprint = self.informers.config_maps.get(&footprint);
         let mut observed = Observed {
             cluster: &cluster,
             users: self.users(&cluster),
@@ -139,6 +143,8 @@ impl ClusterController {
             },
             refused: &refused,
             erasing: self.informers.is_erased(&names, &self.system),
+            footprint: footprint.as_deref(),
+            is_deleted_node: &|node| self.informers.is_deleted_node(node),
             pods: seen.pods.iter().map(|pod| &**pod).collect(),
             claims: seen.claims.iter().map(|claim| &**claim).collect(),
             not_grown: not_grown.as_deref(),
@@ -238,6 +244,10 @@ impl ClusterController {
         if matches!(seal, SecretState::Absent) && plan.finalizer {
             self.create_key(cluster).await?;
         }
+        // Before the objects, which may end the workers that it records.
+        if let Some(footprint) = &plan.footprint {
+            self.applier.apply(&footprint.clone().into()).await?;
+        }
         if let Some(objects) = &plan.apply {
             for object in objects {
                 self.applier.apply(object).await?;
@@ -245,6 +255,9 @@ impl ClusterController {
             let mut kept = cluster::names(objects);
             kept.extend(plan.keep.iter().cloned());
             self.applier.prune(&Names::of(cluster), &kept).await?;
+        }
+        if let Some((key, uid)) = &plan.spent_footprint {
+            self.applier.delete(Kind::ConfigMap, key, uid).await?;
         }
         for volume in &plan.volumes {
             self.applier.change_volume(volume).await?;

@@ -25,7 +25,8 @@ impl ErasureController {
         if key.namespace == self.system && !deleting && erase::is_done(&set) {
             let uid = uid(&*set);
             self.applier.delete(Kind::DaemonSet, &key, &uid).await?;
-            tracing::info!(set = %key, "erased the cache directories on all nodes");
+            let nodes = set.status.as_ref().map_or(0, |status| status.number_ready);
+            tracing::info!(set = %key, nodes, "erased cache directories");
         }
         Ok(None)
     }

@@ -64,8 +64,8 @@ pub(crate) struct Informers {
     pub(crate) pods: Store<ObservedPod>,
     /// Pods of users that have a node and a claim.
     pub(crate) claim_users: Store<ObservedPod>,
-    /// The names of those that are cordoned or about to be removed.
-    leaving_nodes: Store<Node>,
+    /// Only their names, and whether they are leaving.
+    nodes: Store<Node>,
     /// Notified of changes that may concern an access policy, the buckets of gateways, or locations.
     pub(crate) access: watch::Sender<()>,
     pub(crate) config_maps: Store<ConfigMap>,
@@ -263,13 +263,7 @@ impl Informers {
                 )
             },
             // The monitor of each cluster looks at them every few seconds.
-            leaving_nodes: reflector.selected(
-                client.clone(),
-                all(),
-                is_leaving,
-                only_name,
-                |_: &Node| {},
-            ),
+            nodes: reflector.objects(client.clone(), all(), shrink_node, |_: &Node| {}),
             access,
             config_maps: {
                 let notify = of_dataset(queues);
@@ -376,17 +370,25 @@ impl Informers {
 
     /// The addresses of the workers of a cluster whose nodes are cordoned or about to be removed, by node.
     pub(crate) fn leaving_workers(&self, cluster: &Names) -> BTreeMap<String, String> {
-        if self.leaving_nodes.is_empty() {
+        if self.nodes.find(is_leaving).is_none() {
             return BTreeMap::new();
         }
         let leaving = |pod: Arc<ObservedPod>| {
-            let node = self.leaving_nodes.get(&Ref::new(pod.node()?))?;
+            let node = self
+                .nodes
+                .get(&Ref::new(pod.node()?))
+                .filter(|node| is_leaving(node))?;
             Some((node.name_any(), pod.worker_address()?)).filter(|_| pod.component() == WORKER)
         };
         self.pods_of(cluster)
             .into_iter()
             .filter_map(leaving)
             .collect()
+    }
+
+    /// Whether the nodes have been listed, and none has this name.
+    pub(crate) fn is_deleted_node(&self, name: &str) -> bool {
+        !self.nodes.is_empty() && self.nodes.get(&Ref::new(name)).is_none()
     }
 
     /// Whether the cache directories of a cluster are being erased, by a DaemonSet in the
@@ -482,10 +484,12 @@ impl Queues {
     }
 }
 
-fn only_name(node: &mut Node) {
+fn shrink_node(node: &mut Node) {
+    let unschedulable = is_leaving(node);
     let name = node.metadata.name.take();
     *node = Node::default();
     node.metadata.name = name;
+    node.spec.get_or_insert_default().unschedulable = Some(unschedulable);
 }
 
 /// The Dataset that a policy refers to.

@@ -290,11 +290,11 @@ spec:
     pub fn erased(&self) -> anyhow::Result<()> {
         let erasing = [
             "get",
-            "daemonset",
+            "daemonset,configmap",
             "-n",
             "forebay-system",
             "-l",
-            "app.kubernetes.io/component=eraser",
+            "app.kubernetes.io/component in (eraser,footprint)",
             "-o",
             "name",
         ];

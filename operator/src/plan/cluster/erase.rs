@@ -6,23 +6,25 @@
 use crate::plan::{
     admission::host_path::HostPaths,
     cluster::{
+        footprint::{Directories, Footprint},
+        layout::NODE_RUN,
         pod::{host_directory, mount, node_selector, quantities, root_with, seccomp, tolerations},
         worker::WORKER,
     },
-    name::{CLUSTER, COMPONENT, GROUP, Labels, Names, labels},
+    name::{CLUSTER, COMPONENT, GROUP, Labels, Names, hash, labels},
 };
 use forebay_crds::{CacheCluster, WorkerGroup};
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy},
         core::v1::{
-            Affinity, Container, PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec,
+            Affinity, Container, NodeAffinity, NodeSelector, NodeSelectorRequirement,
+            NodeSelectorTerm, PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec,
             PodTemplateSpec, ResourceRequirements, Toleration,
         },
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
 };
-use std::collections::BTreeSet;
 
 /// Component of their pods in labels.
 pub const ERASER: &str = "eraser";
@@ -45,36 +47,98 @@ pub fn is_done(set: &DaemonSet) -> bool {
     })
 }
 
-/// One DaemonSet for each worker group, with the operator's own image: they have more permissions
-/// than a CacheCluster can grant.
+/// DaemonSets with the operator's own image: they have more permissions than a CacheCluster can grant.
+///
+/// The nodes of the footprint get one for each set of directories. Each worker group has another, for
+/// nodes whose workers the operator has not seen.
 pub fn objects(
     cluster: &CacheCluster,
+    footprint: &Footprint<'_>,
     allowed: &HostPaths,
     image: &str,
     namespace: &str,
 ) -> Vec<DaemonSet> {
     let groups = cluster.spec.workers.iter();
-    groups
-        .map(|group| daemon_set(cluster, group, allowed, image, namespace))
+    let groups = groups.map(|group| Target::of_group(group, footprint));
+    let used = footprint.by_directories().into_iter();
+    let used = used.map(|(directories, nodes)| Target::of_nodes(directories, &nodes));
+    (groups.chain(used))
+        .map(|target| daemon_set(&Names::of(cluster), target, allowed, image, namespace))
         .collect()
 }
 
+/// What one DaemonSet erases, and on which nodes.
+struct Target<'a> {
+    name: String,
+    directories: Directories<'a>,
+    node_selector: Option<Labels>,
+    /// A node must match one of them, if there are any.
+    terms: Vec<NodeSelectorTerm>,
+    tolerations: Vec<Toleration>,
+}
+
+impl<'a> Target<'a> {
+    fn of_group(group: &'a WorkerGroup, except: &Footprint<'_>) -> Target<'a> {
+        let paths = group.tiers.iter().filter_map(|it| it.host_path.as_deref());
+        let down = DOWN.map(|key| tolerate(Some(key)));
+        let others = (!except.0.is_empty()).then(|| by_name("NotIn", except.0.keys().copied()));
+        Target {
+            name: group.name.clone(),
+            directories: paths.map(|path| path.trim_end_matches('/')).collect(),
+            node_selector: Some(node_selector(&group.pods)),
+            terms: others.into_iter().collect(),
+            tolerations: [tolerations(&group.pods), down.into()].concat(),
+        }
+    }
+
+    /// Whatever labels and taints the nodes have by now.
+    fn of_nodes(directories: &Directories<'a>, nodes: &[&str]) -> Target<'a> {
+        Target {
+            // A later plan that knows fewer nodes must not replace it.
+            name: hash(&format!("{directories:?} {nodes:?}")),
+            directories: directories.clone(),
+            node_selector: None,
+            terms: nodes.iter().map(|node| by_name("In", [*node])).collect(),
+            tolerations: vec![tolerate(None)],
+        }
+    }
+}
+
+/// A requirement on the name of a node takes a single value.
+fn by_name<'a>(operator: &str, nodes: impl IntoIterator<Item = &'a str>) -> NodeSelectorTerm {
+    let requirements = nodes.into_iter().map(|node| NodeSelectorRequirement {
+        key: "metadata.name".to_owned(),
+        operator: operator.to_owned(),
+        values: Some(vec![node.to_owned()]),
+    });
+    NodeSelectorTerm {
+        match_fields: Some(requirements.collect()),
+        ..NodeSelectorTerm::default()
+    }
+}
+
+/// Tolerates the taint with this key, or all.
+fn tolerate(key: Option<&str>) -> Toleration {
+    Toleration {
+        key: key.map(str::to_owned),
+        operator: Some("Exists".to_owned()),
+        ..Toleration::default()
+    }
+}
+
 fn daemon_set(
-    cluster: &CacheCluster,
-    group: &WorkerGroup,
+    names: &Names,
+    target: Target<'_>,
     allowed: &HostPaths,
     image: &str,
     namespace: &str,
 ) -> DaemonSet {
-    let names = Names::of(cluster);
-    let tiers = group.tiers.iter();
-    let paths = tiers.filter_map(|tier| tier.host_path.as_deref());
-    let paths = paths.filter(|path| allowed.allows(path));
-    let paths = paths.map(|path| path.trim_end_matches('/'));
+    let mut paths = target.directories;
+    paths.retain(|path| allowed.allows(path));
     // The directory of the worker's socket, too.
-    let paths: BTreeSet<&str> = paths.chain(["/run/forebay"]).collect();
+    paths.insert(NODE_RUN);
     let of_group = |mut labels: Labels| {
-        labels.insert(GROUP.to_owned(), group.name.clone());
+        labels.insert(GROUP.to_owned(), target.name.clone());
         labels
     };
     let annotations = labels([("forebay.io/cache-cluster", &names.key.to_string())]);
@@ -83,10 +147,11 @@ fn daemon_set(
         let path = format!("{path}/{}", names.uid);
         host_directory(&format!("directory-{n}"), path)
     });
-    let down = DOWN.map(|key| Toleration {
-        key: Some(key.to_owned()),
-        operator: Some("Exists".to_owned()),
-        ..Toleration::default()
+    let node_affinity = (!target.terms.is_empty()).then(|| NodeAffinity {
+        required_during_scheduling_ignored_during_execution: Some(NodeSelector {
+            node_selector_terms: target.terms,
+        }),
+        ..NodeAffinity::default()
     });
     let spec = PodSpec {
         automount_service_account_token: Some(false),
@@ -97,17 +162,20 @@ fn daemon_set(
             seccomp_profile: Some(seccomp()),
             ..PodSecurityContext::default()
         }),
-        affinity: Some(without_worker(&names)),
-        tolerations: Some([tolerations(&group.pods), down.into()].concat()),
+        affinity: Some(Affinity {
+            node_affinity,
+            ..without_worker(names)
+        }),
+        tolerations: Some(target.tolerations),
         init_containers: Some(vec![container("erase", image, &[], paths.len())]),
         containers: vec![container("done", image, &["--wait"], paths.len())],
         volumes: Some(volumes.collect()),
-        node_selector: Some(node_selector(&group.pods)),
+        node_selector: target.node_selector,
         ..PodSpec::default()
     };
     DaemonSet {
         metadata: ObjectMeta {
-            name: Some(format!("forebay-eraser-{}-{}", names.uid, group.name)),
+            name: Some(format!("forebay-eraser-{}-{}", names.uid, target.name)),
             namespace: Some(namespace.to_owned()),
             labels: Some(labels.clone()),
             annotations: Some(annotations),
@@ -205,7 +273,13 @@ mod tests {
         }))
         .unwrap();
         let allowed = allowed.iter().copied().collect();
-        let sets = objects(&cluster, &allowed, "ours", "forebay-system");
+        let sets = objects(
+            &cluster,
+            &Footprint::default(),
+            &allowed,
+            "ours",
+            "forebay-system",
+        );
         let json = sets.iter().map(|set| serde_json::to_value(set).unwrap());
         json.collect()
     }

@@ -12,6 +12,8 @@ pub const TOKEN: &str = "/var/run/secrets/forebay";
 pub const MASTER_VOLUME: &str = "/var/lib/forebay";
 /// Directory of the worker's socket, which it shares with the FUSE host and the gateway of its node.
 pub const WORKER_RUN: &str = "/run/forebay";
+/// Directory of a node that has [`WORKER_RUN`] of each cluster.
+pub const NODE_RUN: &str = "/run/forebay";
 /// Mount path of the volume for identity and index of a worker all of whose tiers are memory.
 pub const WORKER_VOLUME: &str = "/var/lib/forebay/data";
 /// Mount path of the volume for the certificate that a gateway gets from the operator.

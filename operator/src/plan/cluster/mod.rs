@@ -4,6 +4,7 @@
 pub mod config;
 pub mod drain;
 pub mod erase;
+pub mod footprint;
 pub mod layout;
 pub mod master;
 pub mod membership;
@@ -18,6 +19,7 @@ pub mod worker;
 
 use crate::plan::{
     cluster::{
+        footprint::Footprint,
         membership::{Membership, Step},
         observed::Observed,
         status::Facts,
@@ -32,7 +34,10 @@ use crate::plan::{
 };
 use forebay_crds::{CacheCluster, CacheClusterStatus, Quantity, WorkerGroup};
 use forebay_types::MountSpec;
-use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim};
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{ConfigMap, PersistentVolumeClaim},
+};
 use kube::ResourceExt;
 use std::{collections::BTreeSet, time::Duration};
 
@@ -61,6 +66,10 @@ pub struct Plan {
     pub apply: Option<Vec<Object>>,
     /// Objects that are neither changed nor deleted.
     pub keep: BTreeSet<(Kind, String)>,
+    /// The record of used nodes and directories to apply.
+    pub footprint: Option<ConfigMap>,
+    /// That record with its uid, to delete once the erasers exist.
+    pub spent_footprint: Option<(Key, String)>,
     /// Changes of the Secrets with the keys of the gateway.
     pub keys: keys::Plan,
     /// Volumes of masters to delete.
@@ -115,6 +124,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         finalizer: true,
         apply,
         keep,
+        footprint: Footprint::of(observed).config_map(&Names::of(cluster), observed.system),
         keys,
         grow: grow(observed),
         step: membership.step,
@@ -131,7 +141,10 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
 fn plan_deletion(observed: &Observed<'_>) -> Plan {
     let cluster = observed.cluster;
     let left = refused(observed).filter_map(|(_, group)| observed.host_paths.refused(group));
-    let left: Vec<&str> = left.collect();
+    let footprint = Footprint::of(observed);
+    let used = footprint.0.values().flatten().copied();
+    let left = left.chain(used.filter(|path| !observed.host_paths.allows(path)));
+    let left: Vec<&str> = left.collect::<BTreeSet<_>>().into_iter().collect();
     let note = (!left.is_empty()).then(|| {
         let text = format!(
             "directories {} in {} are not erased, because --host-paths of the operator does not allow them: delete them on each node",
@@ -150,12 +163,14 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
     let claims = claims.filter(|claim| claim.metadata.deletion_timestamp.is_none());
     let erasers = erase::objects(
         cluster,
+        &footprint,
         observed.host_paths,
         observed.image,
         observed.system,
     );
     Plan {
         apply: Some(erasers.into_iter().map(Object::from).collect()),
+        spent_footprint: observed.footprint.map(|map| (Key::of(map), uid(map))),
         keys: keys::plan(cluster, &observed.gateway, true),
         volumes: claims
             .map(|claim| VolumeAction::DeleteClaim(Key::of(*claim), uid(*claim)))

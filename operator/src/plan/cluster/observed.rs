@@ -7,7 +7,7 @@ use crate::plan::{
 use forebay_crds::{CacheCluster, ObjectRef};
 use k8s_openapi::api::{
     apps::v1::{DaemonSet, StatefulSet},
-    core::v1::PersistentVolumeClaim,
+    core::v1::{ConfigMap, PersistentVolumeClaim},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +29,10 @@ pub struct Observed<'a> {
     pub refused: &'a BTreeMap<String, String>,
     /// Whether the cache directories are being erased.
     pub erasing: bool,
+    /// The record of the nodes and directories that workers have used.
+    pub footprint: Option<&'a ConfigMap>,
+    /// Whether it is known that no node has this name.
+    pub is_deleted_node: &'a (dyn Fn(&str) -> bool + Sync),
     pub pods: Vec<&'a ObservedPod>,
     /// Claims of the masters.
     pub claims: Vec<&'a PersistentVolumeClaim>,

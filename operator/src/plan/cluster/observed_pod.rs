@@ -5,7 +5,10 @@ use crate::plan::{
     reason::Reason,
 };
 use k8s_openapi::{
-    api::core::v1::{Affinity, ContainerStatus, PersistentVolumeClaimVolumeSource, PodCondition},
+    api::core::v1::{
+        Affinity, ContainerStatus, HostPathVolumeSource, PersistentVolumeClaimVolumeSource,
+        PodCondition,
+    },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use kube::{Resource, ResourceExt};
@@ -43,6 +46,7 @@ struct ObservedVolume {
     name: String,
     persistent_volume_claim: Option<PersistentVolumeClaimVolumeSource>,
     ephemeral: Option<IgnoredAny>,
+    host_path: Option<Box<HostPathVolumeSource>>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -125,6 +129,12 @@ impl ObservedPod {
         spec.node_name.as_deref().or(spec.target_node.as_deref())
     }
 
+    /// The directories of its node that it mounts.
+    pub fn host_paths(&self) -> impl Iterator<Item = &str> {
+        let volumes = self.spec.volumes.iter();
+        volumes.filter_map(|volume| Some(volume.host_path.as_ref()?.path.as_str()))
+    }
+
     /// The claims that it uses; none once it has ended.
     pub fn claims(&self) -> impl Iterator<Item = Key> {
         let has_ended = matches!(self.status.phase.as_str(), "Succeeded" | "Failed");
@@ -160,7 +170,7 @@ impl ObservedPod {
     /// Drops fields that are not needed.
     pub fn shrink(&mut self) {
         self.spec.target_node = self.spec.affinity.take().and_then(target_node);
-        self.spec.volumes = Vec::new();
+        self.spec.volumes.retain(|it| it.host_path.is_some());
         self.metadata.managed_fields = None;
         self.metadata.annotations = None;
         self.status.conditions.retain(|c| c.type_ == "PodScheduled");

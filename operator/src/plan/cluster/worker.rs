@@ -3,7 +3,7 @@
 use crate::plan::{
     cluster::{
         Setup, config,
-        layout::{self, WORKER_RUN, WORKER_VOLUME},
+        layout::{self, NODE_RUN, WORKER_RUN, WORKER_VOLUME},
         pod::{Daemon, disk, empty_dir, field_variable, files, host_directory, in_memory, mount},
     },
     name::{CLUSTER, COMPONENT, GROUP, Labels, Names, WORKER_PORTS},
@@ -191,7 +191,7 @@ fn volumes(names: &Names, group: &WorkerGroup) -> (Vec<Volume>, Vec<VolumeMount>
 
 /// The directory of the node with the worker's socket.
 pub fn socket_volume(names: &Names) -> (Volume, VolumeMount) {
-    let run = format!("/run/forebay/{}", names.uid);
+    let run = format!("{NODE_RUN}/{}", names.uid);
     (host_directory("run", run), mount("run", WORKER_RUN))
 }
 

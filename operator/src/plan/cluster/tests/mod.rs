@@ -1,3 +1,4 @@
+mod erasure;
 mod gateway;
 mod objects;
 
@@ -63,6 +64,7 @@ struct Case {
     gateway: super::gateway::Observed<'static>,
     refused: BTreeMap<String, String>,
     erasing: bool,
+    footprint: Option<ConfigMap>,
     namespace_ends: bool,
     unreadable: Vec<Unreadable>,
     host_paths: HostPaths,
@@ -123,6 +125,7 @@ impl Default for Case {
             gateway: super::gateway::Observed::default(),
             refused: BTreeMap::new(),
             erasing: false,
+            footprint: None,
             namespace_ends: false,
             unreadable: Vec::new(),
             host_paths: ["/mnt/nvme0"].into_iter().collect(),
@@ -151,6 +154,8 @@ impl Case {
                 ..self.gateway.clone()
             },
             erasing: self.erasing,
+            footprint: self.footprint.as_ref(),
+            is_deleted_node: &|node| node.starts_with("deleted"),
             pods: self.pods.iter().collect(),
             claims: self.claims.iter().collect(),
             not_grown: None,
@@ -378,7 +383,11 @@ fn a_deleted_cluster_leaves_only_erasers() {
     let plan = case.plan();
     assert!(!plan.finalizer && plan.keep.is_empty() && plan.note.is_none());
     let applied = plan.apply.unwrap();
-    assert_eq!(applied.len(), 2, "one for each group");
+    assert_eq!(
+        applied.len(),
+        3,
+        "one for each group, and one for the known node"
+    );
     for eraser in applied {
         assert_eq!(eraser.key().namespace, "forebay-system");
     }
