@@ -21,8 +21,9 @@ if [[ $1 != *-slim ]]; then
 fi
 case $1 in
   *-slim) ;;
-  *boto3*) files+=("$BIN/boto3/.=$site") ;;
+  *boto3*) "$K/build.sh" boto3; files+=("$BIN/boto3/.=$site") ;;
   *spark*)
+    "$K/build.sh" spark
     java=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")
     "$java/bin/jlink" --add-modules java.se,jdk.unsupported,jdk.incubator.vector,jdk.security.auth,jdk.management,jdk.crypto.ec --output "$t/java" >/dev/null
     echo 'spark:x:185:0::/tmp:/bin/sh' >"$t/passwd"
@@ -39,6 +40,7 @@ case $1 in
     links+=" /opt/java/bin/java:/usr/bin/java"
     ;;
   *)
+    "$K/build.sh" pip
     mkdir -p "$t/lib/ensurepip/_bundled"
     cp "$BIN"/python/pip-*.whl "$t/lib/ensurepip/_bundled"
     python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/site"

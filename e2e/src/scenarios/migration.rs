@@ -22,6 +22,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let Some(cluster) = &trial.throw_away else {
         return Ok("skipped: HDFS and the kills need the throw-away cluster".to_owned());
     };
+    cluster.install("hadoop")?;
     let (kubectl, jobs) = (&trial.kubectl, format!("{EXAMPLE}/jobs"));
     let apply = |file: &str| kubectl.run(&["apply", "-f", &format!("{EXAMPLE}/{file}.yaml")]);
     // The disk of the test machine may be fuller than the default allows.

@@ -39,6 +39,14 @@ fn run(dir: &Path, nodes: u8, what: &str) -> anyhow::Result<String> {
     output(command(dir, nodes, what), what)
 }
 
+/// Installs tools of `build.sh`, which shows its progress.
+fn install(dir: &Path, nodes: u8, tools: &str) -> anyhow::Result<()> {
+    let line = format!("./build.sh {tools}");
+    let mut command = command(dir, nodes, &line);
+    command.stderr(Stdio::inherit());
+    output(command, &line).map(drop)
+}
+
 fn output(mut command: Command, what: &str) -> anyhow::Result<String> {
     let output = command.output().context("cannot start bash")?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -66,6 +74,7 @@ impl ThrowAway {
             "the throw-away cluster needs root; or give --existing, to use the cluster of KUBECONFIG"
         );
         run(dir, nodes, "./down.sh").context("the cluster of an earlier run is in the way")?;
+        install(dir, nodes, "${KUBERNETES:-newest} nodes")?;
         fs::create_dir_all(dir.join("img"))?;
         let binary = forebay()?;
         let others = ["forebay-operator", "forebay-csi"].map(|name| binary.with_file_name(name));
@@ -94,6 +103,11 @@ impl ThrowAway {
         output(up, "./up.sh")?;
         run(dir, nodes, "./storage.sh")?;
         Ok(cluster)
+    }
+
+    /// Installs a tool of `build.sh` that only some scenarios need.
+    pub fn install(&self, tool: &str) -> anyhow::Result<()> {
+        install(&self.dir, self.nodes, tool)
     }
 
     /// Its administrator.
@@ -137,6 +151,19 @@ impl ThrowAway {
 
     /// Sends SIGKILL to the processes of one pod whose command line starts with `command`. Fails if there is none.
     pub fn kill_in_pod(&self, namespace: &str, pod: &str, command: &str) -> anyhow::Result<()> {
+        self.with_processes(namespace, pod, command, "kill -9 $p && echo $p")
+            .map(drop)
+    }
+
+    /// Runs `action` on the node of a pod, for each process `$p` of the pod whose command line starts with `command`.
+    /// Fails if that prints nothing.
+    pub fn with_processes(
+        &self,
+        namespace: &str,
+        pod: &str,
+        command: &str,
+        action: &str,
+    ) -> anyhow::Result<String> {
         let fields = "-o=jsonpath={.spec.nodeName} {.metadata.uid}";
         let found = self
             .kubectl()
@@ -144,11 +171,11 @@ impl ThrowAway {
         let (node, uid) = found.split_once(' ').context("the pod has no node")?;
         let line = format!(
             r#"for p in $(pgrep -f "^{command}"); do
-            if grep -qs {uid} /proc/$p/cgroup; then kill -9 $p && echo $p; fi; done"#
+            if grep -qs {uid} /proc/$p/cgroup; then {action}; fi; done"#
         );
-        let killed = self.on_node(node, &line)?;
-        ensure!(!killed.is_empty(), "pod {pod} does not run {command}");
-        Ok(())
+        let printed = self.on_node(node, &line)?;
+        ensure!(!printed.is_empty(), "pod {pod} does not run {command}");
+        Ok(printed)
     }
 
     /// Takes the power from a node.
