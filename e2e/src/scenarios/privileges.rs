@@ -6,6 +6,7 @@ use forebay_testkit::{
     kubernetes::{PATIENCE, Reader, Trial},
 };
 
+const SYSTEM: &str = "forebay-system";
 /// `CAP_DAC_OVERRIDE`, `CAP_FOWNER`, `CAP_SYS_ADMIN` and `CAP_LEASE`; the filter of the container runtime and its own.
 const FUSE_HOST: [&str; 2] = ["CapBnd:\t000000001020000a", "Seccomp_filters:\t2"];
 const WORKER: [&str; 2] = ["CapBnd:\t0000000000000000", "Uid:\t65532"];
@@ -35,7 +36,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     )?;
     reader.reads_on(PATIENCE)?;
 
-    let metrics = host_metrics(trial, node)?;
+    let host = pod_on(trial, node, SYSTEM, "app.kubernetes.io/component=node")?;
+    let metrics = format!("/api/v1/namespaces/{SYSTEM}/pods/{host}:7201/proxy/metrics");
     kubectl.until(
         "files are passed through",
         PATIENCE,
@@ -49,10 +51,15 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         read_ahead.trim() == "4096",
         "the read-ahead is {read_ahead} KiB"
     );
-    for (role, expected) in [("node", FUSE_HOST), ("worker", WORKER)] {
-        let status =
-            format!("cat /proc/$(pgrep --newest --full \"^/usr/bin/forebay {role}\")/status");
-        let status = cluster.on_node(node, &status)?;
+    // Other scenarios have workers on this node, too.
+    let ours = "app.kubernetes.io/instance=privileges,app.kubernetes.io/component=worker";
+    let worker = pod_on(trial, node, "default", ours)?;
+    for (namespace, pod, role, expected) in [
+        (SYSTEM, host, "node", FUSE_HOST),
+        ("default", worker, "worker", WORKER),
+    ] {
+        let command = format!("/usr/bin/forebay {role}");
+        let status = cluster.with_processes(namespace, &pod, &command, "cat /proc/$p/status")?;
         ensure!(
             expected.iter().all(|line| status.contains(line)),
             "{role}: {status}"
@@ -66,23 +73,12 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     Ok("as the manifests say".to_owned())
 }
 
-/// The path of the API server that has the metrics of a node's FUSE host.
-fn host_metrics(trial: &Trial, node: &str) -> anyhow::Result<String> {
-    let selector = format!("--field-selector=spec.nodeName={node}");
-    let host = trial.kubectl.run(&[
-        "get",
-        "pod",
-        "-n",
-        "forebay-system",
-        "-l",
-        "app.kubernetes.io/component=node",
-        &selector,
-        "-o",
-        "jsonpath={.items[0].metadata.name}",
-    ])?;
-    Ok(format!(
-        "/api/v1/namespaces/forebay-system/pods/{host}:7201/proxy/metrics"
-    ))
+/// The name of the pod with these labels on a node.
+fn pod_on(trial: &Trial, node: &str, namespace: &str, labels: &str) -> anyhow::Result<String> {
+    let node = format!("--field-selector=spec.nodeName={node}");
+    let name = "-o=jsonpath={.items[0].metadata.name}";
+    let get = ["get", "pod", "-n", namespace, "-l", labels, &node, name];
+    trial.kubectl.run(&get)
 }
 
 /// `None`: the kernel has no passthrough.
