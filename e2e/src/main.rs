@@ -1,21 +1,19 @@
 //! `make e2e`: Forebay on a real Kubernetes cluster.
 
+mod runs;
 mod scenarios;
 
 use clap::{Parser, builder::PossibleValuesParser};
-use comfy_table::{Table, presets};
 use forebay_testkit::{
     interrupt::clean_up_on_signals,
     kubernetes::{Kubectl, MANIFESTS, ThrowAway, Trial},
 };
-use parking_lot::Mutex;
+use runs::Runs;
 use scenarios::{
-    FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_RELEASE, ON_REQUEST, SCENARIOS, Scenario,
+    FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_LEVEL_0, FROM_RELEASE, ON_REQUEST, SCENARIOS,
+    Scenario,
 };
-use std::{path::PathBuf, process::ExitCode, thread, time::Instant};
-
-/// How many scenarios run at the same time, of those that share the cluster. They wait more than they compute.
-const SIDE_BY_SIDE: usize = 3;
+use std::{iter, path::PathBuf, process::ExitCode, time::Instant};
 
 /// Puts up a throw-away Kubernetes cluster on this machine (real control plane, kubelets, container runtimes; needs root),
 /// installs Forebay from its manifests, runs the scenarios, prints a table, and takes everything down. To be run from the root of
@@ -68,134 +66,71 @@ fn main() -> ExitCode {
 fn run() -> anyhow::Result<()> {
     let args = Args::parse();
     clean_up_on_signals()?;
-    let begun = Instant::now();
-    let (kubectl, throw_away) = if args.existing {
-        (Kubectl::new(None), None)
-    } else {
-        let dir = args.dir.map_or_else(ThrowAway::default_dir, Ok)?;
-        let cluster = ThrowAway::start(&dir, args.nodes, &[])?;
-        println!(
-            "cluster of {} nodes after {:.0} s",
-            args.nodes,
-            begun.elapsed().as_secs_f64()
-        );
-        (cluster.kubectl(), Some(cluster))
-    };
-    let earlier = args.upgrade_from.map(|dir| (dir, &[FROM_CLEAR_TEXT][..]));
-    let earlier = earlier.or(args.release.map(|dir| {
-        let is_first = dir.ends_with("0.1");
-        (
-            dir,
-            if is_first {
-                &[FROM_FIRST_RELEASE][..]
-            } else {
-                &[FROM_RELEASE]
-            },
-        )
-    }));
-    let (manifests, scenarios) = match (earlier, &throw_away) {
-        (Some((earlier, scenario)), Some(cluster)) => {
-            cluster.import(&std::path::absolute(earlier.join("forebay.tar"))?)?;
-            (earlier.join(MANIFESTS), scenario)
-        }
-        _ => (PathBuf::from(MANIFESTS), SCENARIOS),
-    };
-    let trial = Trial::start(kubectl, throw_away, &manifests.to_string_lossy())?;
-    println!(
-        "Forebay installed after {:.0} s",
-        begun.elapsed().as_secs_f64()
-    );
-
-    let is_named = |scenario: &&Scenario| args.only.iter().any(|only| only == scenario.name);
-    let (part, parts) = args.part.unwrap_or((1, 1));
-    let (together, alone): (Vec<_>, Vec<_>) = scenarios
-        .iter()
-        .skip(part - 1)
-        .step_by(parts)
-        .filter(|scenario| args.only.is_empty() || is_named(scenario))
-        .chain(ON_REQUEST.iter().filter(is_named))
-        .partition(|scenario| scenario.shares);
-    let runs = Runs::new(&trial);
-    runs.side_by_side(together);
-    runs.one_by_one(alone);
-    let (table, failed) = runs.finish();
-    println!("{table}");
-    // The last line, after everything was taken down: what a person looks for.
-    drop(trial);
-    failed.map_or(Ok(()), Err)
+    let (together, alone): (Vec<_>, Vec<_>) = args.scenarios().partition(|it| it.shares);
+    let groups = iter::once(together).chain(alone.into_iter().map(|scenario| vec![scenario]));
+    let runs = Runs::default();
+    let ran = args.run(groups.filter(|group| !group.is_empty()), &runs);
+    // Last, after everything was taken down: what a person looks for.
+    let passed = runs.report();
+    ran.and(passed)
 }
 
-/// The scenarios that have run.
-struct Runs<'a> {
-    trial: &'a Trial,
-    done: Mutex<Done>,
-}
-
-struct Done {
-    table: Table,
-    /// The first failure: no scenario starts after it, since what is left would be in its way.
-    failed: Option<anyhow::Error>,
-}
-
-impl Runs<'_> {
-    fn new(trial: &Trial) -> Runs<'_> {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING);
-        table.set_header(["SCENARIO", "MUST BE TRUE", "TOOK", "RESULT"]);
-        let failed = None;
-        Runs {
-            trial,
-            done: Mutex::new(Done { table, failed }),
-        }
-    }
-
-    fn side_by_side(&self, scenarios: Vec<&Scenario>) {
-        let queue = Mutex::new(scenarios.into_iter());
-        let next = || queue.lock().next();
-        thread::scope(|scope| {
-            for _ in 0..SIDE_BY_SIDE {
-                scope.spawn(|| {
-                    while let Some(scenario) = next() {
-                        self.run(scenario);
-                    }
-                });
-            }
-        });
-    }
-
-    fn one_by_one(&self, scenarios: Vec<&Scenario>) {
-        for scenario in scenarios {
-            self.run(scenario);
-        }
-    }
-
-    fn run(&self, scenario: &Scenario) {
-        if self.done.lock().failed.is_some() {
-            return;
-        }
-        let begun = Instant::now();
-        let result = (scenario.run)(self.trial);
-        let took = format!("{:.0} s", begun.elapsed().as_secs_f64());
-        let mut done = self.done.lock();
-        let said = match result {
-            Ok(said) => format!("ok: {said}"),
-            Err(error) => {
-                if done.failed.is_none() {
-                    eprintln!("{}", self.trial.describe());
-                }
-                let said = format!("FAILED: {error:#}");
-                let error = error.context(format!("scenario {}", scenario.name));
-                done.failed.get_or_insert(error);
-                said
-            }
+impl Args {
+    fn scenarios(&self) -> impl Iterator<Item = &'static Scenario> {
+        let all: &'static [Scenario] = match (&self.upgrade_from, &self.release) {
+            (Some(_), _) => &[FROM_CLEAR_TEXT],
+            (_, Some(dir)) if dir.ends_with("0.1") => &[FROM_FIRST_RELEASE],
+            (_, Some(dir)) if dir.ends_with("0.2") => &[FROM_LEVEL_0],
+            (_, Some(_)) => &[FROM_RELEASE],
+            (None, None) => SCENARIOS,
         };
-        println!("{} {took}: {said}", scenario.name);
-        done.table
-            .add_row([scenario.name, scenario.claim, &took, &said]);
+        let is_named = move |scenario: &&Scenario| self.only.iter().any(|it| it == scenario.name);
+        let (part, parts) = self.part.unwrap_or((1, 1));
+        all.iter()
+            .skip(part - 1)
+            .step_by(parts)
+            .filter(move |scenario| self.only.is_empty() || is_named(scenario))
+            .chain(ON_REQUEST.iter().filter(is_named))
     }
 
-    fn finish(self) -> (Table, Option<anyhow::Error>) {
-        let Done { table, failed } = self.done.into_inner();
-        (table, failed)
+    /// Runs one group after the other. Fails only if no cluster can be started.
+    fn run(
+        &self,
+        groups: impl Iterator<Item = Vec<&'static Scenario>>,
+        runs: &Runs,
+    ) -> anyhow::Result<()> {
+        let mut clean = None;
+        for group in groups {
+            let trial = clean.take().map_or_else(|| self.install(), Ok)?;
+            // What a failed scenario leaves would be in the way of the next, which therefore gets a new cluster.
+            if runs.side_by_side(&trial, group) || self.existing {
+                clean = Some(trial);
+            }
+        }
+        Ok(())
+    }
+
+    /// Forebay on a cluster.
+    fn install(&self) -> anyhow::Result<Trial> {
+        if self.existing {
+            return Trial::start(Kubectl::new(None), None, MANIFESTS);
+        }
+        let started = Instant::now();
+        let dir = self.dir.clone().map_or_else(ThrowAway::default_dir, Ok)?;
+        let cluster = ThrowAway::start(&dir, self.nodes, &[])?;
+        let seconds = || started.elapsed().as_secs();
+        println!("cluster of {} nodes after {} s", self.nodes, seconds());
+        let mut manifests = PathBuf::from(MANIFESTS);
+        if let Some(earlier) = self.upgrade_from.as_ref().or(self.release.as_ref()) {
+            cluster.import(&std::path::absolute(earlier.join("forebay.tar"))?)?;
+            manifests = earlier.join(MANIFESTS);
+        }
+        let trial = Trial::start(
+            cluster.kubectl(),
+            Some(cluster),
+            &manifests.to_string_lossy(),
+        )?;
+        println!("Forebay installed after {} s", seconds());
+        Ok(trial)
     }
 }

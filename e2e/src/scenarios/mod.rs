@@ -73,6 +73,13 @@ pub(crate) const FROM_RELEASE: Scenario = Scenario {
     run: upgrade::run,
 };
 
+/// The same for version 0.2, whose feature level is lower.
+pub(crate) const FROM_LEVEL_0: Scenario = Scenario {
+    claim: "version 0.2 is upgraded and rolled back while pods read and write; a new option waits for it",
+    run: upgrade::from_level_0,
+    ..FROM_RELEASE
+};
+
 /// The same for version 0.1.
 pub(crate) const FROM_FIRST_RELEASE: Scenario = Scenario {
     name: "first-release",

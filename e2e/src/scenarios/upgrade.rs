@@ -4,6 +4,7 @@
 use super::writer::Writer;
 use anyhow::{Context as _, ensure};
 use forebay_testkit::kubernetes::{IMAGE, MANIFESTS, PATIENCE, Trial};
+use forebay_types::Level;
 use std::time::Instant;
 
 /// The image that `scripts/build-revision` makes.
@@ -31,7 +32,7 @@ spec:
     auth: {secretRef: {name: minio-credentials}}
 "#;
 
-/// Needs a feature level that the release does not know.
+/// Needs a feature level that version 0.2 does not know.
 const NEW_FEATURE: &str = r#"
 apiVersion: forebay.io/v1alpha1
 kind: Dataset
@@ -45,6 +46,15 @@ spec:
 "#;
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
+    there_and_back(trial, Level::V0_3)
+}
+
+pub(super) fn from_level_0(trial: &Trial) -> anyhow::Result<String> {
+    there_and_back(trial, Level::BASE)
+}
+
+/// `level` is that of the release.
+fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
     let kubectl = &trial.kubectl;
     let (big, _) = trial.data("read", 8 << 20, 20)?;
     trial.data("written", 1 << 20, 1)?;
@@ -71,7 +81,14 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     work_on()?;
     let upgraded = begun.elapsed();
     let status = upgrade_status(trial)?;
-    ensure!(status.contains("a rollback works"), "{status}");
+    ensure!(
+        status.contains(&format!("feature level {level} of")),
+        "{status}"
+    );
+    ensure!(
+        level == Level::HIGHEST || status.contains("a rollback works"),
+        "{status}"
+    );
 
     install(trial, &trial.manifests)?;
     await_members(trial, "upgrade", EARLIER)?;
@@ -98,12 +115,12 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         "-o",
         r#"jsonpath={.status.conditions[?(@.type=="Ready")].reason}"#,
     ];
-    kubectl.until(
-        "the Dataset says why it waits",
-        PATIENCE,
-        &reason,
-        |reason| reason == "UpgradePending",
-    )?;
+    if level == Level::BASE {
+        let waits = |reason: &str| reason == "UpgradePending";
+        kubectl.until("the Dataset says why it waits", PATIENCE, &reason, waits)?;
+    } else {
+        trial.ready("default", "new")?;
+    }
     work_on()?;
     pin(IMAGE)?;
     await_members(trial, "upgrade", IMAGE)?;

@@ -1,7 +1,8 @@
 //! A cluster of version 0.2 is upgraded process by process under load, rolled back, and upgraded for good. The modules
-//! look at single steps of that.
+//! look at single steps of that, and at the last release.
 
 mod dirty_files;
+mod last_release;
 mod open_files;
 
 use super::{write_back::RECOVERY, *};
@@ -84,8 +85,8 @@ impl Cluster {
         cluster
     }
 
-    fn under_load() -> Cluster {
-        let node = Node::of(&program("0.2"), 3, 2, &[]);
+    fn under_load(program: &Path) -> Cluster {
+        let node = Node::of(program, 3, 2, &[]);
         let dir = node.world.dir.path();
         let loads = MODES.iter().map(|mode| {
             let path = format!("/ns/{mode}");
@@ -316,7 +317,7 @@ impl Drop for Cluster {
 #[ignore = "needs the releases: make upgrades"]
 fn no_master_stops_and_a_rollback_works_until_a_new_feature_is_used() {
     let (old, new) = (program("0.2"), forebay().unwrap());
-    let mut cluster = Cluster::under_load();
+    let mut cluster = Cluster::under_load(&old);
     let masters = cluster.members("master");
     cluster.assert_works();
 
