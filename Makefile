@@ -1,5 +1,5 @@
 # make demo            see it work, no bucket needed
-# make test            formats, lints, and all tests that need no other servers
+# make test            the Rust tests, with formats and lints
 # make t CRATE=master  the tests of one crate; TEST=name selects some of them
 # make test-all        every suite; docs/internals/contributing.md lists them
 # make build           the optimized programs; make package and make image pack them
@@ -32,13 +32,13 @@ TEST_PROFILE := $(PROFILE)
 else
 $(error FLAVOUR is '$(FLAVOUR)': use quick or optimized)
 endif
-# Without root, the tests that need it are reported as skipped (.config/nextest.toml).
-NEXTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) nextest run $(TEST_PROFILE) \
-	$(if $(filter 0,$(shell id -u)),,--profile unprivileged)
+# Without root, the tests that need it are skipped (.config/nextest.toml).
+UNPRIVILEGED := $(if $(filter 0,$(shell id -u)),,--profile unprivileged)
+NEXTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) nextest run $(TEST_PROFILE) $(UNPRIVILEGED)
 
 .PHONY: help deps build demo package image sbom reproducible test t test-tools test-build tests unit-tests \
 	integration-tests manifests references interfaces record-interfaces interfaces-tools links fmt lint \
-	lint-scripts check-build doc deny advisories fix
+	lint-programs lint-scripts check-build doc deny advisories fix checks test-clients test-ci
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -55,8 +55,12 @@ build: deps
 	$(CARGO) build $(PROFILE) --workspace $(TARGETS)
 
 # Only what the demo needs: the operator and its Kubernetes client would double the first build.
-demo: deps
-	$(CARGO) build $(PROFILE) --workspace --bin forebay --bin forebay-demo
+# `make build` replaces the program with the optimized one.
+demo:
+	@scripts/announce-build 42 $(BIN)/forebay
+	@$(MAKE) --no-print-directory deps
+	$(CARGO) build $(PROFILE) --config .cargo/quick.toml --config .cargo/demo.toml \
+		--workspace --bin forebay --bin forebay-demo
 	$(BIN)/forebay-demo
 
 # An archive and a Debian package (docs/start/install.md).
@@ -84,11 +88,13 @@ reproducible: image
 
 ## Tests
 
-TEST_STEPS := deps links fmt lint-scripts check-build deny test-build references interfaces lint doc tests
 test:
-	@MAKE="$(MAKE)" scripts/steps $(TEST_STEPS) $(MANIFESTS_STEP)
-	$(if $(MANIFESTS_STEP),,@echo "not tested: manifests and Helm chart (make manifests: needs kubectl and micromamba)")
-MANIFESTS_STEP = $(shell command -v kubectl >/dev/null && { command -v micromamba >/dev/null || [ -x $(TOOLS)/bin/helm ]; } && echo manifests)
+	@scripts/announce-build $(if $(wildcard $(BIN)/forebay),40,75) $(TEST_BIN)/forebay
+	@MAKE="$(MAKE)" scripts/steps deps fmt test-build lint tests
+
+# The Python package, the Hadoop jar, and S3 clients on the gateway. Needs Java and micromamba.
+test-clients:
+	@MAKE="$(MAKE)" scripts/steps --keep-going test-python hadoop test-s3
 
 # With forebay-features, the dependencies are those that `make test` has built. Scenarios start the program.
 t: deps test-tools
@@ -105,6 +111,11 @@ test-build: deps test-tools
 
 tests: test-build
 	$(NEXTEST) --workspace
+ifdef UNPRIVILEGED
+	@echo "Skipped, because they need root:"
+	@$(TEST_CARGO) nextest list $(TEST_PROFILE) $(UNPRIVILEGED) --workspace --cargo-quiet \
+		--ignore-default-filter --filterset 'not default()'
+endif
 unit-tests: test-build
 	$(NEXTEST) --workspace --lib --bins
 integration-tests: test-build
@@ -121,6 +132,13 @@ include clients/python/python.mk
 include clients/s3/s3.mk
 
 ## Checks
+
+checks:
+	@MAKE="$(MAKE)" scripts/steps --keep-going links lint-scripts check-build deny test-ci references interfaces manifests
+
+# How CI chooses its suites.
+test-ci:
+	PYTHONPATH=scripts python3 -B -m unittest discover --quiet --start-directory scripts/ci/tests
 
 # The pages on commands, configuration files and metrics are up to date. UPDATE_DOCS=1 writes them again.
 references: test-build
@@ -150,7 +168,9 @@ fmt:
 
 lint: deps
 	$(TEST_CARGO) clippy $(TEST_PROFILE) --workspace --all-targets -- -D warnings
-	@# As `build` and `demo` compile them: without the features that tests enable.
+
+# As `build` and `demo` compile them: without the features that tests enable.
+lint-programs: deps
 	$(TEST_CARGO) clippy $(TEST_PROFILE) --workspace --bins -- -D warnings
 
 # ruff, mypy and shellcheck.
@@ -158,7 +178,7 @@ lint-scripts:
 	@scripts/install-deps lint
 	@scripts/lint-scripts $(TOOLS)
 
-# All builds share their dependencies, and the quick flavour names every crate.
+# All builds share their dependencies, the quick flavour names every crate, and the tests that need root exist.
 check-build:
 	@scripts/check-build
 

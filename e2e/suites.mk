@@ -1,49 +1,36 @@
 # The suites that `make test` leaves out, because they take long or need other servers. Part of the Makefile.
 
-.PHONY: test-all sample story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
+.PHONY: test-all ci story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
 	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate releases upgrades fixtures \
-	ipv6 old-kernel spark-locality
+	ipv6 old-kernel spark-locality upgrade-processes upgrade-kubernetes
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
 SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
 
-# Steps of a few minutes. `sample` runs one group; `test-all` runs all, and two of the suites for longer.
-GROUPS := 1 2 3 4 5 6 7 8 9
-GROUP_1 := 'soak SECONDS=120'
-GROUP_2 := field csi-sanity
-GROUP_3 := 'fsx OPS=100000'
-GROUP_4 := pjdfstest test-console
-GROUP_5 := programs
-GROUP_6 := operator-tests
-GROUP_7 := test-stores
-GROUP_8 := 'outages OUTAGE_SECONDS=120'
-GROUP_9 := 'sbom reproducible' test-package
-
-test-all: GROUP_3 := 'fsx OPS=1000000'
-test-all: GROUP_8 := outages
+# Every suite of .ci/suites.toml.
 test-all:
-	@MAKE="$(MAKE)" scripts/steps $(TEST_STEPS) manifests story $(foreach n,$(GROUPS),$(GROUP_$(n))) scenarios upgrades \
-		spark-locality ipv6 old-kernel test-cargo-install test-python-training
+	@PYTHONPATH=scripts python3 -B -m ci --all
 
-# What CI adds to `make test story`: a group and a part of the scenarios, chosen by the commit, or by SAMPLE=1 to 9.
-SAMPLE ?= $(shell echo $$(( 0x$$(git rev-parse --short=7 HEAD) % $(words $(GROUPS)) + 1 )))
-sample:
-	$(if $(GROUP_$(SAMPLE)),,$(error SAMPLE is '$(SAMPLE)': use one of $(GROUPS)))
-	@MAKE="$(MAKE)" scripts/steps $(GROUP_$(SAMPLE)) 'scenarios E2E=--part=$(SAMPLE)/$(words $(GROUPS))'
+# Those that the changed paths concern, for as long as the budget lasts: make ci CI_ARGS="--base main --list".
+ci:
+	@PYTHONPATH=scripts python3 -B -m ci --history $(CACHE)/ci.json --release $(COMMIT_$(LAST_RELEASE)) $(CI_ARGS)
 
 ## On Kubernetes. These need root, Go, micromamba and kubectl.
 
+# What every test cluster needs. Suites and scenarios install the rest themselves (e2e/cluster/build.sh).
 kubernetes:
 	scripts/install-kubernetes
 	scripts/install-helm $(TOOLS)
 
 # The oldest supported Kubernetes accepts manifests, chart and examples, and runs the story of the README and the webhook.
 story: test-build kubernetes
+	e2e/cluster/build.sh oldest
 	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it oldest::
 	KUBERNETES=oldest $(SCENARIOS) --only story --only examples --only locality
 
 # The operator against a real API server without nodes.
 operator-tests: test-build kubernetes
+	e2e/cluster/build.sh newest gitops
 	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it --test-threads=1 story:: locality::
 
 # All parts on a real Kubernetes cluster of this machine: make scenarios NODES=3 E2E=--only=faults KUBERNETES=oldest.
@@ -51,8 +38,6 @@ operator-tests: test-build kubernetes
 NODES ?= 2
 E2E ?=
 scenarios: test-build kubernetes
-	@scripts/install-deps hadoop
-	scripts/install-hadoop $(TOOLS)
 	HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" $(SCENARIOS) $(E2E)
 
 # Spark's executors on two nodes of such a cluster run their tasks where the files are cached.
@@ -63,7 +48,8 @@ spark-locality: test-build kubernetes hadoop-jar
 ipv6: test-build kubernetes
 	IP_FAMILY=6 $(SCENARIOS) --only story --only writing
 
-e2e: manifests operator-tests scenarios
+e2e:
+	@MAKE="$(MAKE)" scripts/steps --keep-going manifests operator-tests scenarios
 
 # The upgrade from the last commit without certificates, on such a cluster. The first run builds that commit.
 e2e-upgrade: test-build kubernetes
@@ -75,22 +61,32 @@ e2e-upgrade: test-build kubernetes
 RELEASES := $(CACHE)/releases
 COMMIT_0.1 := e4ad3e5
 COMMIT_0.2 := 6126f7c
+COMMIT_0.3 := 9b8adc9
+LAST_RELEASE := 0.3
 
 # Builds each release once.
-releases: deps
-	scripts/build-revision $(COMMIT_0.1) $(RELEASES)/0.1
-	scripts/build-revision $(COMMIT_0.2) $(RELEASES)/0.2
+releases: release-0.1 release-0.2 release-0.3
+release-%: deps
+	$(if $(COMMIT_$*),,$(error there is no release '$*': use 0.1 to $(LAST_RELEASE)))
+	scripts/build-revision $(COMMIT_$*) $(RELEASES)/$*
 
-# This version beside the releases: as processes, on an API server, and as an upgrade and a rollback on Kubernetes.
-upgrades: test-build kubernetes releases
-	RELEASES=$(RELEASES) $(IGNORED) --test scenarios beside_0_1:: mixed_versions::
+# From the last release and back under load: process by process, and on Kubernetes.
+upgrade-processes: test-build release-$(LAST_RELEASE)
+	RELEASES=$(RELEASES) $(IGNORED) --test scenarios mixed_versions::last_release::
+upgrade-kubernetes: test-build kubernetes release-$(LAST_RELEASE)
+	$(SCENARIOS) --release $(RELEASES)/$(LAST_RELEASE)
+
+# Those, and the same for the earlier releases; also their objects and charts on an API server.
+upgrades: upgrade-processes upgrade-kubernetes releases
+	RELEASES=$(RELEASES) $(IGNORED) --test scenarios -- beside_0_1:: mixed_versions:: --skip last_release::
+	e2e/cluster/build.sh oldest
 	RELEASES=$(RELEASES) KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it releases::
 	$(SCENARIOS) --release $(RELEASES)/0.1
 	$(SCENARIOS) --release $(RELEASES)/0.2
 
-# Lets the program of a release write the archives that e2e/releases lacks: make fixtures RELEASE=0.2.
-fixtures: test-build releases
-	$(if $(COMMIT_$(RELEASE)),,$(error RELEASE is '$(RELEASE)': use 0.1 or 0.2))
+# Lets the program of a release write the archives that e2e/releases lacks: make fixtures RELEASE=0.3.
+RELEASE ?= $(LAST_RELEASE)
+fixtures: test-build release-$(RELEASE)
 	$(subst $(TEST_BIN)/forebay,$(RELEASES)/$(RELEASE)/bin/forebay,$(IGNORED)) --test scenarios \
 		data_$(subst .,_,$(RELEASE))::record_ $(if $(filter 0.2,$(RELEASE)),formats::record_)
 

@@ -2,9 +2,6 @@
 
 .PHONY: hadoop-jar hadoop hadoop-engines
 
-TEST_STEPS += hadoop
-test-all: TEST_STEPS += 'hadoop HADOOP=3.5.0' hadoop-engines 'hadoop-engines SPARK=4.0.1'
-
 HADOOP_JAR := $(CACHE)/hadoop/forebay-hadoop.jar
 HADOOP_TESTS = PYTHONPATH=clients/tests FOREBAY_BIN=$(TEST_BIN)/forebay python3 -B clients/hadoop/tests
 

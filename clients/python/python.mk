@@ -2,8 +2,6 @@
 
 .PHONY: python-env test-python test-python-training bench-python
 
-TEST_STEPS += test-python
-
 PYTHON_ENV := $(TOOLS)/python-client
 TRAINING_ENV := $(TOOLS)/python-training
 PIP := -m pip --quiet --disable-pip-version-check

@@ -2,9 +2,6 @@
 
 .PHONY: s3-clients s3a test-s3 test-s3-spark test-s3-trino bench-gateway bench-tpch
 
-TEST_STEPS += test-s3
-test-all: TEST_STEPS += test-s3-spark test-s3-trino
-
 S3_SPARK := $(TOOLS)/spark-4.0.1
 # Spark's directory comes first, because its jobs need the Python that has PySpark.
 S3_PYTHON = PATH="$(S3_SPARK)/bin:$(TOOLS)/s3-clients/bin:$$PATH:/usr/sbin" \
@@ -21,13 +18,8 @@ s3a:
 	@clients/s3/install $(TOOLS) s3a
 
 # boto3, pyarrow, pandas, DuckDB, rclone and deltalake, with MinIO as the under store. TEST=name selects tests.
-ifneq ($(shell command -v micromamba),)
 test-s3: test-build s3-clients rclone
 	$(S3_PYTEST) clients/s3/tests --ignore clients/s3/tests/engines
-else
-test-s3:
-	@echo "not tested: clients of the gateway (make test-s3 needs micromamba)"
-endif
 
 # Spark with S3A: Parquet, the magic committer, Delta Lake and Iceberg.
 test-s3-spark: test-build s3-clients s3a

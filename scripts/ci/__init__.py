@@ -1,0 +1,1 @@
+"""Runs the suites of .ci/suites.toml."""
