@@ -1,6 +1,7 @@
 """Checks that the working tree and its programs keep the interfaces of every release."""
 
 import argparse
+import re
 import signal
 import sys
 from collections import defaultdict
@@ -13,8 +14,7 @@ from interfaces.kinds import KINDS
 from interfaces.tree import Tree
 
 
-def record(tree: Tree) -> int:
-    release = tree.release()
+def record(tree: Tree, release: str) -> int:
     if records.path(release).exists():
         raise GenerationError(f"release {release} is recorded already, and a record never changes")
     kinds = [kind for kind in KINDS if records.number(release) >= kind.since]
@@ -37,7 +37,7 @@ def check(tree: Tree) -> int:
     for broken, names in releases.items():
         print(f"release {' and '.join(names)}: {broken}")
     if releases:
-        print(f"interfaces: {len(releases)} broken: see Releases in docs/contributing.md")
+        print(f"interfaces: {len(releases)} broken: see Releases in docs/internals/contributing.md")
     return 1 if releases else 0
 
 
@@ -52,11 +52,16 @@ def main() -> int:
         metavar="SOURCES",
         help="record the release in this directory instead, from which the programs were built",
     )
+    parser.add_argument(
+        "--release", help="name of the release to record (default: the version in its Cargo.toml)"
+    )
     args = parser.parse_args()
+    if args.release and not (args.record and re.fullmatch(r"\d+(\.\d+){1,2}", args.release)):
+        parser.error("--release needs --record, and a name such as 0.3")
     # Unwinds, so that the daemons are stopped.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     tree = Tree((args.record or ROOT).absolute(), args.programs.absolute())
-    return record(tree) if args.record else check(tree)
+    return record(tree, args.release or tree.release()) if args.record else check(tree)
 
 
 if __name__ == "__main__":
