@@ -3,13 +3,19 @@
 from interfaces.kinds import (
     commands,
     configuration,
+    console,
     constants,
     encodings,
+    gateway,
+    java,
     kubernetes,
     metrics,
     options,
     output,
     protobuf,
+    python,
+    volume,
+    webhook,
 )
 
 KINDS = [
@@ -24,6 +30,13 @@ KINDS = [
     constants.CSI,
     constants.HTTP,
     constants.FUSE,
+    constants.NAME,
+    console.CONSOLE,
+    gateway.GATEWAY,
+    webhook.WEBHOOK,
+    python.PYTHON,
+    java.JAVA,
+    volume.VOLUME,
     constants.TAG,
     protobuf.PROTO,
     encodings.ENCODING,

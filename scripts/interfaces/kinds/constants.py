@@ -15,6 +15,7 @@ TAGS = {
     "metadata": "dataplane/meta/src/table/schema.rs",
 }
 ERROR_CODES = "dataplane/types/src/error.rs"
+OUR_NAME = r"FOREBAY_\w+|forebay\.io/[\w-]+"
 
 
 def sources(tree: Tree, folder: str) -> str:
@@ -41,7 +42,7 @@ def routes(tree: Tree) -> Facts:
 
 def calls(tree: Tree) -> Facts:
     """The extended attributes and ioctls of a mount."""
-    names = re.findall(r'&str = "(user\.forebay\.[\w.]+)"', sources(tree, "dataplane/fuse/"))
+    names = re.findall(r'const \w+: \S+ = b?"(user\.[\w.]+)"', sources(tree, "dataplane/"))
     facts = {f"xattr {name}": "" for name in names}
     for text in tree.rust.values():
         # Ours have a letter; those of the kernel have the number 229.
@@ -51,6 +52,18 @@ def calls(tree: Tree) -> Facts:
                 argument = re.sub(rf"\b{name}\b", number, argument)
             facts[f"ioctl {code}"] = f"{direction} {argument}"
     return facts
+
+
+def documented_names(tree: Tree) -> Facts:
+    """The environment variables, labels and annotations that the code uses and a page names."""
+    pages = "\n".join(path.read_text("utf-8") for path in tree.root.glob("docs/**/*.md"))
+    used = re.findall(rf'(?:&str = |env::var(?:_os)?\()"({OUR_NAME})"', sources(tree, ""))
+    return dict.fromkeys(sorted(set(used) & set(re.findall(OUR_NAME, pages))), "")
+
+
+def literal_names(_old: Facts, _new: Facts, tree: Tree) -> Facts:
+    """A name that has become an alias need not be documented."""
+    return dict.fromkeys(re.findall(f'"({OUR_NAME})"', sources(tree, "")), "")
 
 
 def tags(tree: Tree) -> Facts:
@@ -73,5 +86,6 @@ def retagged(old: Facts, new: Facts) -> Iterator[str]:
 
 CSI = Kind("csi", volumes, widened, "restore it in csi/src")
 HTTP = Kind("http", routes, unchanged, "serve the route again")
-FUSE = Kind("fuse", calls, unchanged, "restore it in dataplane/fuse")
+FUSE = Kind("fuse", calls, unchanged, "restore it in dataplane")
+NAME = Kind("name", documented_names, unchanged, "support it again", literal_names, since=(0, 3))
 TAG = Kind("tag", tags, retagged, "restore its number, or its path in constants.py", since=(0, 2))

@@ -1,14 +1,19 @@
-"""Mount options and credentials, from docs/options.md, which a test keeps equal to the code."""
+"""Mount options and credentials, from their page, which a test keeps equal to the code."""
 
 import re
 
 from interfaces.facts import Facts, Kind, choices, widened
 from interfaces.tree import Tree
 
+PAGE = "docs/reference/options.md"
+# Where releases up to 0.3 have it.
+FORMER_PAGE = "docs/options.md"
+
 
 def extract(tree: Tree) -> Facts:
     facts: Facts = {}
-    for section in re.split("^## ", tree.text("docs/options.md"), flags=re.MULTILINE):
+    page = tree.text(PAGE if (tree.root / PAGE).exists() else FORMER_PAGE)
+    for section in re.split("^## ", page, flags=re.MULTILINE):
         # Named in the heading, or else in the example below it.
         head = section.partition("|")[0]
         schemes = re.findall(r"`(\w+)://`", head) or re.findall(r"forebay .* (\w+)://", head)

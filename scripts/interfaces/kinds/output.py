@@ -5,14 +5,18 @@ import os
 import signal
 import tempfile
 from collections import defaultdict
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from references.commands import read
-from references.sources import GenerationError
+from references.sources import TIMEOUT_SECONDS, GenerationError
 
 from interfaces.facts import Facts, Kind, unchanged
+from interfaces.kinds.console import API, routes
 from interfaces.playground import Lines, Playground
 from interfaces.tree import Tree
 
@@ -47,9 +51,13 @@ def extract(tree: Tree) -> Facts:
                 cluster.run("doctor", statuses=(0, 1))
             if "forebay fs put" in commands:
                 writing(cluster, processes[-1]["config"])
+            if "forebay jobs list" in commands:
+                # The load has failed for one file.
+                cluster.run("jobs list")
             if "forebay ui" in commands:
                 moving(cluster)
-                console(cluster, processes[0]["address"])
+                events(cluster)
+                console(cluster, processes[0]["address"], routes(tree))
         administration(cluster, commands)
         if "forebay drain" in commands:
             jobs(cluster)
@@ -100,14 +108,38 @@ def moving(cluster: Playground) -> None:
     mount(cluster, "both", "write=through", old, "move_to=primary")
     cluster.run("fs move", "/both")
     cluster.run("fs cp", "/data/file", "/through/copy")
+    # Between two mounts, it prints what `fs cp` does.
+    cluster.run("fs mv", "/through/copy", "/both/moved")
+    cluster.run_until("a move", a_mount_has("move"), "report")
 
 
-def console(cluster: Playground, master: str) -> None:
+def events(cluster: Playground) -> None:
+    mount(cluster, "watched", "events=inotify")
+    cluster.run_until("a source of events", a_mount_has("events"), "report")
+
+
+def console(cluster: Playground, master: str, served: list[tuple[str, str]]) -> None:
     cluster.run("explain", "/data/file")
     for command in ("find", "top", "usage"):
         cluster.run(command, "/data")
     with cluster.daemon("ui", "--json", f"--master={master}") as line:
-        cluster.keep("ui", [json.loads(line)])
+        started = json.loads(line)
+        cluster.keep("ui", [started])
+        # Only a request shows a new required parameter. The kind `console` has all other facts.
+        for method, route in served:
+            if route.startswith(API):
+                names = answered_fields(started["url"], method, route)
+                cluster.keep(f"ui {method} {route}", [dict.fromkeys(names)])
+
+
+def answered_fields(console_url: str, method: str, route: str) -> list[str]:
+    """Sends a request with nothing but a path, and returns the outermost fields of the answer."""
+    url, path = urlsplit(console_url), "/data/file" if route == f"{API}explain" else "/data"
+    with closing(HTTPConnection(url.netloc, timeout=TIMEOUT_SECONDS)) as connection:
+        target = f"{url.path.rstrip('/')}{route}?path={path}"
+        connection.request(method, target, headers={"X-Forebay-Action": "1"})
+        response = connection.getresponse()
+        return list(json.load(response)) if response.status == HTTPStatus.OK else []
 
 
 def administration(cluster: Playground, commands: set[str]) -> None:
@@ -155,7 +187,7 @@ def writing(cluster: Playground, fuse_config: str) -> None:
         cluster.run("fs retry", "/through/dir/retried")
         cluster.run("fs discard", "/through/dir/discarded")
         fail_upload(root / "back/dir/dirty", back / "dir")
-        cluster.run_until("a dirty file", has_dirty_files, "report")
+        cluster.run_until("a dirty file", a_mount_has("dirty"), "report")
         # The worker uploads the file before it stops.
         repair(back / "dir")
 
@@ -178,8 +210,8 @@ def has_unsent_files(lines: Lines) -> bool:
     return sum("unsent" in line.values() for line in lines) == 2
 
 
-def has_dirty_files(lines: Lines) -> bool:
-    return any(each.get("dirty") for each in lines[0].get("mounts", []))
+def a_mount_has(field: str) -> Callable[[Lines], bool]:
+    return lambda lines: any(each.get(field) for each in lines[0].get("mounts", []))
 
 
 def shapes(printed: dict[str, Lines]) -> Facts:

@@ -101,7 +101,7 @@ class Configuration(Planting):
 class Options(Planting):
     kind = options.OPTION
     files: ClassVar = {
-        "docs/options.md": """
+        options.PAGE: """
             ## Amazon S3
 
                 forebay local ~/data s3://bucket
@@ -124,6 +124,27 @@ class Options(Planting):
         self.caught("no longer takes the value back", ("`back`", "`behind`"))
         self.caught("had the maximum 3 and has 2", ("to 3", "to 2"))
         self.allowed(("to 3", "to 5"), ("`back`", "`back`, `through`"))
+
+
+class OptionsOnTheFormerPage(Options):
+    files: ClassVar = {options.FORMER_PAGE: Options.files[options.PAGE]}
+
+
+class Names(Planting):
+    kind = constants.NAME
+    files: ClassVar = {
+        "docs/guides/events.md": "Set `FOREBAY_TOKEN` and `forebay.io/locality`.",
+        "operator/src/lib.rs": """
+            const TOKEN: &str = "FOREBAY_TOKEN";
+            const LOCALITY: &str = "forebay.io/locality";
+            const HASH: &str = "forebay.io/hash";
+        """,
+    }
+
+    def test_changes(self):
+        self.caught("FOREBAY_TOKEN is missing", ("_TOKEN", "_SECRET"))
+        self.caught("forebay.io/locality is missing", ("locality", "near"))
+        self.allowed(("hash", "digest"), ("`FOREBAY_TOKEN`", "a token"))
 
 
 class Volumes(Planting):
@@ -166,6 +187,7 @@ class Calls(Planting):
     files: ClassVar = {
         "dataplane/fuse/src/lib.rs": """
             const ROOT: &str = "user.forebay.root";
+            const MARKER: &[u8] = b"user.s3.marker";
             const SIZE: usize = 8192;
             const AHEAD: Opcode = opcode::write::<[u8; SIZE]>(b'F', 1);
         """
@@ -173,6 +195,7 @@ class Calls(Planting):
 
     def test_changes(self):
         self.caught("xattr user.forebay.root is missing", (".root", ".path"))
+        self.caught("xattr user.s3.marker is missing", (".marker", ".folder"))
         self.caught("ioctl (b'F', 1) is missing", ("', 1", "', 2"))
         self.caught("and is write [u8; 4096]", ("8192", "4096"))
         self.allowed(("SIZE", "BYTES"))
