@@ -25,7 +25,12 @@ pub(crate) fn pack(world: &World, name: &str, members: &[&str]) {
         .output()
         .unwrap();
     let (_, version) = version.trim().split_once(' ').unwrap();
-    let archive = path(version.rsplit_once('.').unwrap().0, name);
+    pack_as(version.rsplit_once('.').unwrap().0, world, name, members);
+}
+
+/// Like [`pack`], for a release whose program reports another version.
+pub(super) fn pack_as(release: &str, world: &World, name: &str, members: &[&str]) {
+    let archive = path(release, name);
     if archive.exists() {
         return;
     }

@@ -3,8 +3,8 @@
 use super::{
     PATIENCE,
     archive::{pack, unpack},
-    await_closed_by_0_2, command, crash, kill, local_master, masters, run, run_in_passthrough,
-    start_playground,
+    assert_stored, await_closed_by_0_2, command, crash, kill, local_master, masters, run,
+    run_in_passthrough, start_playground,
     tree::{self, SHOWN},
 };
 use crate::{
@@ -34,13 +34,6 @@ fn local(world: &World) -> Local {
     let uris = ["back", "through"].map(|mode| format!("/{mode}=s3://{BUCKET}/{mode}"));
     let options = ["-o", "/back:write=back", "-o", "/through:write=through"];
     world.local_of("64MiB", &options, &[&uris[0], &uris[1]])
-}
-
-#[track_caller]
-fn assert_stored(world: &World, key: &str, expected: &[u8]) {
-    eventually(key, PATIENCE, || {
-        world.stored(key).is_some_and(|found| found == expected)
-    });
 }
 
 fn files_below(dir: &Path) -> usize {

@@ -5,8 +5,10 @@
 
 pub(crate) mod archive;
 mod beside_0_1;
+mod bucket;
 mod data_0_1;
 mod data_0_2;
+mod data_0_3;
 mod refused;
 mod tree;
 
@@ -70,6 +72,13 @@ pub(crate) fn command(masters: &str, words: &str) -> Forebay {
 /// What that command prints; it must succeed.
 pub(crate) fn run(masters: &str, words: &str) -> String {
     command(masters, words).output().unwrap()
+}
+
+#[track_caller]
+fn assert_stored(world: &World, key: &str, expected: &[u8]) {
+    eventually(key, PATIENCE, || {
+        world.stored(key).is_some_and(|found| found == expected)
+    });
 }
 
 fn kill(pid: u32) {

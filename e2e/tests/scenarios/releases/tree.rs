@@ -37,6 +37,7 @@ fn show(masters: &str) -> Vec<Value> {
         // Each test has its own server.
         if let Some(Value::Object(options)) = fields.get_mut("options") {
             options.remove("endpoint");
+            options.remove("secondary.endpoint");
         }
     }
     shown
@@ -47,7 +48,19 @@ fn file(world: &World) -> PathBuf {
 }
 
 pub(super) fn record(world: &World, masters: &str) {
-    fs::write(file(world), serde_json::to_vec(&show(masters)).unwrap()).unwrap();
+    record_without_times(world, masters, &[]);
+}
+
+/// Leaves out the modification times of the paths with one of these prefixes.
+pub(super) fn record_without_times(world: &World, masters: &str, prefixes: &[&str]) {
+    let mut shown = show(masters);
+    for fields in shown.iter_mut().filter_map(Value::as_object_mut) {
+        let path = fields["path"].as_str().unwrap();
+        if prefixes.iter().any(|prefix| path.starts_with(*prefix)) {
+            fields.remove("mtime_ns");
+        }
+    }
+    fs::write(file(world), serde_json::to_vec(&shown).unwrap()).unwrap();
 }
 
 /// Later versions may show more fields.
@@ -67,8 +80,8 @@ pub(super) fn assert_as_recorded(world: &World, masters: &str) {
     assert_eq!(shown.len(), recorded.len());
 }
 
-/// Restores the directory `backup` of a world, and compares. `options`: those of its bucket, each after a space.
-pub(super) fn assert_backup_as_recorded(world: &World, options: &str) {
+/// Restores the directory `backup` of a world for a playground in its directory `restored`.
+pub(super) fn restore_backup(world: &World) {
     let dir = world.dir.path();
     let config = dir.join("restore.toml");
     let data_dir = dir.join("restored/master-0");
@@ -79,6 +92,11 @@ pub(super) fn assert_backup_as_recorded(world: &World, options: &str) {
     fs::write(&config, text).unwrap();
     let restore = Forebay::new("restore").unwrap().arg("--config").arg(config);
     restore.arg(dir.join("backup")).output().unwrap();
+}
+
+/// Restores the directory `backup` of a world, and compares. `options`: those of its bucket, each after a space.
+pub(super) fn assert_backup_as_recorded(world: &World, options: &str) {
+    restore_backup(world);
     let playground = super::start_playground(
         world,
         "restored",
