@@ -1,6 +1,7 @@
 //! Evaluates C expressions with the system's `linux/fuse.h`, which must have version 7.31 or later.
 //!
-//! What the header is too old for is printed as unchecked. `CPATH` names a directory with a newer one.
+//! `recorded.txt` has the results of a newer header for all that came later, so nothing stays unchecked. To add one, set `CPATH`
+//! to a directory with such a header, and copy the line from the failure.
 
 use std::{fmt::Write as _, fs, process::Command};
 
@@ -18,13 +19,17 @@ static void put(const void *value, size_t size) {
 int main(void) {
 "#;
 
-const UNCHECKED: &str = "unchecked";
+const ABSENT: &str = "absent";
+/// The minor version that every supported header has.
+const OLDEST: u32 = 31;
+const RECORDED: &str = include_str!("recorded.txt");
 
 /// Facts to verify with the header.
 #[derive(Default)]
 pub(crate) struct Checks(Vec<Check>);
 
 struct Check {
+    since: u32,
     /// For the preprocessor: whether the header has the names.
     condition: String,
     objects: Vec<String>,
@@ -42,6 +47,7 @@ impl Checks {
         verify: impl FnOnce(&[u8]) -> Result<(), String> + 'static,
     ) {
         self.0.push(Check {
+            since,
             condition: format!("SINCE({since})"),
             objects: objects.iter().map(ToString::to_string).collect(),
             verify: Box::new(verify),
@@ -76,10 +82,13 @@ impl Checks {
         let mut differences = Vec::new();
         for (check, line) in self.0.into_iter().zip(output.lines()) {
             let objects = check.objects.join(", ");
-            if line == UNCHECKED {
-                println!("unchecked, because linux/fuse.h is too old: {objects}");
-                continue;
-            }
+            let line = match result(check.since, &objects, line.trim()) {
+                Ok(line) => line,
+                Err(why) => {
+                    differences.push(why);
+                    continue;
+                }
+            };
             let bytes = line.split_whitespace().map(|byte| byte.parse().unwrap());
             if let Err(difference) = (check.verify)(&bytes.collect::<Vec<u8>>()) {
                 differences.push(format!("{objects}: {difference}"));
@@ -89,7 +98,21 @@ impl Checks {
     }
 }
 
-/// One line for each check: its bytes in decimal, or [`UNCHECKED`].
+/// The bytes of `objects`: what the header has `evaluated` them to, or else the record.
+fn result<'a>(since: u32, objects: &str, evaluated: &'a str) -> Result<&'a str, String> {
+    let objects = objects.split_whitespace().collect::<Vec<_>>().join(" ");
+    let of_objects = |line: &'static str| line.strip_prefix(&objects)?.strip_prefix(" => ");
+    match (RECORDED.lines().find_map(of_objects), evaluated) {
+        (Some(recorded), _) if [recorded, ABSENT].contains(&evaluated) => Ok(recorded),
+        (_, ABSENT) => Err(format!(
+            "neither linux/fuse.h nor recorded.txt has {objects}"
+        )),
+        _ if since <= OLDEST => Ok(evaluated),
+        _ => Err(format!("recorded.txt needs: {objects} => {evaluated}")),
+    }
+}
+
+/// One line for each check: its bytes in decimal, or [`ABSENT`].
 fn evaluate(checks: &[Check]) -> String {
     let mut source = PROLOGUE.to_owned();
     for check in checks {
@@ -97,7 +120,7 @@ fn evaluate(checks: &[Check]) -> String {
         for object in &check.objects {
             writeln!(source, "PUT({object});").unwrap();
         }
-        writeln!(source, "puts(\"\");\n#else\nputs(\"{UNCHECKED}\");\n#endif").unwrap();
+        writeln!(source, "puts(\"\");\n#else\nputs(\"{ABSENT}\");\n#endif").unwrap();
     }
     let dir = tempfile::tempdir().unwrap();
     let [file, program] = ["checks.c", "checks"].map(|name| dir.path().join(name));
