@@ -140,9 +140,9 @@ checks:
 test-ci:
 	PYTHONPATH=scripts python3 -B -m unittest discover --quiet --start-directory scripts/ci/tests
 
-# The pages on commands, configuration files and metrics are up to date. UPDATE_DOCS=1 writes them again.
-references: test-build
-	PYTHONPATH=scripts python3 -B -m references $(TEST_BIN) $(if $(UPDATE_DOCS),--write)
+# The pages that scripts/references generates are up to date. UPDATE_DOCS=1 writes them again.
+references: test-build interfaces-tools
+	$(INTERFACES) references $(TEST_BIN) $(if $(UPDATE_DOCS),--write)
 
 # Programs and sources keep every interface that e2e/releases records (docs/internals/contributing.md).
 INTERFACES := PYTHONPATH=scripts $(TOOLS)/interfaces/bin/python -B -m

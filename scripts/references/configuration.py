@@ -29,8 +29,10 @@ replaced as a whole:
   both. `forebay-csi` needs no file if the variables set the required keys.
 - A configuration file may have 16 MiB. So may any file with keys, tokens or certificates, the
   manifest of a backup, `hdfs-site.xml`, and the output of a `credential_process`.
-- An unknown key is an error, in the file and in the environment. For example, a master does not
-  start while `FOREBAY_MASTER` is set.
+- An unknown key is an error, in the file and in the environment. But a command ignores the
+  variables of other commands and of the operator, so one shell can serve them all.
+- `FOREBAY_MASTER` names the cluster for commands such as `forebay fs`. It also overrides `master` in
+  the files of `forebay worker`, `fuse` and `gateway`.
 - The variables that Kubernetes sets for Services, such as `FOREBAY_MASTER_SERVICE_HOST`, are
   ignored. These are not keys either:
   {not_keys}.
@@ -283,18 +285,27 @@ def page(programs: Path) -> Iterator[str]:
 
     schema = Schema(files)
     nested: dict[str, list[Key]] = {}
+    top: set[str] = set()
     for struct, command in FILES.items():
         for header, keys in tables(schema, struct):
             compare(programs, command, header, keys)
             if not header:
+                top.update(key.name for key in keys)
                 yield f"## `{command}`"
                 yield describe(header, keys)
             elif nested.setdefault(header, keys) != keys:
                 raise GenerationError(f"{header} has different keys in different files")
+    compare_all_keys(files["dataplane/service/src/config.rs"], top)
     yield "## Tables"
     for header, keys in nested.items():
         yield f"### `{header}`"
         yield describe(header, keys)
+
+
+def compare_all_keys(source: str, keys: set[str]) -> None:
+    listed = "".join(re.findall(r'const ALL_KEYS: &str = "([^"]*)"', source))
+    if differing := sorted(keys ^ set(re.findall(r"\w+", listed))):
+        raise GenerationError(f"dataplane/service/src/config.rs: correct {differing} in ALL_KEYS")
 
 
 def describe(header: str, keys: list[Key]) -> str:
