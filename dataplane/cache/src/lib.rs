@@ -22,6 +22,7 @@ mod index;
 mod maintenance;
 mod pending;
 pub mod policy;
+mod proof;
 mod rules;
 mod scratch;
 mod status;

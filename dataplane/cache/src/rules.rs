@@ -7,6 +7,7 @@ use crate::{
     CachedFile, Store,
     file::{Cause, FileState},
     index::{Index, Origin},
+    proof::Proof,
 };
 use forebay_kv::Batch;
 use forebay_types::{
@@ -56,26 +57,25 @@ pub(crate) struct Description {
     /// Nothing about it may reach a disk. After a restart, that holds for a file in memory whose key the index lacks, until
     /// the settings of its mount are known.
     pub(crate) is_in_memory: bool,
-    /// Of the key; 0: the key is unknown.
-    key_hash: u32,
+    /// `None`: its object is unknown.
+    pub(crate) proof: Option<Proof>,
+    /// The registration under which it was last described.
+    pub(crate) seen_in: u32,
     /// Seconds since the Unix epoch; 0: unknown.
     pub(crate) cached_s: u32,
     /// Unless the index has it.
     origin: Option<Box<Origin>>,
 }
 
-fn hash(key: &[u8]) -> u32 {
-    crc32c::crc32c(key).max(1)
-}
-
 impl Description {
     pub(crate) fn is_known(&self) -> bool {
-        self.key_hash != 0
+        self.proof.is_some()
     }
 
     /// Takes in a row of the index.
     pub(crate) fn restore(&mut self, origin: &Origin) {
-        (self.key_hash, self.cached_s) = (hash(&origin.key), origin.cached_s);
+        self.proof = Some(Proof::of(&origin.key, &origin.fingerprint));
+        self.cached_s = origin.cached_s;
         self.is_in_memory = false;
     }
 
@@ -119,17 +119,24 @@ impl Description {
 }
 
 impl Store {
-    /// Tells the store the key of a file, before its first page and at every open, because a rename changes it. Cheap
+    /// Tells the store the object of a file, before its first page and at every open, because a rename changes it. Cheap
     /// if that is no news, and never blocks on a disk. `now_s` is in seconds since the Unix epoch.
     pub fn describe(&self, file: &Arc<CachedFile>, reference: &FileRef, now_s: u32) {
-        let key_hash = hash(&reference.key);
-        if !reference.is_located() || file.state.lock().description.key_hash == key_hash {
+        if !reference.is_located() {
             return;
+        }
+        let proof = Some(Proof::of(&reference.key, &reference.fingerprint));
+        {
+            let description = &mut file.state.lock().description;
+            description.seen_in = self.trust.registration();
+            if description.proof == proof {
+                return;
+            }
         }
         let rules = self.rules.read();
         let mut state = file.state.lock();
         let description = &mut state.description;
-        description.key_hash = key_hash;
+        description.proof = proof;
         if description.cached_s == 0 {
             description.cached_s = now_s;
         }

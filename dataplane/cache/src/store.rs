@@ -14,6 +14,7 @@ use crate::{
     index::Index,
     maintenance::{evict::RECALL_PATIENCE, signal::Signal},
     policy::{self, Factory, order::Order},
+    proof::Trust,
     rules::Rules,
     status::AtomicCounters,
     tenant::Tenant,
@@ -68,6 +69,7 @@ pub struct Store {
     pub(crate) rules: RwLock<Rules>,
     /// Files whose key the index lacks.
     pub(crate) redescribed: Mutex<Vec<FileId>>,
+    pub(crate) trust: Trust,
     pub(crate) policies: Factory,
     pub(crate) homes: RwLock<HomeRule>,
     pub(crate) signal: Arc<Signal>,
@@ -119,6 +121,7 @@ impl Store {
             tenants: RwLock::default(),
             rules: RwLock::default(),
             redescribed: Mutex::default(),
+            trust: Trust::default(),
             policies,
             homes: RwLock::new(Arc::new(|_, _| false)),
             signal,

@@ -225,12 +225,13 @@ impl Engine {
             id: self.aliases.get(&copy.id)?,
             ..copy.clone()
         };
+        self.store.vouch(&*self.store.get(original.id)?);
         self.has_whole(&original).then_some(original)
     }
 
     fn has_whole(&self, file_ref: &FileRef) -> bool {
-        let file = self.store.get(file_ref.id);
-        file.is_some_and(|file| file.size() == file_ref.size() && file.is_whole())
+        let file = self.store.get_proven(file_ref);
+        file.is_some_and(|file| file.is_whole())
     }
 
     /// Waits until the bytes of `range` are in the descriptor.
@@ -332,14 +333,13 @@ impl Engine {
 
     /// A lease on the file, which is created if the cache does not have it.
     pub(crate) async fn lease(&self, file_ref: &FileRef) -> Result<Lease> {
-        let (id, mount, size) = (file_ref.id, file_ref.mount, file_ref.size());
-        let file = if let Some(file) = self.store.get(id).filter(|file| file.size() == size) {
+        let file = if let Some(file) = self.store.get_proven(file_ref) {
             file
         } else {
-            self.await_settings(mount).await?;
-            let store = self.store.clone();
-            let create = move || store.get_or_create(id, mount, size);
-            let created = if self.store.contains(id) {
+            self.await_settings(file_ref.mount).await?;
+            let (store, wanted) = (self.store.clone(), file_ref.clone());
+            let create = move || store.get_proven_or_create(&wanted);
+            let created = if self.store.contains(file_ref.id) {
                 self.disk.run(create).await
             } else {
                 create()
@@ -380,9 +380,8 @@ impl Engine {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let (store, id) = (self.store.clone(), file_ref.id);
-            let (mount, size) = (file_ref.mount, file_ref.size());
-            let known = store.get(id).filter(|file| file.size() == size);
+            let store = self.store.clone();
+            let known = store.get_proven(file_ref);
             if let Some(file) = &known {
                 let lease = store.lease(file);
                 if let Some(descriptor) = file.try_file() {
@@ -390,11 +389,12 @@ impl Engine {
                 }
             }
             if known.is_none() {
-                self.await_settings(mount).await?;
+                self.await_settings(file_ref.mount).await?;
             }
+            let wanted = file_ref.clone();
             // One call for both, because each may need another thread.
             let opened = self.disk.run(move || {
-                let file = known.map_or_else(|| store.get_or_create(id, mount, size), Ok)?;
+                let file = known.map_or_else(|| store.get_proven_or_create(&wanted), Ok)?;
                 let lease = store.lease(&file);
                 let descriptor = lease.file().file()?;
                 Ok((lease, descriptor))

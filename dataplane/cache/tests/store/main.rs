@@ -10,6 +10,7 @@ mod fixture;
 mod group_commit;
 mod lazy;
 mod model;
+mod proof;
 mod readers;
 mod rules;
 mod speed;

@@ -105,8 +105,8 @@ impl ReadStream {
         file_ref: FileRef,
         range: Range<u64>,
     ) -> Result<ReadStream> {
-        let file = engine.store.get(file_ref.id);
-        let file = file.filter(|file| file.size() == file_ref.size() && file.cached_bytes() > 0);
+        let file = engine.store.get_proven(&file_ref);
+        let file = file.filter(|file| file.cached_bytes() > 0);
         let file = file.ok_or_else(not_cached)?;
         let lease = engine.store.lease(&file);
         let descriptor = engine.disk.run(move || file.file()).await;

@@ -1,0 +1,98 @@
+//! Ties cached bytes to their object and its version (decision 59), in case the id of a file gets a second meaning.
+//!
+//! Renames and moves change key and fingerprint, and keep the id. The store follows them only if it has seen the former
+//! ones under the same registration with the masters, because their state cannot have been replaced in between.
+
+use crate::{CachedFile, Error, Store};
+use forebay_types::{FileRef, Fingerprint, Ino};
+use std::{
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    num::NonZeroU64,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
+    },
+};
+
+/// A hash of key and fingerprint. It is never stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Proof(NonZeroU64);
+
+impl Proof {
+    pub(crate) fn of(key: &[u8], fingerprint: &Fingerprint) -> Proof {
+        let mut hasher = DefaultHasher::new();
+        (key, fingerprint).hash(&mut hasher);
+        Proof(NonZeroU64::MIN | hasher.finish())
+    }
+}
+
+/// How far the store believes the ids of files.
+#[derive(Default)]
+pub(crate) struct Trust {
+    /// Counts the registrations.
+    registration: AtomicU32,
+    /// Content without proof is served only from this inode on.
+    first_ino: AtomicU64,
+}
+
+impl Trust {
+    /// Never 0, which files have after a restart.
+    pub(crate) fn registration(&self) -> u32 {
+        self.registration.load(Relaxed).saturating_add(1)
+    }
+}
+
+impl Store {
+    /// Notes that the masters may have another state than before.
+    pub fn doubt_ids(&self) {
+        self.trust.registration.fetch_add(1, Relaxed);
+    }
+
+    /// Notes that lower inodes are from before the cluster was restored.
+    pub fn set_first_ino(&self, first: Ino) {
+        self.trust.first_ino.store(first.0, Relaxed);
+    }
+
+    /// The file with the id of `reference`, unless it may have the bytes of another object or version.
+    pub fn get_proven(&self, reference: &FileRef) -> Option<Arc<CachedFile>> {
+        self.get(reference.id)
+            .filter(|file| self.is_proven(file, reference))
+    }
+
+    /// The same, but such a file is replaced with an empty one. `Busy` while it has readers. May block on a disk.
+    pub fn get_proven_or_create(&self, reference: &FileRef) -> Result<Arc<CachedFile>, Error> {
+        let FileRef { id, mount, .. } = *reference;
+        if let Some(other) = self.get(id).filter(|file| !self.is_proven(file, reference)) {
+            tracing::debug!(file = %id, "dropping a cached file that may be of another object or version");
+            self.free_if(&other, |_| true);
+        }
+        let file = self.get_or_create(id, mount, reference.size())?;
+        self.is_proven(&file, reference)
+            .then_some(file)
+            .ok_or(Error::Busy(id))
+    }
+
+    /// Takes the word of the masters that another object has the bytes of this file.
+    pub fn vouch(&self, file: &CachedFile) {
+        file.state.lock().description.seen_in = self.trust.registration();
+    }
+
+    fn is_proven(&self, file: &CachedFile, reference: &FileRef) -> bool {
+        if file.size() != reference.size() {
+            return false;
+        }
+        let state = file.state.lock();
+        match state.description.proof {
+            // An unlocated reference is from a client that reaches no master, and so learns no new ids.
+            _ if !reference.is_located() => true,
+            _ if state.description.seen_in == self.trust.registration() => true,
+            Some(proof) => {
+                file.mount() == reference.mount
+                    && proof == Proof::of(&reference.key, &reference.fingerprint)
+            }
+            None => {
+                state.pages.count() == 0 || file.id().ino.0 >= self.trust.first_ino.load(Relaxed)
+            }
+        }
+    }
+}
