@@ -49,6 +49,14 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
             reader.reads_on(PAUSE)?;
         }
     }
+    let claims = ["get", "pvc", "-o", "name", "-l", LABEL];
+    let are_three = |claims: &str| claims.lines().count() == 3;
+    trial.kubectl.until(
+        "former masters lose their volumes",
+        PATIENCE,
+        &claims,
+        are_three,
+    )?;
     for reader in readers {
         reader.delete()?;
     }

@@ -31,6 +31,7 @@ mod rollback;
 mod secrets;
 mod spark;
 mod stolen_node;
+mod stopped;
 mod story;
 mod taints;
 mod tenants;
@@ -247,6 +248,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "a minute without the only master: pods read on, other clusters' volumes mount",
         shares: false,
         run: no_master::run,
+    },
+    Scenario {
+        name: "stopped",
+        claim: "one and three masters are scaled to zero, or lose their StatefulSet: they return with their metadata",
+        shares: false,
+        run: stopped::run,
     },
     Scenario {
         name: "warmup",

@@ -32,6 +32,8 @@ use k8s_openapi::{
 pub const MASTER: &str = "master";
 /// Name of their volume.
 pub const DATA: &str = "data";
+/// Annotation of the StatefulSet with the number of masters. Others may change its `replicas`.
+pub const MEMBERS: &str = "forebay.io/masters";
 
 /// Everything except the Secret, in the order in which it is applied.
 ///
@@ -97,13 +99,16 @@ pub fn objects(
         }),
         ..PodDisruptionBudget::default()
     };
-    // A master that left the quorum must not return with the disk that it had there.
+    // Explicit, because releases before 0.4 have set `Delete`.
     let retention = StatefulSetPersistentVolumeClaimRetentionPolicy {
-        when_scaled: Some("Delete".to_owned()),
-        when_deleted: Some("Delete".to_owned()),
+        when_scaled: Some("Retain".to_owned()),
+        when_deleted: Some("Retain".to_owned()),
     };
     let set = StatefulSet {
-        metadata: metadata(&names.master()),
+        metadata: ObjectMeta {
+            annotations: Some([(MEMBERS.to_owned(), replicas.to_string())].into()),
+            ..metadata(&names.master())
+        },
         spec: Some(StatefulSetSpec {
             replicas: Some(replicas as i32),
             ordinals: Some(StatefulSetOrdinals { start: Some(1) }),

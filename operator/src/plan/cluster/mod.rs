@@ -7,6 +7,7 @@ pub mod erase;
 pub mod footprint;
 pub mod layout;
 pub mod master;
+pub mod master_volumes;
 pub mod membership;
 pub mod network;
 pub mod observed;
@@ -102,9 +103,21 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         return plan_deletion(observed);
     }
     let wanted = cluster.spec.masters.replicas;
-    let have = observed.masters.and_then(|set| set.spec.as_ref()?.replicas);
-    let have = have.and_then(|replicas| u32::try_from(replicas).ok());
-    let membership = membership::plan(wanted, have, observed.view.quorum.as_ref());
+    let (have, former) = (
+        master_volumes::masters(observed),
+        master_volumes::former(observed),
+    );
+    let membership = match (have, former.first()) {
+        (Some(have), Some(claim)) if wanted > have => Membership {
+            replicas: have,
+            step: None,
+            waits: Some(format!(
+                "waiting for the deletion of PersistentVolumeClaim {}, whose master has left the quorum",
+                claim.name_any()
+            )),
+        },
+        _ => membership::plan(wanted, have, observed.view.quorum.as_ref()),
+    };
     let keys = keys::plan(cluster, &observed.gateway, false);
     let (mut findings, status) = status::status(&Facts {
         observed,
@@ -126,6 +139,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         keep,
         footprint: Footprint::of(observed).config_map(&Names::of(cluster), observed.system),
         keys,
+        volumes: master_volumes::delete(&former),
         grow: grow(observed),
         step: membership.step,
         unmount: orphans(observed),
@@ -158,9 +172,6 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
         Some((_, why)) => why.as_str(),
         None => "masters and workers are being deleted",
     };
-    // A new CacheCluster of the same name must not reuse them.
-    let claims = observed.claims.iter();
-    let claims = claims.filter(|claim| claim.metadata.deletion_timestamp.is_none());
     let erasers = erase::objects(
         cluster,
         &footprint,
@@ -172,9 +183,8 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
         apply: Some(erasers.into_iter().map(Object::from).collect()),
         spent_footprint: observed.footprint.map(|map| (Key::of(map), uid(map))),
         keys: keys::plan(cluster, &observed.gateway, true),
-        volumes: claims
-            .map(|claim| VolumeAction::DeleteClaim(Key::of(*claim), uid(*claim)))
-            .collect(),
+        // A new CacheCluster of the same name must not reuse them.
+        volumes: master_volumes::delete(&observed.claims),
         findings: vec![
             Finding::no(READY, Reason::Deleting, what),
             Finding::yes(PROGRESSING, Reason::Deleting, what),

@@ -1,6 +1,7 @@
 mod erasure;
 mod gateway;
 mod objects;
+mod volumes;
 
 use super::*;
 use crate::plan::{
