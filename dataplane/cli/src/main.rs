@@ -140,6 +140,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Drain(args) => drain::run(&dialer()?, &args).await,
             Command::Backup(args) => backup::take(&dialer()?, &args).await,
             Command::Restore(args) => backup::restore(&args),
+            Command::ReleaseLost(args) => backup::release_lost(&dialer()?, &args).await,
             Command::Journal(args) => match &args.command {
                 JournalCommand::Dump(args) => backup::dump(args),
             },

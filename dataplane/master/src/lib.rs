@@ -57,6 +57,7 @@ use tokio::time::timeout;
 
 mod access;
 pub mod backup;
+mod chance;
 pub mod config;
 pub mod dump;
 mod error;

@@ -204,6 +204,13 @@ pub enum Command {
         key: Bytes,
         is_pending: bool,
     },
+    /// Starts the first [era](crate::Era) of a new cluster.
+    StartEra {
+        /// A random number.
+        chance: u64,
+    },
+    /// Lets workers give up the scratch contents and dirty files that earlier eras have left without a name or mount.
+    ReleaseLost,
 }
 
 impl Command {
@@ -227,6 +234,7 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
+            Command::StartEra { .. } | Command::ReleaseLost => Level::V0_4,
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
             | Command::Lock(_)

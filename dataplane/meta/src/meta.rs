@@ -12,6 +12,7 @@ use crate::{
     outcome::Outcome,
     table::{
         counters::Counters,
+        era::Era,
         format,
         inode::{InodeCache, InodeRow},
         lock::LockTable,
@@ -206,6 +207,25 @@ impl Meta {
             *applied = index.max(*applied);
             Ok(())
         })
+    }
+
+    /// Starts an era in restored tables, before they get a journal. That needs no feature level, because other masters
+    /// copy the result. `chance` is random.
+    pub fn start_era(&self, now_ns: i64, chance: u64) -> Result<()> {
+        self.commit_together(&mut self.applying.lock(), |txn| {
+            apply::era::start(txn, now_ns, chance).map(drop)
+        })?;
+        self.flush().map(drop)
+    }
+
+    /// The present era, if one was ever started.
+    pub fn era(&self) -> Result<Option<Era>> {
+        Era::load(&*self.kv)
+    }
+
+    /// Whether no inode was ever created, and no era started.
+    pub fn is_new(&self) -> Result<bool> {
+        Ok(self.next_ino()?.0 == Counters::first().next_ino)
     }
 
     /// Commits the changes of `work` in one batch.

@@ -1,7 +1,7 @@
 //! A lossy cache of edges, which is not invalidated. Each inode has one place, so the caller checks in the row
 //! of the inode whether the hint is still right.
 //!
-//! Since wrong hints are detected, a hint takes only eight bytes: sixteen bits of the hash of the name, and the
+//! Since wrong hints are detected, a hint takes only eight bytes: twelve bits of the hash of the name, and the
 //! number of the inode. This way many more names than rows fit into memory, and a lookup of an uncached row
 //! reads one block of the store instead of two.
 
@@ -15,7 +15,7 @@ use std::{
 const WAYS: usize = 8;
 
 /// Bits for the number of an inode; larger numbers are not cached.
-const INO_BITS: u32 = 48;
+const INO_BITS: u32 = 52;
 
 pub(crate) struct NameHints {
     /// Groups of [`WAYS`]; zero: free. Allocated at the start.

@@ -29,7 +29,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
         },
         Principal::Worker { .. } => match service {
             "Registry" | "Replication" | "Scratch" => true,
-            "WriteBack" => matches!(method, "Publish" | "Moved"),
+            "WriteBack" => matches!(method, "Publish" | "Moved" | "Lost"),
             "Metadata" => method == "ReportStale",
             "WorkerData" => method == "Read",
             "Raft" => method == "Hello",
@@ -87,6 +87,7 @@ mod tests {
         ("/Scratch/", "W"),
         ("/Unsent/", "M"),
         ("/WriteBack/Dirty", "M N"),
+        ("/WriteBack/Lost", "W"),
         ("/WriteBack/Moved", "W"),
         ("/WriteBack/Publish", "W"),
         ("/WorkerData/Read", "M W N G"),

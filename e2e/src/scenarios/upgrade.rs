@@ -85,10 +85,7 @@ fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
         status.contains(&format!("feature level {level} of")),
         "{status}"
     );
-    ensure!(
-        level == Level::HIGHEST || status.contains("a rollback works"),
-        "{status}"
-    );
+    ensure!(status.contains("a rollback works"), "{status}");
 
     install(trial, &trial.manifests)?;
     await_members(trial, "upgrade", EARLIER)?;
@@ -125,6 +122,8 @@ fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
     pin(IMAGE)?;
     await_members(trial, "upgrade", IMAGE)?;
     trial.ready("default", "new")?;
+    upgrade_status(trial)?;
+    kubectl.run(&upgrade("finish"))?;
     let status = upgrade_status(trial)?;
     ensure!(status.contains("the upgrade is finished"), "{status}");
     work_on()?;
@@ -175,17 +174,22 @@ pub(super) fn await_members(trial: &Trial, cluster: &str, image: &str) -> anyhow
         .map(drop)
 }
 
-/// Once all processes have found the leader.
-fn upgrade_status(trial: &Trial) -> anyhow::Result<String> {
-    let status = [
+/// The arguments of kubectl for a subcommand of `forebay upgrade`.
+fn upgrade(command: &str) -> [&str; 7] {
+    [
         "exec",
         "upgrade-master-1",
         "--",
         "forebay",
         "upgrade",
-        "status",
+        command,
         "--master=localhost:7000",
-    ];
+    ]
+}
+
+/// Once all processes have found the leader.
+fn upgrade_status(trial: &Trial) -> anyhow::Result<String> {
+    let status = upgrade("status");
     trial
         .kubectl
         .until("every process answers", PATIENCE, &status, |said| {

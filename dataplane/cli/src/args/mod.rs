@@ -71,6 +71,10 @@ pub(crate) enum Command {
     Backup(BackupArgs),
     /// Create a master's data directory from a backup
     Restore(RestoreArgs),
+    /// Give up the files that a restore has left without a name or a mount
+    ///
+    /// Workers then delete such scratch files, and keep such dirty files as unsent files for a week.
+    ReleaseLost(ClusterArgs),
     /// Inspect the journal of a stopped master
     Journal(JournalArgs),
     /// Benchmark a running cluster

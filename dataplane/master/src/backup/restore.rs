@@ -1,10 +1,14 @@
 //! Restores the data directory of a master from a backup.
 
 use super::manifest::Manifest;
-use crate::raft::{
-    node_id,
-    stored::{JOURNAL, TABLES},
-    tables::Tables,
+use crate::{
+    chance,
+    raft::{
+        node_id,
+        proposer::now_ns,
+        stored::{JOURNAL, TABLES},
+        tables::Tables,
+    },
 };
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
@@ -51,6 +55,8 @@ pub fn restore(dir: &Path, config: &MasterConfig) -> anyhow::Result<Manifest> {
         manifest.index,
         meta.applied()
     );
+    meta.start_era(now_ns(), chance::draw())
+        .with_context(place)?;
     let journal =
         RocksKv::open(&config.data_dir.join(JOURNAL), &Options::default()).with_context(place)?;
     let node = node_id::founder(config.id);

@@ -268,7 +268,7 @@ impl Leadership {
     /// Returns whether the term has started.
     async fn start_term(&self, context: &MasterContext, term: u64) -> bool {
         tracing::info!(term, "elected: taking over the leadership");
-        match context.start_term(term).await {
+        match context.start_term().await {
             Ok(started) => {
                 tracing::info!(term, cluster = started.cluster, "this master is the leader");
                 let started = Arc::new(started);

@@ -6,6 +6,7 @@
 
 use crate::{
     access::{announced::Announced, changes::for_workers},
+    chance,
     error::{Error, Result},
     insight::ledger::Ledger,
     jobs::{
@@ -84,9 +85,9 @@ pub(crate) struct MasterContext {
 }
 
 impl MasterContext {
-    /// Starts the raft term `term`. Afterwards everything in the journal is applied here, and the mount table
+    /// Starts a term. Afterwards everything in the journal is applied here, and the mount table
     /// agrees with the configuration.
-    pub(crate) async fn start_term(&self, term: u64) -> Result<LeaderTerm> {
+    pub(crate) async fn start_term(&self) -> Result<LeaderTerm> {
         let proposer = &self.proposer;
         // A leader installs no snapshot: this stays the state for the whole term.
         let meta = &self.machine.meta();
@@ -99,7 +100,8 @@ impl MasterContext {
             .ok_or_else(|| Error::new(Code::Internal, "the journal lost the cluster's identity"))?;
         // Only now: after a crash, the tables may have lacked an identity that the journal had.
         let founded = cluster == candidate;
-        let workers = Arc::new(Workers::new(term, !founded, Instant::now()));
+        // Not the term of raft, which starts again after a restore.
+        let workers = Arc::new(Workers::new(chance::draw(), !founded, Instant::now()));
         let upgrade = Upgrade::new(
             proposer.clone(),
             self.peers.clone(),
@@ -109,6 +111,10 @@ impl MasterContext {
         let upgrade = Arc::new(upgrade);
         if founded && let Err(why) = upgrade.raise(Level::HIGHEST).await {
             tracing::warn!(%why, "the new cluster starts at the lowest feature level");
+        }
+        if meta.level() >= Level::V0_4 && meta.is_new()? {
+            let chance = chance::draw();
+            proposer.propose(Command::StartEra { chance }).await?;
         }
         let mounts = Mounts::new(meta.clone(), self.under_stores.clone());
         let delayed = mounts

@@ -5,7 +5,10 @@
 //! has lost its disk must not vote as its former node, and it cannot know that it has lost its disk.
 
 use super::{hello::hello, node_id, stored::JOURNAL};
-use crate::rpc::{hello::HelloService, server};
+use crate::{
+    chance,
+    rpc::{hello::HelloService, server},
+};
 use anyhow::Context;
 use bytes::Bytes;
 use forebay_client::Master;
@@ -15,11 +18,7 @@ use forebay_proto::v1::AddMasterRequest;
 use forebay_rpc::{Dialer, Server};
 use forebay_service::{Shutdown, config::ConfigError, data_dir::DataDir};
 use forebay_types::{Address, Addresses};
-use std::{
-    collections::BTreeMap,
-    hash::{BuildHasher, RandomState},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::sleep;
 
 /// How often the other masters are asked.
@@ -134,8 +133,7 @@ async fn ask(config: &MasterConfig, dialer: &Dialer, others: &[Address]) -> u64 
             .flatten()
             .any(|answer| !answer.cluster.is_empty())
         {
-            let chance = RandomState::new().hash_one(config.id) as u32;
-            let node = node_id::joiner(config.id, chance);
+            let node = node_id::joiner(config.id, chance::draw() as u32);
             tracing::info!(node, "joining the existing quorum");
             return node;
         }

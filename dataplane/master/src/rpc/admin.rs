@@ -480,6 +480,22 @@ impl Admin for AdminService {
         Ok(Response::new(v1::FinishUpgradeResponse { level }))
     }
 
+    async fn release_lost(
+        &self,
+        request: Request<v1::ReleaseLostRequest>,
+    ) -> std::result::Result<Response<v1::ReleaseLostResponse>, Status> {
+        self.metrics.call("ReleaseLost");
+        let term = self.leadership.confirmed_term().await?;
+        let entry = Entry::new(caller_name(&request), "release lost files", &term.cluster);
+        let released = term
+            .upgrade
+            .propose(forebay_meta::Command::ReleaseLost)
+            .await;
+        entry.close(&released);
+        released?;
+        Ok(Response::new(v1::ReleaseLostResponse {}))
+    }
+
     async fn jobs(
         &self,
         _request: Request<v1::JobsRequest>,

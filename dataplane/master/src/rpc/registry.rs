@@ -67,6 +67,7 @@ impl Registry for RegistryService {
                 "a worker is older than the feature level of the cluster, and cannot open mounts with newer options: upgrade it"
             );
         }
+        let era = term.namespace.meta().era().map_err(Error::from)?;
         let interval = term.workers().register(request, node, Instant::now())?;
         term.publish();
         tracing::info!(
@@ -79,6 +80,7 @@ impl Registry for RegistryService {
             heartbeat_ms: millis(interval),
             level: Level::HIGHEST.0,
             joined_s: worker.joined_s,
+            first_ino: era.map_or(0, |era| era.first_ino.0),
         }))
     }
 

@@ -64,12 +64,29 @@ impl ScratchService {
 
 fn check(meta: &Meta, worker: WorkerId, held: Vec<ScratchContent>) -> Result<v1::CollectResponse> {
     let (mut garbage, mut unknown) = (meta.garbage(worker, MAX_COLLECTED)?, Vec::new());
+    let (era, mut spared) = (meta.era()?, 0);
     for content in held {
-        if meta.mount(content.mount).is_none() {
-            garbage.push(content);
-        } else if !meta.has_content(content)? {
-            unknown.push(content.into());
+        let is_mounted = meta.mount(content.mount).is_some();
+        if is_mounted && meta.has_content(content)? {
+            continue;
         }
+        if era
+            .as_ref()
+            .is_some_and(|era| era.may_lack_names(content.mount))
+        {
+            spared += 1;
+        } else if is_mounted {
+            unknown.push(content.into());
+        } else {
+            garbage.push(content);
+        }
+    }
+    if spared > 0 {
+        tracing::warn!(
+            %worker,
+            files = spared,
+            "a worker keeps scratch files that have lost their names in a restore: copy what you need from its tiers, then run 'forebay release-lost'"
+        );
     }
     let garbage = garbage.into_iter().map(Into::into).collect();
     Ok(v1::CollectResponse { garbage, unknown })

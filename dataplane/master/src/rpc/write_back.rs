@@ -104,6 +104,17 @@ impl WriteBack for WriteBackService {
         Ok(Response::new(moved.unwrap_or_default()))
     }
 
+    async fn lost(
+        &self,
+        request: Request<v1::LostRequest>,
+    ) -> std::result::Result<Response<v1::LostResponse>, Status> {
+        self.metrics.call("Lost");
+        let term = self.leadership.confirmed_term().await?;
+        let era = term.namespace.meta().era().map_err(Error::from)?;
+        let is_lost = era.is_some_and(|era| era.has_lost(MountId(request.get_ref().mount)));
+        Ok(Response::new(v1::LostResponse { is_lost }))
+    }
+
     async fn publish(
         &self,
         request: Request<v1::DraftRow>,

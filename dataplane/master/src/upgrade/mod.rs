@@ -9,6 +9,7 @@ use crate::{
     raft::{node_id, proposer::Proposer, transport::Peers},
     workers::registry::Workers,
 };
+use forebay_meta::Command;
 use forebay_types::{Code, Level, MountSpec};
 use forebay_ufs_spec::option_above;
 use futures::future::join_all;
@@ -98,6 +99,12 @@ impl Upgrade {
             "raised the feature level: older versions can no longer open this cluster"
         );
         Ok(())
+    }
+
+    /// Raises the level as far as a command needs it, and proposes that.
+    pub(crate) async fn propose(&self, command: Command) -> Result<()> {
+        self.raise(command.level()).await?;
+        self.proposer.propose(command).await.map(drop)
     }
 
     /// Whether the cluster can have this mount at its present level.

@@ -16,6 +16,7 @@ mod attributes;
 mod background_rename;
 mod changed;
 mod entries;
+pub(crate) mod era;
 mod link;
 mod lock;
 pub(crate) mod mount;
@@ -160,6 +161,8 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::SetDetails { ino, details } => {
             attributes::set_details(txn, inner(txn, *ino), details)
         }
+        Command::StartEra { chance } => Ok(era::start(txn, txn.now_ns(), *chance)?),
+        Command::ReleaseLost => Ok(era::release(txn)?),
         Command::Lock(command) => lock::apply(txn, command),
         Command::RaiseLevel { level } => raise_level(txn, *level),
         Command::Legacy(change) => {

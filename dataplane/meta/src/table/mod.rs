@@ -3,6 +3,7 @@
 pub(crate) mod counters;
 pub(crate) mod daily;
 pub(crate) mod edge;
+pub(crate) mod era;
 mod etag;
 pub(crate) mod extension;
 pub(crate) mod format;

@@ -10,6 +10,7 @@ use std::ops::Range;
 const FORMAT_STAMP: u8 = 0x00;
 const CLUSTER: u8 = 0x01;
 const COUNTERS: u8 = 0x02;
+const ERA: u8 = 0x03;
 const INODE: u8 = 0x10;
 const EDGE: u8 = 0x11;
 const MOUNT: u8 = 0x12;
@@ -50,6 +51,10 @@ pub(crate) fn cluster() -> Vec<u8> {
 
 pub(crate) fn counters() -> Vec<u8> {
     vec![COUNTERS]
+}
+
+pub(crate) fn era() -> Vec<u8> {
+    vec![ERA]
 }
 
 pub(crate) fn inode(ino: Ino) -> Vec<u8> {

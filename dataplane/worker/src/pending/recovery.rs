@@ -1,9 +1,9 @@
 //! Finds dirty files whose owner is gone, and stores them.
 
-use super::{is_owned, table::Entry, turns::now};
+use super::{id_of, is_owned, table::Entry, turns::now};
 use crate::engine::Engine;
 use forebay_client::{DraftRecord, Error, Master, Result, Upload};
-use forebay_proto::v1::{CheckDirtyResponse, DraftRow};
+use forebay_proto::v1::{CheckDirtyResponse, DraftRow, LostRequest};
 use forebay_service::Shutdown;
 use forebay_types::{Code, ContentId, MountId};
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
@@ -181,16 +181,18 @@ impl Recovery {
     async fn recover(&self, orphan: &Entry) -> Result<()> {
         let engine = &self.engine;
         let record = orphan.row.file.clone().and_then(DraftRecord::read);
-        let (Some(content), Some(record)) = (engine.open_pending(orphan).await?, record) else {
+        let (Some(content), Some(mut record)) = (engine.open_pending(orphan).await?, record) else {
             return Ok(());
         };
         if self.is_obsolete(orphan).await {
             return engine.forget_draft(content).await;
         }
         if self.is_unmounted(orphan) {
-            return engine
-                .set_aside(orphan, "its under store was unmounted", false)
-                .await;
+            let Some(mount) = self.successor(orphan).await? else {
+                let why = "its under store was unmounted";
+                return engine.set_aside(orphan, why, false).await;
+            };
+            record.mount = mount;
         }
         // After a power cut, the size of a file can be right although its bytes are not.
         let row = &orphan.row;
@@ -223,6 +225,33 @@ impl Recovery {
         publish(&self.master, &stored).await?;
         engine.pending.lock().note_recovered(row.id);
         engine.forget_draft(content).await
+    }
+
+    /// The mount that replaces one which a restore has lost; an error until there is one. `None`: the file is given up,
+    /// because its mount was unmounted, or because a stopping worker reaches no master.
+    async fn successor(&self, orphan: &Entry) -> Result<Option<MountId>> {
+        let ask = || {
+            let (mut client, mount) = (self.master.write_back(), orphan.mount().0);
+            async move { client.lost(LostRequest { mount }).await }
+        };
+        match self.master.retrying("find a mount", ask).await {
+            Ok(answer) if answer.get_ref().is_lost => {}
+            Err(error) if error.code.is_transient() && !self.engine.pending.lock().is_draining => {
+                return Err(error);
+            }
+            // Masters before version 0.4 do not know the call.
+            _ => return Ok(None),
+        }
+        let (uri, path) = (&orphan.row.uri, &orphan.row.mount_path);
+        let missing = || {
+            let text =
+                format!("a restore has lost its mount: mount {uri} for writing at {path} again");
+            Error::new(Code::Unavailable, text)
+        };
+        self.engine
+            .writable_mount(uri, path)
+            .map(Some)
+            .ok_or_else(missing)
     }
 
     /// Ends the takeover of a replica if its origin is reachable again and has not lost the file. The origin can tell its
@@ -290,6 +319,20 @@ pub(super) async fn publish(master: &Master, stored: &DraftRecord) -> Result<()>
 }
 
 impl Engine {
+    /// Refuses the owner's upload of a file that waits here without its mount. The owner would give it up.
+    pub(crate) fn refuse_stranded(&self, content: &File, mount: MountId) -> Result<()> {
+        if self.sources.view().mounts.contains_key(&mount) {
+            return Ok(());
+        }
+        let id = id_of(content)?;
+        let table = self.pending.lock();
+        let Some(orphan) = table.entries.get(&id).filter(|entry| entry.is_orphan) else {
+            return Ok(());
+        };
+        let why = orphan.error.as_deref().unwrap_or("its mount is unknown");
+        Err(Error::new(Code::Unavailable, why))
+    }
+
     /// Uploads a file. Returns the record with what the under store has now.
     pub(super) async fn upload_record(
         &self,

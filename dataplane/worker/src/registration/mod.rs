@@ -16,7 +16,7 @@ use forebay_proto::v1::{
     WorkerCounters,
 };
 use forebay_service::Shutdown;
-use forebay_types::Level;
+use forebay_types::{Ino, Level};
 use std::{
     sync::{
         Arc,
@@ -52,6 +52,10 @@ pub trait Registrant: Send + Sync + 'static {
     fn bind(&self, cluster: &str) -> anyhow::Result<()>;
     /// Takes what the masters answer to its first registration, for [`Registrant::worker`].
     fn set_joined_s(&self, _joined_s: u64) {}
+    /// The connection to the leader was interrupted, so the masters may have another state by now.
+    fn doubt_ids(&self) {}
+    /// Takes the first inode since the cluster was last restored.
+    fn set_first_ino(&self, _first: Ino) {}
 
     fn tiers(&self) -> Vec<Tier>;
     fn counters(&self) -> WorkerCounters;
@@ -193,6 +197,7 @@ impl<N: Registrant> Registration<N> {
 
     /// Registers the worker; returns what was reported.
     async fn register(&self) -> anyhow::Result<Report> {
+        self.worker.doubt_ids();
         let (worker, reported) = (self.worker.worker(), Report::of(&self.worker));
         let request = RegisterRequest {
             worker: Some(worker.clone()),
@@ -219,6 +224,7 @@ impl<N: Registrant> Registration<N> {
             self.worker.set_joined_s(answer.joined_s);
         }
         self.worker.bind(&answer.cluster)?;
+        self.worker.set_first_ino(Ino(answer.first_ino));
         tracing::info!(worker = %format_args!("{:016x}", worker.id), cluster = answer.cluster, "registered");
         self.set_interval(answer.heartbeat_ms);
         Ok(reported)
@@ -266,7 +272,12 @@ impl<N: Registrant> Registration<N> {
         };
         let beat = || {
             let (mut registry, request) = (self.master.registry(), request.clone());
-            async move { registry.heartbeat(request).await }
+            async move {
+                registry
+                    .heartbeat(request)
+                    .await
+                    .inspect_err(|_| self.worker.doubt_ids())
+            }
         };
         Ok(self
             .master

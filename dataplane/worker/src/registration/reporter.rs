@@ -17,7 +17,7 @@ use forebay_proto::{
     v1::{MountCounters, Tier, Worker, WorkerCounters},
 };
 use forebay_service::data_dir::DataDir;
-use forebay_types::{Address, FileRef, MountId, ShownMount, WorkerId};
+use forebay_types::{Address, FileRef, Ino, MountId, ShownMount, WorkerId};
 use futures::{FutureExt, future::BoxFuture};
 use std::{
     collections::{BTreeMap, HashMap},
@@ -84,6 +84,14 @@ impl Registrant for Reporter {
     fn set_joined_s(&self, joined_s: u64) {
         self.joined_s.store(joined_s, Relaxed);
         identity::set_joined_s(self.data_dir.path(), joined_s);
+    }
+
+    fn doubt_ids(&self) {
+        self.engine.store.doubt_ids();
+    }
+
+    fn set_first_ino(&self, first: Ino) {
+        self.engine.store.set_first_ino(first);
     }
 
     fn cluster(&self) -> Option<String> {

@@ -121,7 +121,9 @@ impl Engine {
     }
 
     async fn try_upload(&self, content: &Arc<File>, mut to: Upload) -> Result<Fingerprint> {
-        let mut mounted = self.written(to.mount).await?;
+        let mounted = self.written(to.mount).await;
+        self.refuse_stranded(content, to.mount)?;
+        let mut mounted = mounted?;
         if mounted.spec().is_scratch() {
             let kept = self.keep_scratch(content, &to).await;
             // Now, because the writer is about to wait for a commit and needs no core.

@@ -12,6 +12,7 @@ mod one_winner;
 pub(crate) mod program;
 mod provisioned;
 mod replacement;
+mod restore;
 mod scratch;
 mod write_back;
 mod writing;

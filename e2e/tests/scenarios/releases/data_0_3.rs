@@ -241,8 +241,6 @@ impl Recorded {
 
     /// Checks what the masters have stored, and lets the move finish.
     fn assert_metadata(&mut self, masters: &str, root: &Path) {
-        // First, because the locks of a dead holder expire 30 s after an election.
-        assert_locked(root);
         let status = run(masters, "upgrade status");
         assert!(status.contains("feature level 1 of"), "{status}");
         assert_usage(&self.world, masters);
@@ -272,6 +270,7 @@ impl Recorded {
     }
 }
 
+/// To be called first, because the locks of a dead holder expire 30 s after an election.
 fn assert_locked(root: &Path) {
     let mut program = Program::start(root);
     program.run(OPEN_LOCKED);
@@ -323,6 +322,7 @@ fn a_killed_mount_keeps_its_data_and_finishes_its_move() {
     let mut recorded = Recorded::unpack("local");
     let local = start_local(&recorded.world);
     let master = local_master(&recorded.world);
+    assert_locked(&local.mount_point);
     recorded.assert_metadata(&master, &local.mount_point);
     recorded.assert_contents(&local.mount_point);
     assert!(local.stop().unwrap().success());
@@ -338,6 +338,7 @@ fn a_crashed_cluster_keeps_its_data_and_finishes_its_move() {
     }
     let playground = start_cluster(&recorded.world, "cluster", &CLUSTER);
     let root = playground.mount_points()[0];
+    assert_locked(root);
     recorded.assert_metadata(&masters(&playground), root);
     recorded.assert_contents(root);
     assert!(playground.stop().unwrap().success());
@@ -348,6 +349,11 @@ fn a_restored_backup_keeps_its_metadata_and_finishes_its_move() {
     let mut recorded = Recorded::unpack("cluster");
     tree::restore_backup(&recorded.world);
     let playground = start_cluster(&recorded.world, "restored", &["--masters=1", "--workers=1"]);
+    // A restore ends all locks.
+    let mut program = Program::start(playground.mount_points()[0]);
+    program.run(OPEN_LOCKED);
+    program.run("flock(fd, LOCK_EX | LOCK_NB)");
+    program.end();
     recorded.assert_metadata(&masters(&playground), playground.mount_points()[0]);
     assert!(playground.stop().unwrap().success());
 }

@@ -1,0 +1,250 @@
+//! The state of the masters is restored or lost, while workers and a FUSE host keep what they have.
+
+use super::{write_back::RECOVERY, writing::writable_volume, *};
+use crate::releases::run;
+use forebay_proto::v1::{CollectRequest, TopologyRequest};
+use forebay_testkit::process::{Member, wait_for_end};
+use forebay_types::ScratchContent;
+use std::{collections::BTreeSet, os::unix::fs::MetadataExt as _, process::Command};
+
+const FILES: usize = 20;
+
+/// A node whose only master is replaced.
+struct Cluster {
+    node: Node,
+    successor: Option<Running>,
+}
+
+impl Cluster {
+    /// The bucket has files of one size that hold their own names.
+    fn start() -> Cluster {
+        let node = Node::in_cluster(1, 2);
+        for name in ["cats", "dogs", "owls"].into_iter().flat_map(files) {
+            let content = bytes::Bytes::from(name.clone()).into();
+            node.world
+                .store
+                .put(BUCKET, &format!("x/{name}"), content)
+                .unwrap();
+        }
+        node.await_workers();
+        Cluster {
+            node,
+            successor: None,
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.node.world.dir.path().join(name)
+    }
+
+    fn run(&self, words: &str) -> String {
+        run(&self.node.master.addresses().to_string(), words)
+    }
+
+    fn master(&self) -> &Member {
+        self.node.playground.role("master").next().unwrap()
+    }
+
+    fn with_config(&self, command: &str) -> Forebay {
+        let command = Forebay::new(command).unwrap();
+        let command = command.env("FOREBAY_SEAL_KEY", self.path("key").to_str().unwrap());
+        command.arg("--config").arg(&self.master().config)
+    }
+
+    fn attach(&self, id: &str) -> PathBuf {
+        self.node.attach(&self.node.volume(id, "/ns/x")).unwrap()
+    }
+
+    /// Kills the master, changes its data directory, and starts it again.
+    fn restart(&mut self, change: impl FnOnce(&Cluster, &Path)) {
+        if let Some(mut master) = self.successor.take() {
+            master.kill();
+        } else {
+            let pid = self.master().pid;
+            kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL).unwrap();
+            wait_for_end(pid, PATIENCE).unwrap();
+        }
+        change(self, &self.path("pg/master-0"));
+        let mut master = self.with_config("master").spawn().unwrap();
+        assert!(master.line(PATIENCE).unwrap().starts_with("ready "));
+        self.successor = Some(master);
+    }
+
+    fn back_up(&self) {
+        self.run(&format!("backup {}", self.path("backup").display()));
+    }
+
+    fn restore(&mut self) {
+        self.restart(|cluster, dir| {
+            fs::remove_dir_all(dir).unwrap();
+            cluster
+                .with_config("restore")
+                .arg(cluster.path("backup"))
+                .output()
+                .unwrap();
+        });
+        self.node.await_workers();
+    }
+
+    /// How many of the scratch contents of the first worker the masters let it delete, now or later.
+    fn doomed(&self) -> usize {
+        let held = names(&self.node.cache(0, "scratch")).into_iter();
+        let held: Vec<ScratchContent> = held
+            .map(|name| ScratchContent::parse(&name).unwrap())
+            .collect();
+        assert_eq!(held.len(), 2);
+        let (master, runtime) = (&self.node.master, &self.node.runtime);
+        let topology = runtime.block_on(master.registry().topology(TopologyRequest::default()));
+        let request = CollectRequest {
+            worker: held[0].worker.0,
+            cluster: topology.unwrap().into_inner().cluster,
+            deleted: Vec::new(),
+            held: held.into_iter().map(Into::into).collect(),
+        };
+        let answer = runtime.block_on(master.scratch().collect(request));
+        let answer = answer.unwrap().into_inner();
+        answer.garbage.len() + answer.unknown.len()
+    }
+}
+
+fn files(dir: &str) -> impl Iterator<Item = String> {
+    (0..FILES).map(move |n| format!("{dir}/{n:02}"))
+}
+
+/// Each file of a directory becomes readable, and never has other bytes than its own. Returns their inodes.
+#[track_caller]
+fn assert_own_bytes(at: &Path, dir: &str) -> BTreeSet<u64> {
+    let check = |name: String| {
+        eventually(&name, RECOVERY, || {
+            let read = fs::read_to_string(at.join(&name));
+            read.inspect(|text| assert_eq!(*text, name)).is_ok()
+        });
+        fs::metadata(at.join(name)).unwrap().ino()
+    };
+    files(dir).map(check).collect()
+}
+
+#[test]
+fn no_inode_gets_a_second_meaning_when_a_backup_is_restored_twice() {
+    let mut cluster = Cluster::start();
+    cluster.node.mount_well("/ns/x", "x");
+    let at = cluster.attach("1");
+    cluster.back_up();
+    let mut inodes = assert_own_bytes(&at, "cats");
+    for dir in ["dogs", "owls"] {
+        cluster.restore();
+        inodes.extend(assert_own_bytes(&at, dir));
+        assert_own_bytes(&at, "cats");
+    }
+    assert_eq!(inodes.len(), 3 * FILES);
+}
+
+#[test]
+fn files_that_the_backup_knows_stay_cached() {
+    let mut cluster = Cluster::start();
+    cluster.node.mount_well("/ns/x", "x");
+    assert_own_bytes(&cluster.attach("1"), "cats");
+    cluster.node.detach("1");
+    cluster.back_up();
+    let fetched = cluster.node.world.server.stats().get;
+    cluster.restore();
+    assert_own_bytes(&cluster.attach("2"), "cats");
+    assert_eq!(cluster.node.world.server.stats().get, fetched);
+}
+
+#[test]
+fn masters_that_start_empty_give_out_no_earlier_inode() {
+    let mut cluster = Cluster::start();
+    cluster.node.mount_well("/ns/x", "x");
+    let at = cluster.attach("1");
+    let cats = assert_own_bytes(&at, "cats");
+    cluster.restart(|_, dir| fs::remove_dir_all(dir).unwrap());
+    cluster.node.mount_well("/ns/x", "x");
+    for name in files("dogs") {
+        eventually(&name, RECOVERY, || at.join(&name).exists());
+        assert!(!cats.contains(&fs::metadata(at.join(name)).unwrap().ino()));
+    }
+}
+
+/// No era starts, so inodes are given out again.
+#[test]
+fn the_cache_notices_a_data_directory_that_was_put_back() {
+    let mut cluster = Cluster::start();
+    cluster.node.mount_well("/ns/x", "x");
+    let copy = cluster.path("copy");
+    cluster.restart(|_, dir| {
+        let copied = Command::new("cp").arg("-a").args([dir, &copy]).status();
+        assert!(copied.unwrap().success());
+    });
+    cluster.node.await_workers();
+    let cats = assert_own_bytes(&cluster.attach("1"), "cats");
+    cluster.node.detach("1");
+    cluster.restart(|_, dir| {
+        fs::remove_dir_all(dir).unwrap();
+        fs::rename(&copy, dir).unwrap();
+    });
+    cluster.node.await_workers();
+    cluster.node.replace_host(true);
+    assert!(!assert_own_bytes(&cluster.attach("2"), "dogs").is_disjoint(&cats));
+}
+
+#[test]
+fn a_dirty_file_in_a_lost_directory_reaches_its_store() {
+    let mut cluster = Cluster::start();
+    let at = writable_volume(&cluster.node, "back");
+    cluster.back_up();
+    let refusal = cluster.node.refuse_uploads("cats/new");
+    fs::write(at.join("cats/new"), "written").unwrap();
+    cluster.restore();
+    refusal.lift();
+    cluster.node.await_object("cats/new", b"written");
+    cluster.node.await_clean();
+}
+
+#[test]
+fn a_dirty_file_waits_for_its_lost_mount() {
+    let mut cluster = Cluster::start();
+    cluster.back_up();
+    let at = writable_volume(&cluster.node, "back");
+    let refusal = cluster.node.refuse_uploads("new");
+    fs::write(at.join("new"), "written").unwrap();
+    cluster.restore();
+    let (node, secret) = (&cluster.node, &cluster.node.world.credentials.secret_key);
+    node.mount("/other/y", "y", secret, "back").unwrap();
+    eventually("the file is listed with the remedy", 2 * RECOVERY, || {
+        cluster
+            .run("fs problems /")
+            .contains("for writing at /ns/x again")
+    });
+    refusal.lift();
+    node.mount("/ns/x", "x", secret, "back").unwrap();
+    node.await_object("new", b"written");
+    assert!(node.world.store.open(BUCKET, "y/new").is_err());
+}
+
+#[test]
+fn scratch_files_without_a_name_stay_until_they_are_released() {
+    let mut cluster = Cluster::start();
+    cluster.run("fs mount /ns/known scratch:");
+    cluster.back_up();
+    cluster.run("fs mount /ns/lost scratch:");
+    for name in ["known", "lost"] {
+        let volume = Volume {
+            writable: true,
+            ..cluster.node.volume(name, &format!("/ns/{name}"))
+        };
+        fs::write(cluster.node.attach(&volume).unwrap().join("file"), name).unwrap();
+        cluster.node.detach(name);
+    }
+    cluster.restore();
+    let log = || cluster.successor.as_ref().unwrap().stderr();
+    assert_eq!(cluster.doomed(), 0);
+    eventually("the log has the remedy", PATIENCE, || {
+        log().contains("forebay release-lost")
+    });
+    // It would race with the question below.
+    let worker = cluster.node.playground.role("worker").next().unwrap().pid;
+    kill_process(Pid::from_raw(worker.cast_signed()).unwrap(), Signal::KILL).unwrap();
+    cluster.run("release-lost");
+    assert_eq!(cluster.doomed(), 2);
+}
