@@ -195,11 +195,13 @@ fuzz: test-build
 simulate: deps
 	$(UNLIMITED) --lib sim::tests::simulate -- --ignored --exact --nocapture
 
-# Reading and writing with every optional feature of the kernel switched off, and then on Linux 5.10 (OLD_KERNEL=6.1) in QEMU.
+# Reading, writing and kills with every optional feature of the kernel switched off, and then on Linux 5.10 (OLD_KERNEL=6.1) in QEMU.
 # An emulated processor makes too few changes between two kills for the test of kills.
-OLD_KERNEL_TESTS := reading:: writing:: write_back:: editing:: old_kernel:: --skip node::
+OLD_KERNEL_TESTS := reading:: writing:: write_back:: editing:: old_kernel::
 old-kernel: test-build
-	FOREBAY_KERNEL_FEATURES=off $(NEXTEST) --workspace --test scenarios -- $(OLD_KERNEL_TESTS)
+	FOREBAY_KERNEL_FEATURES=off $(NEXTEST) --workspace --test scenarios -- $(OLD_KERNEL_TESTS) \
+		node::replacement:: node::crash_matrix:: node::cluster_locks:: node::scratch::
 	scripts/install-deps old-kernel
 	PATH=/usr/bin:$$PATH FOREBAY_BIN=$(TEST_BIN)/forebay CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/scripts/on-old-kernel \
-		$(TEST_CARGO) test $(TEST_PROFILE) --workspace --test scenarios -- --test-threads=1 $(OLD_KERNEL_TESTS) --skip kills_lose_nothing
+		$(TEST_CARGO) test $(TEST_PROFILE) --workspace --test scenarios -- --test-threads=1 $(OLD_KERNEL_TESTS) \
+		node::replacement:: --skip node::writ --skip kills_lose_nothing

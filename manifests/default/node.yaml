@@ -116,8 +116,8 @@ spec:
       serviceAccountName: forebay-node
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # The FUSE host ends as soon as the keeper has the mounts. Where there is no keeper, or the kernel is older than 6.9 and
-      # cannot hand them over, it ends after the last of them, which may take weeks: a month.
+      # The FUSE host ends as soon as the keeper has the mounts. Where there is no keeper, it ends after the last of them,
+      # which may take weeks: a month.
       terminationGracePeriodSeconds: 2592000
       priorityClassName: system-node-critical
       # The FUSE host releases killed processes from waiting for an answer; it must see them.

@@ -2,13 +2,15 @@
 
 use crate::{
     fs::{Fs, MountRoot, Writable},
-    keeper::{KeeperClient, memory_file},
+    keeper::{KeeperClient, REQUESTS, memory_file},
     kernel::{
         adapter::{Adapter, wanted_capabilities},
         backing::{BackingFile, Device},
         cpu_latency::{self, CpuLatencyGuard},
         invalidate, mount,
-        protocol::{abi::capability, init::Offer, notification::forget_attributes},
+        protocol::{
+            abi::capability, init::Offer, notification::forget_attributes, request::LARGEST_WRITE,
+        },
         session,
     },
     metrics::Metrics,
@@ -138,6 +140,12 @@ impl FuseHost {
                 "this kernel has no FUSE passthrough (Linux 6.9 has it); reads go through this process"
             );
         }
+        let log = match (keeper.as_deref(), &fs.volume_id) {
+            (keeper @ Some(_), Some(volume)) if capabilities & capability::HAS_RESEND == 0 => {
+                Some(memory_file(keeper, REQUESTS, volume).await?)
+            }
+            _ => None,
+        };
         let own = session.try_clone()?;
         device.get_or_init(|| own);
         let (session, ended) = (Arc::new(session), CancellationToken::new());
@@ -161,7 +169,7 @@ impl FuseHost {
             runtime: Handle::current(),
             waiting: waiting.clone(),
         };
-        session::start(&session, adapter, ended.clone())?;
+        session::start(&session, adapter, log, ended.clone())?;
         let write_back = {
             let fs = fs.clone();
             let is_known = Arc::new(move |node| forget_attributes(&session, node));
@@ -320,7 +328,7 @@ impl Link {
         match self {
             Link::Own(device) | Link::Fresh(device) => {
                 let offer = Offer::read(&device)?;
-                offer.accept(&device, wanted, session::LARGEST_WRITE)?;
+                offer.accept(&device, wanted, LARGEST_WRITE)?;
                 Ok((device, offer.capabilities))
             }
             Link::Inherited(device, capabilities) => Ok((device, capabilities)),

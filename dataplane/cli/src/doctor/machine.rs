@@ -45,8 +45,7 @@ fn kernel(release: &str) -> Finding {
         return finding("kernel", Verdict::Ok, text);
     }
     let text = format!(
-        "Linux {release} has no FUSE passthrough, so reads are slower and mounts do not survive restarts: \
-         use Linux 6.9 or newer"
+        "Linux {release} has no FUSE passthrough, so reads are slower: use Linux 6.9 or newer"
     );
     finding("kernel", Verdict::Warning, text)
 }

@@ -17,6 +17,11 @@ impl RequestId {
         self.0 & REPEATED != 0
     }
 
+    /// The same request as a successor gets it.
+    pub(crate) fn repeated(self) -> RequestId {
+        RequestId(self.0 | REPEATED)
+    }
+
     /// Takes the failure `code` of a repeated request for success: it means that a predecessor has done it.
     pub fn unless_done(self, done: Result<()>, code: Code) -> Result<()> {
         match done {

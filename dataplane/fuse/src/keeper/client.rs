@@ -25,6 +25,8 @@ const PRECEDENCE: Duration = Duration::from_secs(2);
 /// Prefix of the names of files that are being written. They sort after the names of mounts, so a keeper that is full
 /// lacks files rather than mounts.
 pub(crate) const CONTENT_PREFIX: &str = "written/";
+/// The purpose of the memory file with the requests of a volume.
+pub(crate) const REQUESTS: &str = "requests";
 /// Most contents that the keeper gets: half of its places.
 const MOST_CONTENTS: usize = 2_048;
 

@@ -5,7 +5,7 @@
 mod client;
 mod protocol;
 
-pub(crate) use client::{CONTENT_PREFIX, KeeperClient, memory_file};
+pub(crate) use client::{CONTENT_PREFIX, KeeperClient, REQUESTS, memory_file};
 
 use crate::kernel::protocol::notification::send_all;
 use forebay_client::seqpacket::{Listener, MAX_PACKET, Socket};
@@ -21,7 +21,7 @@ use std::{
 };
 use tokio::{sync::watch, time::timeout};
 
-/// The most descriptors that are holdings: a volume needs two to four, and a node has some hundred pods. As many again
+/// The most descriptors that are holdings: a volume needs two to five, and a node has some hundred pods. As many again
 /// are for files that are written.
 const MOST: usize = 4_096;
 

@@ -23,7 +23,7 @@ pub(crate) fn are_off() -> bool {
 pub(crate) struct KernelFeatures {
     /// It reads files that are whole on the node without the FUSE host.
     pub(crate) passthrough: bool,
-    /// It repeats requests that a FUSE host has not answered, so that a successor can take its mounts over.
+    /// It repeats requests that a FUSE host has not answered, so that the FUSE host need not record them.
     pub(crate) takeover: bool,
     /// It forgets all cached names of a mount at once.
     pub(crate) invalidation: bool,

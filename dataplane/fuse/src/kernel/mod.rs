@@ -10,6 +10,7 @@ pub(crate) mod features;
 pub(crate) mod invalidate;
 pub mod mount;
 pub(crate) mod protocol;
+mod request_log;
 pub(crate) mod session;
 pub(crate) mod takeover;
 

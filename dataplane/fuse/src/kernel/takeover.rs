@@ -2,11 +2,11 @@
 //!
 //! A mount lives as long as a process has its descriptor of `/dev/fuse`: readers wait, or continue where the kernel
 //! reads from a backing file by itself. The successor asks the kernel to repeat the requests that its predecessor had
-//! read and not answered (`FUSE_NOTIFY_RESEND`, Linux 6.9).
+//! read and not answered (`FUSE_NOTIFY_RESEND`, Linux 6.9), or finds them in the [log](super::request_log).
 
-use super::backing;
+use super::{backing, protocol::notification::resend};
 use crate::inodes::handover_table::{HandoverTable, Kind, Row};
-use rustix::io::Errno;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::{collections::BTreeSet, fs::File, io};
 
 /// How far from the last recorded backing file there may be others, which a process registered before it crashed.
@@ -46,10 +46,23 @@ pub(crate) fn close_idle(
     open
 }
 
-/// Whether an error of [`resend`](super::protocol::notification::resend) means that the mount is gone, or that this
-/// kernel cannot resend, so that the mount cannot be taken over.
-pub(crate) fn is_gone(error: &io::Error) -> bool {
-    let gone = [Errno::NODEV, Errno::NOTCONN, Errno::PERM, Errno::INVAL];
-    gone.iter()
-        .any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
+/// Makes the kernel repeat the requests of a predecessor, unless that `has_requests` in a log. `false`: the mount is gone, or the
+/// predecessor was of a version before 0.4 on a kernel that cannot repeat them.
+pub(crate) fn resume(device: &File, has_requests: bool) -> io::Result<bool> {
+    if has_requests {
+        let mut polled = [PollFd::new(device, PollFlags::OUT)];
+        poll(&mut polled, Some(&Timespec::default()))?;
+        return Ok(!polled[0].revents().contains(PollFlags::ERR));
+    }
+    match resend(device) {
+        Err(error)
+            if matches!(
+                error.raw_os_error(),
+                Some(libc::ENODEV | libc::ENOTCONN | libc::EPERM | libc::EINVAL)
+            ) =>
+        {
+            Ok(false)
+        }
+        resent => resent.map(|()| true),
+    }
 }

@@ -1,7 +1,11 @@
 //! What a process leaves of a volume to its successor: the descriptor of the mount, and a memory file with the volume's
 //! settings and its open inodes.
 
-use crate::{inodes::handover_table::ROWS, keeper::KeeperClient, mounter::Mounter};
+use crate::{
+    inodes::handover_table::ROWS,
+    keeper::{KeeperClient, REQUESTS},
+    mounter::Mounter,
+};
 use anyhow::Context as _;
 use forebay_proto::v1::{HandoverRecord, Volume};
 use prost::Message;
@@ -21,6 +25,8 @@ pub(super) struct Handover {
     pub(super) device: File,
     /// The record, and the table of open inodes.
     pub(super) file: File,
+    /// The predecessor has recorded its requests, because the kernel cannot repeat them.
+    pub(super) has_requests: bool,
 }
 
 impl Handover {
@@ -40,6 +46,7 @@ impl Handover {
             capabilities,
             group,
             device: device.into(),
+            has_requests: keeper.get(&format!("{REQUESTS}/{id}"))?.is_some(),
             file,
         })
     }

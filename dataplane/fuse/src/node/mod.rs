@@ -51,7 +51,6 @@ const LAST_ANSWERS: Duration = Duration::from_secs(10);
 /// The FUSE host of a node.
 pub struct NodeHost {
     volumes: Volumes,
-    kernel: KernelFeatures,
     /// Locked: only one process serves the volumes of this node.
     _turn: File,
 }
@@ -100,7 +99,6 @@ impl NodeHost {
             Server::take_over(&config.socket)?.serve(Routes::new(service), LAST_ANSWERS, shutdown);
             Ok(NodeHost {
                 volumes,
-                kernel,
                 _turn: turn,
             })
         }
@@ -121,14 +119,8 @@ impl NodeHost {
         if !self.volumes.any() {
             return;
         }
-        if !self.kernel.takeover {
-            tracing::warn!(
-                "this kernel cannot hand mounts over to another process (Linux 6.9 can): this one ends when no volume \
-                 is mounted any more; to end it at once, signal it again, or delete its pod with --grace-period=1"
-            );
-        }
         tokio::select! {
-            () = keeper.may_end(), if self.kernel.takeover => {}
+            () = keeper.may_end() => {}
             () = self.unused() => {}
         }
     }
@@ -185,7 +177,7 @@ fn detect_features(mounter: &Mounter, at: &Path) -> KernelFeatures {
             kernel
         }
         Err(error) => {
-            tracing::warn!(%error, "cannot detect the FUSE features of the kernel: mounts are not handed over");
+            tracing::warn!(%error, "cannot detect the FUSE features of the kernel");
             KernelFeatures::default()
         }
     }

@@ -13,7 +13,6 @@ use crate::{
     keeper::memory_file,
     kernel::{
         backing::{BackingFile, Device},
-        protocol::notification::resend,
         takeover,
     },
     mounter::Mounted,
@@ -108,6 +107,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         group: None,
         device,
         file,
+        has_requests: false,
     };
     if let Some(keeper) = &node.keeper {
         handover.leave_with(keeper).await.map_err(cannot)?;
@@ -136,11 +136,8 @@ pub(super) async fn take_over(
     handover: &Handover,
 ) -> Result<Served, TakeoverError> {
     let failed = |error: io::Error| TakeoverError::NotYet(error.to_string());
-    // First: the answer shows whether the mount still exists.
-    match resend(&handover.device) {
-        Ok(()) => {}
-        Err(error) if takeover::is_gone(&error) => return Err(TakeoverError::Gone),
-        Err(error) => return Err(failed(error)),
+    if !takeover::resume(&handover.device, handover.has_requests).map_err(failed)? {
+        return Err(TakeoverError::Gone);
     }
     let volume = handover.volume.clone();
     let mount_point = PathBuf::from(&volume.mount_point);

@@ -66,7 +66,7 @@ pub(crate) const IOCTL_DIR: u32 = 1 << 4;
 #[derive(Clone, Copy, Debug, Default, FromBytes)]
 #[repr(C)]
 pub(crate) struct InHeader {
-    _len: u32,
+    pub(crate) len: u32,
     pub(crate) opcode: u32,
     pub(crate) unique: u64,
     pub(crate) nodeid: u64,

@@ -3,6 +3,7 @@
 use super::abi::{Dirent, EntryOut, OutHeader};
 use crate::fs::RequestId;
 use std::{
+    any::Any,
     fs::File,
     io::{self, IoSlice, Write as _},
     sync::Arc,
@@ -19,12 +20,22 @@ pub(crate) struct Reply {
     /// `None` once it is sent.
     device: Option<Arc<File>>,
     request: RequestId,
+    held: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Reply {
     pub(crate) fn new(device: Arc<File>, request: RequestId) -> Reply {
         let device = Some(device);
-        Reply { device, request }
+        Reply {
+            device,
+            request,
+            held: None,
+        }
+    }
+
+    /// Keeps something alive until the reply is sent.
+    pub(crate) fn hold(&mut self, held: Arc<dyn Any + Send + Sync>) {
+        self.held = Some(held);
     }
 
     /// Success without a value.
@@ -67,6 +78,15 @@ impl Reply {
 impl Drop for Reply {
     fn drop(&mut self) {
         self.send(-libc::EIO, &[]);
+    }
+}
+
+/// Whether the kernel has delivered a request, and awaits its reply. It looks the request up for a reply to its interrupt,
+/// which has the next number, and does nothing else if that reply has no error (`fuse_dev_do_write`, since Linux 4.20).
+pub(crate) fn is_awaited(device: &File, unique: u64) -> io::Result<bool> {
+    match write(device, unique | 1, 0, &[]) {
+        Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(false),
+        written => written.map(|()| true),
     }
 }
 

@@ -10,6 +10,8 @@ use zerocopy::FromBytes;
 
 /// Bytes of a write request before its data.
 pub(crate) const WRITE_HEAD: usize = size_of::<InHeader>() + size_of::<IoIn>();
+/// Bytes of the data of the largest write.
+pub(crate) const LARGEST_WRITE: u32 = 1 << 20;
 /// The opcode of a write.
 pub(crate) const WRITE: u32 = 16;
 
@@ -224,6 +226,18 @@ pub(crate) fn parse(message: &[u8]) -> Option<(Request, Option<Operation>)> {
         thread: header.pid,
     };
     Some((request, arguments.operation(header.opcode)))
+}
+
+/// The number and the length of the request that starts with `head`, if that is one.
+pub(crate) fn outline(head: &[u8]) -> Option<(u64, usize)> {
+    let header: InHeader = Arguments(head).take()?;
+    let (length, possible) = (
+        header.len as usize,
+        size_of::<InHeader>()..=WRITE_HEAD + LARGEST_WRITE as usize,
+    );
+    possible
+        .contains(&length)
+        .then_some((header.unique, length))
 }
 
 /// Whether a message starts a write request.

@@ -42,7 +42,7 @@ fn field(checks: &mut Checks, since: u32, structure: &str, name: &str, [offset, 
 #[test]
 fn structures_have_the_layouts_of_the_kernel() {
     let mut checks = Checks::default();
-    structure!(checks, InHeader, "fuse_in_header": opcode, unique, nodeid, uid, gid, pid);
+    structure!(checks, InHeader, "fuse_in_header": len, opcode, unique, nodeid, uid, gid, pid);
     fields!(checks, 0, InitIn, "fuse_init_in": minor, max_readahead, flags);
     let more_flags = "offsetof(struct fuse_init_in, flags2)";
     checks.number(36, more_flags, size_of::<abi::InitIn>() as u64);
