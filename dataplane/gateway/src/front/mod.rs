@@ -150,6 +150,10 @@ impl S3Access for Admission {
         exchange
             .ok_or_else(unsigned)?
             .admit(context.credentials(), context.s3_op().name())?;
+        screen::require_known(
+            context.uri().query().unwrap_or_default(),
+            context.s3_op().name(),
+        )?;
         screen::require_supported(context.headers())
     }
 }

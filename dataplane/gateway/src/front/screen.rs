@@ -31,14 +31,46 @@ const HARMLESS: [(&str, &[&str]); 4] = [
     ("x-amz-bucket-object-lock-enabled", &["false"]),
 ];
 
+/// The parameters without a value that select an operation which the gateway has.
+const SELECTORS: [(&str, &str); 5] = [
+    ("delete", "DeleteObjects"),
+    ("location", "GetBucketLocation"),
+    ("uploads", "CreateMultipartUpload"),
+    ("uploads", "ListMultipartUploads"),
+    ("versions", "ListObjectVersions"),
+];
+/// What the arguments of those operations start with that clients leave empty.
+const ARGUMENTS: &str = "bucket-region continuation-token delimiter encoding-type fetch-owner key-marker marker max- \
+    part-number-marker prefix response- start-after upload-id-marker version-id-marker versionId X- x-";
+
+fn parameters(query: &str) -> impl Iterator<Item = [Cow<'_, str>; 2]> {
+    query.split('&').map(|pair| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        [name, value].map(|text| percent_decode_str(text).decode_utf8_lossy())
+    })
+}
+
 fn parameter<'a>(query: &'a str, wanted: &str) -> Option<Cow<'a, str>> {
-    let decoded = |text| percent_decode_str(text).decode_utf8_lossy();
-    let mut pairs = query
-        .split('&')
-        .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    pairs
-        .find(|(name, _)| decoded(name) == wanted)
-        .map(|(_, value)| decoded(value))
+    parameters(query).find_map(|[name, value]| (name == wanted).then_some(value))
+}
+
+/// Refuses an operation that `s3s` does not know, and has taken for the plain PUT, DELETE or GET. S3 selects all others by a word
+/// without a value.
+pub(super) fn require_known(query: &str, taken_for: &str) -> S3Result<()> {
+    let selects_another = |[name, value]: &[Cow<'_, str>; 2]| {
+        value.is_empty()
+            && name.starts_with(char::is_alphabetic)
+            && !SELECTORS.contains(&(name, taken_for))
+            && !ARGUMENTS.split(' ').any(|start| name.starts_with(start))
+    };
+    match parameters(query).find(selects_another) {
+        Some([name, _]) => Err(s3_error!(
+            NotImplemented,
+            "?{} is not supported: send this request to the store",
+            name.escape_debug()
+        )),
+        None => Ok(()),
+    }
 }
 
 /// A field of the header `Authorization`, which must have it once.
@@ -221,6 +253,25 @@ mod tests {
                 verdict(uri, headers).unwrap(),
                 expected,
                 "{uri} {headers:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_words_that_select_another_operation_are_refused() {
+        for query in [
+            "encryption",
+            "renameObject=",
+            "a=1&%61nnotation",
+            "uploads",
+            "uploadId=",
+        ] {
+            assert!(require_known(query, "PutObject").is_err(), "{query}");
+        }
+        for query in ["", "uploads&prefix=&", "x-id=List&trace=1", "1700000000"] {
+            assert!(
+                require_known(query, "ListMultipartUploads").is_ok(),
+                "{query}"
             );
         }
     }
