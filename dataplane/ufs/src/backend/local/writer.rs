@@ -8,7 +8,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     object_api::ObjectApi,
-    writer::{PART_SIZE, Part, Precondition, StoreWriter, Upload},
+    writer::{PART_SIZE, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -105,6 +105,22 @@ impl LocalStore {
     /// The path of a directory, whose prefix ends in `/`.
     pub(super) fn directory(&self, prefix: &[u8]) -> Result<PathBuf> {
         self.target(prefix.strip_suffix(b"/").unwrap_or(prefix))
+    }
+
+    /// Refuses to delete what a linked directory has outside the store.
+    fn require_inside(&self, path: &Path) -> Result<()> {
+        let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+        let real = |dir: &Path| dir.canonicalize().map_err(|error| at("find", dir, &error));
+        let parent = real(path.parent().unwrap_or(path))?;
+        if parent.starts_with(real(&self.root)?) || name.starts_with(PROBE_PREFIX.as_bytes()) {
+            return Ok(());
+        }
+        let text = format!(
+            "cannot delete {}: a link leads out of the store, to {}: delete it there, or mount that directory",
+            path.display(),
+            parent.display()
+        );
+        Err(Error::new(Code::PermissionDenied, text))
     }
 
     /// The hidden file of an upload.
@@ -287,10 +303,11 @@ impl StoreWriter for LocalStore {
 
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
         let (path, expected) = (self.target(key)?, expected.clone());
-        let delete = move |_: &LocalStore| match present(&path)? {
+        let delete = move |store: &LocalStore| match present(&path)? {
             None => Ok(()),
             Some(found) if found != expected => Err(changed(&path)),
             Some(_) => {
+                store.require_inside(&path)?;
                 fs::remove_file(&path).map_err(|error| at("delete", &path, &error))?;
                 sync_directory_of(&path)
             }
@@ -347,14 +364,47 @@ impl StoreWriter for LocalStore {
 
     async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
         let path = self.directory(prefix)?;
-        let remove = move |_: &LocalStore| match remove_uploads(&path)
-            .and_then(|()| fs::remove_dir(&path))
-        {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(at("delete", &path, &error))
+        let remove = move |store: &LocalStore| {
+            if path.exists() {
+                store.require_inside(&path)?;
             }
-            _ => sync_directory_of(&path),
+            match remove_uploads(&path).and_then(|()| fs::remove_dir(&path)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    Err(at("delete", &path, &error))
+                }
+                _ => sync_directory_of(&path),
+            }
         };
         self.change(remove).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::UnderStore as _;
+    use std::os::unix::fs::symlink;
+
+    #[tokio::test]
+    async fn nothing_is_deleted_through_a_link_that_leaves_the_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let [root, shared, alias] = ["root", "shared", "alias"].map(|name| dir.path().join(name));
+        for top in [&root, &shared] {
+            fs::create_dir_all(top.join("empty")).unwrap();
+            fs::write(top.join("file"), "x").unwrap();
+        }
+        symlink(&shared, root.join("link")).unwrap();
+        symlink(&root, &alias).unwrap();
+        let store = LocalStore::new(alias);
+        let delete =
+            async |key: &[u8]| store.delete(key, &store.stat(key).await?.fingerprint).await;
+        for refused in [
+            delete(b"link/file").await,
+            store.remove_directory(b"link/empty/").await,
+        ] {
+            assert_eq!(refused.unwrap_err().code, Code::PermissionDenied);
+        }
+        assert_eq!(fs::read_dir(shared).unwrap().count(), 2);
+        delete(b"file").await.unwrap();
     }
 }
