@@ -1,29 +1,39 @@
 //! Ties cached bytes to their object and its version (decision 59), in case the id of a file gets a second meaning.
 //!
-//! Renames and moves change key and fingerprint, and keep the id. The store follows them only if it has seen the former
+//! Renames and moves change key and fingerprint, and keep the id. The store follows any such change if it has seen the former
 //! ones under the same registration with the masters, because their state cannot have been replaced in between.
 
 use crate::{CachedFile, Error, Store};
 use forebay_types::{FileRef, Fingerprint, Ino};
 use std::{
-    hash::{DefaultHasher, Hash as _, Hasher as _},
-    num::NonZeroU64,
+    hash::{DefaultHasher, Hash, Hasher as _},
+    num::NonZeroU32,
     sync::{
         Arc,
         atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
     },
 };
 
-/// A hash of key and fingerprint. It is never stored.
+/// Hashes of key and fingerprint. They are never stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Proof(NonZeroU64);
+pub(crate) struct Proof {
+    key: NonZeroU32,
+    version: u32,
+}
 
 impl Proof {
     pub(crate) fn of(key: &[u8], fingerprint: &Fingerprint) -> Proof {
-        let mut hasher = DefaultHasher::new();
-        (key, fingerprint).hash(&mut hasher);
-        Proof(NonZeroU64::MIN | hasher.finish())
+        Proof {
+            key: NonZeroU32::MIN | hash(key),
+            version: hash(fingerprint),
+        }
     }
+}
+
+fn hash(value: impl Hash) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish() as u32
 }
 
 /// How far the store believes the ids of files.
@@ -33,12 +43,14 @@ pub(crate) struct Trust {
     registration: AtomicU32,
     /// Content without proof is served only from this inode on.
     first_ino: AtomicU64,
+    /// The present leader has found the lower inodes in its tables, and cannot have given them out again.
+    inherited_below: AtomicU64,
 }
 
 impl Trust {
     /// Never 0, which files have after a restart.
-    pub(crate) fn registration(&self) -> u32 {
-        self.registration.load(Relaxed).saturating_add(1)
+    pub(crate) fn registration(&self) -> u16 {
+        (self.registration.load(Relaxed) % u32::from(u16::MAX)) as u16 + 1
     }
 }
 
@@ -51,6 +63,11 @@ impl Store {
     /// Notes that lower inodes are from before the cluster was restored.
     pub fn set_first_ino(&self, first: Ino) {
         self.trust.first_ino.store(first.0, Relaxed);
+    }
+
+    /// Notes that lower inodes are from before the term of the leader.
+    pub fn set_inherited_below(&self, first: Ino) {
+        self.trust.inherited_below.store(first.0, Relaxed);
     }
 
     /// The file with the id of `reference`, unless it may have the bytes of another object or version.
@@ -86,9 +103,18 @@ impl Store {
             // An unlocated reference is from a client that reaches no master, and so learns no new ids.
             _ if !reference.is_located() => true,
             _ if state.description.seen_in == self.trust.registration() => true,
+            Some(_) if file.mount() != reference.mount => false,
             Some(proof) => {
-                file.mount() == reference.mount
-                    && proof == Proof::of(&reference.key, &reference.fingerprint)
+                let asked = Proof::of(&reference.key, &reference.fingerprint);
+                let is_inherited = file.id().ino.0 < self.trust.inherited_below.load(Relaxed);
+                match (proof.key == asked.key, proof.version == asked.version) {
+                    (true, true) => true,
+                    // Renamed. Size and time alone do not tell files apart.
+                    (false, true) => is_inherited || !reference.fingerprint.etag.is_empty(),
+                    // Moved to another store.
+                    (true, false) => is_inherited,
+                    (false, false) => false,
+                }
             }
             None => {
                 state.pages.count() == 0 || file.id().ino.0 >= self.trust.first_ino.load(Relaxed)

@@ -54,6 +54,28 @@ fn a_rename_is_followed_under_the_same_registration() {
 }
 
 #[test]
+fn a_new_registration_keeps_what_cannot_be_another_file() {
+    let object = |key, etag: &str| {
+        let mut object = reference(5, key, 100);
+        object.fingerprint.etag.push_str(etag);
+        object
+    };
+    for (key, etag, inherited_below, is_kept) in [
+        ("renamed", "1", 0, true),
+        ("cat", "moved", 6, true),
+        ("cat", "moved", 5, false),
+        ("dog", "2", 6, false),
+    ] {
+        let fixture = Fixture::new(&fast(), 10 * MIB);
+        let store = fixture.open();
+        read(&store, &object("cat", "1"));
+        store.doubt_ids();
+        store.set_inherited_below(Ino(inherited_below));
+        assert_eq!(read(&store, &object(key, etag)), is_kept, "{key} {etag}");
+    }
+}
+
+#[test]
 fn a_file_with_readers_is_not_served_as_another() {
     let fixture = Fixture::new(&fast(), 10 * MIB);
     let store = fixture.open();
