@@ -18,6 +18,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "moves",
         "insight",
         "events",
+        "recovery",
     ]
     .map(|n| format!("proto/forebay/v1/{n}.proto"));
     println!("cargo:rerun-if-changed=proto");

@@ -23,6 +23,10 @@ pub struct MasterConfig {
     /// Addresses of masters of an existing group that this master joins. Excludes `peers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub join: Vec<Address>,
+    /// The cluster that this master belongs to. With it, empty masters wait for the operator instead of founding another one.
+    /// It is read from a file beside the configuration, because earlier versions would refuse the key.
+    #[serde(skip)]
+    pub cluster: Option<String>,
     /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
@@ -50,6 +54,11 @@ pub struct MasterConfig {
     /// Certificates for connections over the network. Absent: clear text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,
+}
+
+impl MasterConfig {
+    /// Replaces the extension of the configuration in the name of the file with [`MasterConfig::cluster`].
+    pub const CLUSTER_EXTENSION: &str = "cluster";
 }
 
 /// A master as the others and the clients reach it.

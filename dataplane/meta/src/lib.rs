@@ -38,7 +38,7 @@ pub use meta::{Inspection, Meta};
 pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
     daily::DailyUsage,
-    era::Era,
+    era::{Era, Loss},
     lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, LockRows, LockTable},
     policy::StoredPolicy,
     relocation::{Relocate, Relocation, RelocationState},

@@ -12,7 +12,7 @@ use crate::{
     outcome::Outcome,
     table::{
         counters::Counters,
-        era::Era,
+        era::{Era, Loss},
         format,
         inode::{InodeCache, InodeRow},
         lock::LockTable,
@@ -45,6 +45,8 @@ pub struct Meta {
     pub(crate) hints: NameHints,
     /// Changed by apply only.
     pub(crate) usages: Usages,
+    /// As it was when the tables were opened.
+    loss: Option<Loss>,
     /// Locked by apply.
     applying: Mutex<Applying>,
     // Copies for reads, set after each commit.
@@ -132,6 +134,7 @@ impl Meta {
             state, sessions, ..
         } = txn;
         let meta = Meta {
+            loss: Era::load(&*kv)?.and_then(|era| era.loss),
             kv,
             cache,
             hints,
@@ -209,13 +212,24 @@ impl Meta {
         })
     }
 
-    /// Starts an era in restored tables, before they get a journal. That needs no feature level, because other masters
-    /// copy the result. `chance` is random.
-    pub fn start_era(&self, now_ns: i64, chance: u64) -> Result<()> {
+    /// Starts an era in tables that lack changes, before they get a journal and are opened again. That needs no feature
+    /// level, because other masters copy the result. `chance` is random. Returns the index that the journal follows.
+    pub fn record_loss(&self, source: Option<String>, now_ns: i64, chance: u64) -> Result<u64> {
         self.commit_together(&mut self.applying.lock(), |txn| {
-            apply::era::start(txn, now_ns, chance).map(drop)
+            apply::era::start_after_loss(txn, source, now_ns, chance);
+            Ok(())
         })?;
-        self.flush().map(drop)
+        self.flush()
+    }
+
+    /// The last loss of the masters' state, even if it was released.
+    pub fn loss(&self) -> Option<&Loss> {
+        self.loss.as_ref()
+    }
+
+    /// Whether a loss has ended all tickets, and no new ones were issued yet.
+    pub fn awaits_policy(&self) -> bool {
+        self.loss.is_some() && self.policy().is_some_and(|it| it.access.nodes.is_empty())
     }
 
     /// The present era, if one was ever started.

@@ -22,7 +22,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
         // People act through a master: with `kubectl exec`.
         Principal::Master { .. } => match service {
             "Raft" | "Admin" | "Metadata" | "Locks" | "Keys" | "Locations" | "WorkerData"
-            | "Insight" | "WorkerInsight" | "Copies" | "Unsent" => true,
+            | "Insight" | "WorkerInsight" | "Copies" | "Unsent" | "Recovery" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
             _ => false,
@@ -51,7 +51,12 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
             "Raft" => method == "Hello",
             _ => false,
         },
-        Principal::Operator => matches!(service, "Admin" | "Insight"),
+        Principal::Operator => match service {
+            "Admin" | "Insight" | "Healing" => true,
+            "Recovery" => method == "StoreBackup",
+            "Raft" => method == "Hello",
+            _ => false,
+        },
     }
 }
 
@@ -77,7 +82,10 @@ mod tests {
         ("/Locks/", "M N"),
         ("/Metadata/ReportStale", "M W N G"),
         ("/Metadata/", "M N G"),
-        ("/Raft/Hello", "M W N G"),
+        ("/Raft/Hello", "M W N G O"),
+        ("/Healing/", "O"),
+        ("/Recovery/StoreBackup", "M O"),
+        ("/Recovery/", "M"),
         ("/Raft/", "M"),
         ("/Registry/Credentials", "W"),
         ("/Registry/Heartbeat", "W"),

@@ -27,6 +27,7 @@ impl From<&AccessPolicy> for v1::AccessPolicy {
             )
         });
         v1::AccessPolicy {
+            unless_lost: false,
             nodes: nodes.collect(),
             limits: limits_to_wire(&policy.limits),
         }

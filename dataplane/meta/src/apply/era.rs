@@ -4,24 +4,50 @@ use super::txn::Txn;
 use crate::{
     error::Result,
     outcome::Reply,
-    table::{era::Era, schema},
+    table::{
+        era::{Era, Loss},
+        schema,
+    },
 };
 use std::sync::Arc;
 
-pub(crate) fn start(txn: &mut Txn, now_ns: i64, chance: u64) -> Result<Reply> {
+/// The first era of a new cluster.
+pub(crate) fn start(txn: &mut Txn, chance: u64) -> Reply {
+    let era = advance(txn, txn.now_ns(), chance);
+    txn.batch.put(schema::era(), schema::encode(&era));
+    Reply::Done
+}
+
+pub(crate) fn start_after_loss(txn: &mut Txn, source: Option<String>, now_ns: i64, chance: u64) {
+    let mut era = advance(txn, now_ns, chance);
+    let counters = &mut txn.state.counters;
+    // Clients compare the indexes of the journal, too.
+    counters.applied = counters.applied.max(era.first_ino.0);
+    era.loss = Some(Loss {
+        at_ns: now_ns,
+        kept_until_ns: counters.now_ns,
+        source,
+        first_ino: era.first_ino,
+    });
+    txn.batch.put(schema::era(), schema::encode(&era));
+    // A session in a backup lacks the locks that its node has taken since. Without it, the node notices their loss.
+    txn.batch.delete_range(schema::locks());
+    txn.state.locks = Arc::default();
+    // Tickets may have been revoked since.
+    txn.batch.delete_range(schema::node_policies());
+    if let Some(policy) = &mut txn.state.policy {
+        Arc::make_mut(policy).access.nodes.clear();
+    }
+}
+
+/// Moves the counters to the ranges of the next era.
+fn advance(txn: &mut Txn, now_ns: i64, chance: u64) -> Era {
     let mounts = txn.state.mounts.rows().keys().copied().collect();
     let counters = &mut txn.state.counters;
     let era = Era::after(counters, mounts, now_ns, chance);
     (counters.next_ino, counters.next_session) = (era.first_ino.0, era.first_ino.0);
     counters.next_mount = era.first_mount;
-    txn.batch.put(schema::era(), schema::encode(&era));
-    // A session in a backup lacks the locks that its node has taken since. Without it, the node notices their loss.
-    let (kv, locks) = (txn.kv, schema::locks());
-    for row in kv.scan(locks.start.as_slice()..locks.end.as_slice()) {
-        txn.batch.delete(row?.0);
-    }
-    txn.state.locks = Arc::default();
-    Ok(Reply::Done)
+    era
 }
 
 pub(crate) fn release(txn: &mut Txn) -> Result<Reply> {

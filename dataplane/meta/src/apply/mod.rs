@@ -161,7 +161,7 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::SetDetails { ino, details } => {
             attributes::set_details(txn, inner(txn, *ino), details)
         }
-        Command::StartEra { chance } => Ok(era::start(txn, txn.now_ns(), *chance)?),
+        Command::StartEra { chance } => Ok(era::start(txn, *chance)),
         Command::ReleaseLost => Ok(era::release(txn)?),
         Command::Lock(command) => lock::apply(txn, command),
         Command::RaiseLevel { level } => raise_level(txn, *level),

@@ -25,7 +25,22 @@ pub struct Era {
     /// The mounts of the backup.
     inherited: Vec<MountId>,
     /// A person has given up what workers keep from earlier eras.
-    pub(crate) is_released: bool,
+    pub is_released: bool,
+    /// `None`: the cluster is new.
+    pub(crate) loss: Option<Loss>,
+}
+
+/// The loss of the masters' state with which an era has started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// When the masters went on, in nanoseconds since the Unix epoch.
+    pub at_ns: i64,
+    /// The time of the last change that they kept.
+    pub kept_until_ns: i64,
+    /// What they went on from, for people. `None`: nothing.
+    pub source: Option<String>,
+    /// Lower inodes may be unknown although nobody has removed them.
+    pub first_ino: Ino,
 }
 
 impl Era {
@@ -53,6 +68,7 @@ impl Era {
             first_mount: first_mount.unwrap_or(counters.next_mount),
             inherited,
             is_released: false,
+            loss: None,
         }
     }
 
