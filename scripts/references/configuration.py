@@ -165,7 +165,8 @@ class Schema:
 
     def keys(self, name: str) -> list[Key]:
         struct = self.item(name)
-        return [self.key(struct, field) for field in struct.members()]
+        fields = (it for it in struct.members() if "#[serde(skip)]" not in it["attributes"])
+        return [self.key(struct, field) for field in fields]
 
     def key(self, struct: Item, field: re.Match[str]) -> Key:
         # `deserialize_with` only lets the options of mounts go without quotes.

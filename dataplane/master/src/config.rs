@@ -135,6 +135,7 @@ mod tests {
             id: 1,
             peers: Vec::new(),
             join: Vec::new(),
+            cluster: None,
             http: None,
             mounts: paths.iter().map(mount).collect(),
             seal_key: None,

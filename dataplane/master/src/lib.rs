@@ -11,7 +11,8 @@
 //! - `access`: tickets of nodes, and request limits of tenants;
 //! - `locks`: renewal and expiry of lock sessions;
 //! - `upgrade`: the feature level of the cluster;
-//! - `rpc`: the gRPC services; `backup`: copies of the metadata outside of the cluster.
+//! - `rpc`: the gRPC services; `backup`: copies of the metadata outside of the cluster;
+//! - `recovery`: how the cluster goes on after the metadata is lost.
 //!
 //! Invariants: a directory counts as listed only after a complete listing; an error in the middle of a listing
 //! removes nothing; a directory is listed once at a time; an answer shows everything that was acknowledged
@@ -19,6 +20,7 @@
 
 use crate::{
     access::Authorizer,
+    backup::checkpoint::Checkpoints,
     leader::{leadership::Leadership, term::MasterContext},
     metrics::Metrics,
     namespace::mounts::{self, Unreachable},
@@ -27,14 +29,14 @@ use crate::{
         node_id,
         proposer::Proposer,
         state_machine::{Machine, Outcomes},
-        stored::{JOURNAL, Stored, TABLES},
+        stored::{JOURNAL, SNAPSHOTS, Stored, TABLES},
         tables::Tables,
         transport::Peers,
         watch::Hub,
     },
     rpc::{
-        admin::AdminService, backup::Backups, metadata::MetadataService, raft::RaftService,
-        registry::RegistryService, server,
+        admin::AdminService, metadata::MetadataService, raft::RaftService,
+        recovery::RecoveryService, registry::RegistryService, server,
     },
 };
 use anyhow::Context;
@@ -69,6 +71,7 @@ mod locks;
 mod metrics;
 mod namespace;
 mod raft;
+pub mod recovery;
 mod rpc;
 mod upgrade;
 mod workers;
@@ -131,15 +134,13 @@ impl Master {
                 Unreachable::Tolerate
             };
             let opened = mounts::open(&config.mounts, &under_stores, unreachable).await?;
-            let dir = config.data_dir.clone();
-            let open = move || DataDir::open_checked(&dir, "master", || Stored::inspect(&dir));
-            let (data_dir, stored) = tokio::task::spawn_blocking(open).await??;
-            let data_dir = Arc::new(data_dir);
+            let (data_dir, stored) = open_data_dir(config.clone()).await?;
             // Bound early: a port in use is reported before the journal is opened.
             let server = Server::bind(&config.listen, dialer.transport()).await?;
             let server = server.guarded(may_call);
             let address = server.address().clone();
-            let identity = bootstrap(&config, dialer, &server, &data_dir, shutdown).await?;
+            let identity =
+                bootstrap(&config, dialer, &server, &data_dir, &under_stores, shutdown).await?;
             let node = identity.node;
 
             let metrics = Metrics::new();
@@ -164,7 +165,7 @@ impl Master {
             let leadership =
                 Leadership::new(node, configured.collect(), raft.clone(), peers.clone());
             let leadership = Arc::new(leadership);
-            let backups = Backups::new(machine.clone(), data_dir.path())
+            let checkpoints = Checkpoints::new(data_dir.path())
                 .context("cannot remove the checkpoint of an interrupted backup")?;
             if !node_id::founded(node) {
                 let joining = ask_to_join(raft.clone(), dialer.clone(), node, config.clone(), own);
@@ -178,7 +179,7 @@ impl Master {
                 proposer: proposer.clone(),
                 peers,
                 opened,
-                under_stores,
+                under_stores: under_stores.clone(),
                 lock_timeout: config::lock_timeout(&config),
                 metrics: metrics.clone(),
                 shutdown: shutdown.clone(),
@@ -215,7 +216,7 @@ impl Master {
                     authorizer,
                     policy_turn: tokio::sync::Mutex::default(),
                     dialer: dialer.clone(),
-                    backups,
+                    checkpoints: checkpoints.clone(),
                     leadership: leadership.clone(),
                     proposer: proposer.clone(),
                     metrics: metrics.clone(),
@@ -223,11 +224,20 @@ impl Master {
                 RaftService {
                     leadership: leadership.clone(),
                     proposer: proposer.clone(),
-                    data_dir,
+                    data_dir: data_dir.clone(),
                     shutdown: shutdown.clone(),
                     warned: parking_lot::Mutex::default(),
                 },
-                leadership.clone(),
+                RecoveryService {
+                    checkpoints,
+                    under_stores,
+                    data_dir,
+                    dialer: dialer.clone(),
+                    leadership: leadership.clone(),
+                    proposer: proposer.clone(),
+                    metrics: metrics.clone(),
+                    shutdown: shutdown.clone(),
+                },
                 shutdown,
             );
             if let Some(listen) = config.http {
@@ -298,6 +308,18 @@ impl Master {
     }
 }
 
+/// Ends a recovery that is under way, and checks the result.
+async fn open_data_dir(config: MasterConfig) -> anyhow::Result<(Arc<DataDir>, Stored)> {
+    let open = move || {
+        let dir = &config.data_dir;
+        recovery::rebuild::clean_up(&config)?;
+        recovery::survivor::resume(&config).context("cannot make this master a quorum")?;
+        let (data_dir, stored) = DataDir::open_checked(dir, "master", || Stored::inspect(dir))?;
+        Ok((Arc::new(data_dir), stored))
+    };
+    tokio::task::spawn_blocking(open).await?
+}
+
 /// Opens the databases and starts the journal, which may have many entries to replay.
 async fn open_state(
     config: &MasterConfig,
@@ -312,7 +334,7 @@ async fn open_state(
     let raft = Options {
         id: identity.node,
         bootstrap: identity.bootstrap,
-        dir: dir.join("raft"),
+        dir: dir.join(SNAPSHOTS),
         tick: TICK,
         flush_bytes: FLUSH_BYTES,
         tail_bytes: TAIL_BYTES,

@@ -39,7 +39,7 @@ pub use error::{Error, Result};
 pub use events::ChangeSource;
 pub use meter::Meter;
 pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId};
-pub use open::{UnderStores, open, sync_timeout};
+pub use open::{UnderStores, open, settings_digest, sync_timeout};
 pub use transfer::transfer;
 pub use under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore};
 pub use union::{SecondariesInUse, require_distinct, secondary_id};

@@ -10,7 +10,7 @@ use crate::{
 };
 use forebay_seal::{SealError, SealKey};
 use forebay_types::{
-    Code, Credentials, MountSpec, MovePolicy, Sealed, Side, caching::CacheSettings,
+    Code, Credentials, MountSpec, MovePolicy, Sealed, SealedId, Side, caching::CacheSettings,
     mount_option::is_of_whole_mount,
 };
 use forebay_ufs_spec::{DefaultValue, SYNC_TIMEOUT};
@@ -20,6 +20,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Opens the under stores of mounts, whose credentials are sealed.
 #[derive(Debug, Default)]
@@ -115,6 +116,16 @@ fn open_with(
         .find(|backend| backend.spec.scheme == location.store.scheme)
         .expect("every declared store has a backend");
     (backend.open)(&location, &options, credentials)
+}
+
+/// Identifies the settings of a mount in heartbeats, so all versions must agree on it. Never 0.
+pub fn settings_digest<C>(spec: &MountSpec<C>, credentials: Option<&SealedId>) -> u64 {
+    let options = spec.options.iter().flat_map(|(key, value)| [key, value]);
+    let texts = options.chain([&spec.uri]).map(String::as_bytes);
+    let parts = texts.chain(credentials.map(|id| &id.0[..]));
+    parts
+        .fold(0, |seed, part| xxh3_64_with_seed(part, seed))
+        .max(1)
 }
 
 /// How long a comparison of metadata waits for the under store of a mount with these options.

@@ -96,6 +96,9 @@ impl Authorizer {
 
     /// Refuses a gateway on a node without a worker. `name`: from [`node_of`].
     pub(crate) fn admit_gateway(&self, name: Option<&str>) -> Result<()> {
+        if let Some(gateway) = self.restrict(name) {
+            gateway.require_policy()?;
+        }
         let admitted = self.admit_worker(name.and_then(|name| name.strip_prefix(GATEWAYS)));
         admitted.map_err(|error| Error::new(Code::PermissionDenied, error.message))
     }

@@ -70,8 +70,19 @@ pub(crate) struct NodeAccess<'a> {
 }
 
 impl NodeAccess<'_> {
+    /// After a loss, clients wait as for masters that are down, instead of failing for a missing ticket or mount.
+    pub(super) fn require_policy(&self) -> Result<()> {
+        if self.meta.loss().is_some() && self.policy.access.nodes.is_empty() {
+            let text =
+                "the masters have lost their metadata, and wait for the operator to issue tickets";
+            return Err(Error::new(Code::Unavailable, text));
+        }
+        Ok(())
+    }
+
     /// The path by which access to an inode is decided.
     pub(crate) fn path(&self, ino: Ino) -> Result<Vec<u8>> {
+        self.require_policy()?;
         self.meta.last_path(ino)?.ok_or_else(|| unknown(ino))
     }
 
@@ -88,6 +99,9 @@ impl NodeAccess<'_> {
 
     /// The refusal of a request. It must not name the path, which the node may know only by its inode.
     pub(crate) fn refusal(&self) -> Error {
+        if let Err(waiting) = self.require_policy() {
+            return waiting;
+        }
         let text = format!(
             "node {} has no ticket for this access: the operator issues one while a pod on the node uses the volume",
             self.name
@@ -112,6 +126,7 @@ impl NodeAccess<'_> {
 
     /// Waits until the node may open another session or watch.
     pub(crate) async fn admit_opening(&self) -> Result<()> {
+        self.require_policy()?;
         let turn = self
             .authorizer
             .openings
@@ -122,6 +137,7 @@ impl NodeAccess<'_> {
 
     /// Checks a call, and returns how long it must wait for its turn.
     pub(crate) fn admit_call(&self, call: &mut What) -> Result<Duration> {
+        self.require_policy()?;
         let (need, path) = match call {
             What::Lookup(lookup) => {
                 let parent = self.path(Ino(lookup.parent))?;

@@ -1,8 +1,9 @@
 //! The list of files in a backup.
 
-use forebay_types::Level;
+use forebay_types::{Level, Name};
 use serde::{Deserialize, Serialize};
 use std::{
+    fmt::Display,
     fs,
     io::{self, Read},
     path::{Path, PathBuf},
@@ -14,7 +15,7 @@ const FORMAT: u32 = Level::HIGHEST.format();
 /// The file name of the manifest. It is written last.
 pub const MANIFEST: &str = "backup.json";
 
-const FILES: &str = "files";
+pub(super) const FILES: &str = "files";
 
 const PIECE: usize = 1 << 20;
 
@@ -38,8 +39,13 @@ pub struct Item {
 impl Item {
     /// The path in the backup `dir`. Files with the same path have the same content.
     pub fn path(&self, dir: &Path) -> PathBuf {
+        dir.join(self.key())
+    }
+
+    /// That path below the directory.
+    pub(super) fn key(&self) -> String {
         let Item { name, size, crc32c } = self;
-        dir.join(FILES).join(format!("{crc32c:08x}-{size}-{name}"))
+        format!("{FILES}/{crc32c:08x}-{size}-{name}")
     }
 
     pub fn of(path: &Path, name: String) -> io::Result<Item> {
@@ -67,14 +73,28 @@ impl Manifest {
             Err(error) => anyhow::bail!("cannot read {}: {error}", path.display()),
         };
         let shown = path.display();
-        let manifest: Manifest = serde_json::from_slice(&text)
+        let manifest = Manifest::parse(&text)
             .map_err(|error| anyhow::anyhow!("{shown} is damaged: {error}: take another backup"))?;
-        anyhow::ensure!(
-            manifest.format <= FORMAT,
-            "{shown} has format {}, this version reads up to {FORMAT}: use a newer forebay",
-            manifest.format
-        );
+        manifest.require_known_format(shown)?;
         Ok(Some(manifest))
+    }
+
+    pub(super) fn parse(text: &[u8]) -> Result<Manifest, String> {
+        let manifest: Manifest = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        let mut names = manifest.files.iter().map(|item| &item.name);
+        match names.find(|name| Name::new(name.as_bytes().to_vec()).is_err()) {
+            Some(name) => Err(format!("'{}' is no file name", name.escape_debug())),
+            None => Ok(manifest),
+        }
+    }
+
+    pub(super) fn require_known_format(&self, shown: impl Display) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.format <= FORMAT,
+            "{shown} has format {}, this version reads up to {FORMAT}: use a newer forebay",
+            self.format
+        );
+        Ok(())
     }
 
     /// Completes the backup in `dir`, whose files must all exist: at once or not at all. Then deletes files of

@@ -1,20 +1,9 @@
-//! Restores the data directory of a master from a backup.
+//! Restores the data directory of a master from a backup in a directory.
 
 use super::manifest::Manifest;
-use crate::{
-    chance,
-    raft::{
-        node_id,
-        proposer::now_ns,
-        stored::{JOURNAL, TABLES},
-        tables::Tables,
-    },
-};
+use crate::recovery::rebuild::Rebuild;
 use anyhow::{Context, bail, ensure};
-use bytes::Bytes;
 use forebay_config::MasterConfig;
-use forebay_consensus::journal;
-use forebay_kv_rocksdb::{Options, RocksKv};
 use forebay_service::data_dir::DataDir;
 use std::{fs, path::Path};
 
@@ -34,39 +23,15 @@ pub fn restore(dir: &Path, config: &MasterConfig) -> anyhow::Result<Manifest> {
         );
     }
     let data_dir = DataDir::open(&config.data_dir, "master")?;
-    ensure!(
-        data_dir.id().is_none(),
-        "data directory {} belongs to a master already: give an empty one",
-        config.data_dir.display()
-    );
-    let place = || format!("cannot restore into {}", config.data_dir.display());
-    let tables = Tables::new(config.data_dir.join(TABLES), [config.memory.0 / 2; 2]);
-    let meta = tables
-        .restore(
-            manifest
-                .files
-                .iter()
-                .map(|item| (item.path(dir), item.name.as_str())),
-        )
-        .with_context(place)?;
-    ensure!(
-        meta.applied() == manifest.index,
-        "{shown} says that it goes up to index {}, its tables to {}: restore another backup",
-        manifest.index,
-        meta.applied()
-    );
-    meta.start_era(now_ns(), chance::draw())
-        .with_context(place)?;
-    let journal =
-        RocksKv::open(&config.data_dir.join(JOURNAL), &Options::default()).with_context(place)?;
-    let node = node_id::founder(config.id);
-    let own = config.peers.iter().find(|peer| peer.id == config.id);
-    let address = own.map_or(&config.listen, |peer| &peer.address);
-    let context = Bytes::from(address.to_string());
-    journal::begin_behind(&*journal, node, context, manifest.index)?;
-    fs::File::open(&config.data_dir)?.sync_all()?;
-    data_dir.bind(&manifest.cluster)?;
-    // Last, because the directory can be used from then on.
-    data_dir.bind_id(node)?;
+    let rebuild = Rebuild::start(config, &data_dir)?;
+    let restore = || {
+        for item in &manifest.files {
+            fs::copy(item.path(dir), rebuild.files().join(&item.name))?;
+        }
+        rebuild.take_backup(&manifest, format!("the backup {shown}"))?;
+        rebuild.finish(&data_dir, &manifest.cluster)
+    };
+    restore()
+        .with_context(|| format!("cannot restore {shown} into {}", config.data_dir.display()))?;
     Ok(manifest)
 }

@@ -23,13 +23,14 @@ use crate::{
         tree::Namespace,
     },
     raft::{membership, proposer::Proposer, state_machine::Machine, transport::Peers},
+    recovery::report,
     upgrade::Upgrade,
     workers::{fleet::Fleet, registry::Workers, topology_log::MountRow},
 };
 use forebay_meta::Command;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
-use forebay_types::{Code, Level};
+use forebay_types::{Code, Ino, Level};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -46,6 +47,8 @@ const OPENS_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct LeaderTerm {
     /// The cluster's identity.
     pub(crate) cluster: String,
+    /// Lower inodes are from earlier terms.
+    pub(crate) first_ino: Ino,
     pub(crate) namespace: Namespace,
     pub(crate) through: WriteThrough,
     pub(crate) events: Arc<Events>,
@@ -116,6 +119,10 @@ impl MasterContext {
             let chance = chance::draw();
             proposer.propose(Command::StartEra { chance }).await?;
         }
+        if let Some(loss) = report::unreleased(meta)? {
+            tracing::warn!("{loss}; see docs/operate/backup.md");
+        }
+        let first_ino = meta.next_ino()?;
         let mounts = Mounts::new(meta.clone(), self.under_stores.clone());
         let delayed = mounts
             .reconcile(proposer, &upgrade, self.opened.clone())
@@ -186,6 +193,7 @@ impl MasterContext {
             ledger,
             moves,
             cluster,
+            first_ino,
             copy_room: volume::copy_room(),
             warmups: Warmups::new(context.clone(), upgrade.clone())?,
             renewals,

@@ -10,7 +10,7 @@ use crate::{
 };
 use forebay_meta::{BackgroundRename, Command, Meta, ObjectCopy, RenameStep};
 use forebay_types::{Code, Ino, MountId};
-use forebay_ufs::{Depth, Object, UnderStore, copy_object, delete_object};
+use forebay_ufs::{Depth, Object, UnderStore, copy_object, delete_copy, delete_object};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use std::{
     sync::{
@@ -168,6 +168,13 @@ impl Renamer {
         renames.find_map(|(of, rename)| (of == dir).then_some(rename))
     }
 
+    /// If a rename began before the masters lost their state: up to when its records are true. It may have ended since,
+    /// and programs may have used both names.
+    pub(super) fn restored_until(&self, rename: &BackgroundRename) -> Option<i64> {
+        let until = self.meta.loss()?.kept_until_ns;
+        (rename.since_ns <= until).then_some(until)
+    }
+
     async fn follow(&self, dir: Ino, rename: &BackgroundRename, check: Check<'_>) -> Result<()> {
         // After a forced unmount, only the journal is left to be cleaned up.
         let is_mounted = self.meta.mount(rename.mount).is_some();
@@ -222,7 +229,10 @@ impl Renamer {
         object: Object,
     ) -> Result<Option<ObjectCopy>> {
         let key = object.key.slice(rename.from.len()..);
-        if key.is_empty() || self.meta.is_copied(dir, &key)? {
+        let is_later = self
+            .restored_until(rename)
+            .is_some_and(|until| object.mtime_ns > until);
+        if key.is_empty() || is_later || self.meta.is_copied(dir, &key)? {
             return Ok(None);
         }
         let refusal = match copy_object(store, &object, &rename.new_key(&key)).await {
@@ -285,7 +295,7 @@ impl Renamer {
             let Some(last) = copies.last() else { break };
             after = Some(last.key.clone());
             let deletions = stream::iter(copies).map(|copy| async move {
-                let Some(writer) = writer else {
+                let Some((store, writer)) = store.zip(writer) else {
                     return Ok(copy.key);
                 };
                 let original = Object {
@@ -293,7 +303,13 @@ impl Renamer {
                     fingerprint: copy.original,
                     mtime_ns: 0,
                 };
-                match delete_object(writer, &original).await {
+                let deleted = match self.restored_until(rename) {
+                    Some(until) => {
+                        delete_verified(store, &original, &rename.new_key(&copy.key), until).await
+                    }
+                    None => delete_object(writer, &original).await,
+                };
+                match deleted {
                     Err(error) if error.code != Code::Stale => Err(error),
                     _ => Ok(copy.key),
                 }
@@ -330,6 +346,20 @@ impl Renamer {
             .propose(Command::AdvanceRename { dir, step })
             .await
             .map(drop)
+    }
+}
+
+/// Deletes an object if it was not written again after `until_ns`, and the key `copy` still has its bytes.
+async fn delete_verified(
+    store: &dyn UnderStore,
+    object: &Object,
+    copy: &[u8],
+    until_ns: i64,
+) -> forebay_ufs::Result<()> {
+    match store.stat(&object.key).await {
+        Ok(now) if now.mtime_ns <= until_ns => delete_copy(store, object, copy).await,
+        Err(error) if error.code != Code::NotFound => Err(error),
+        _ => Ok(()),
     }
 }
 

@@ -416,6 +416,15 @@ impl Sync {
             let lease = events.lease(synced_ns, found.lease(), true);
             found = lease.map_or(Freshness::Due, Freshness::Fresh);
         }
+        // The store may have changes that were made through the cluster, and that no event will report.
+        if let Some((loss, synced_ns)) = self.context.meta.loss().zip(state.synced_ns)
+            && synced_ns < loss.at_ns
+            && self
+                .policy(dir, state)
+                .is_some_and(|policy| policy != SyncPolicy::Never)
+        {
+            found = Freshness::Due;
+        }
         if matches!(found, Freshness::Fresh(_)) || self.is_leader {
             return Ok(found);
         }

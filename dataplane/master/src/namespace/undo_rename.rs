@@ -83,6 +83,10 @@ impl Renamer {
             // First, or a rename that goes on would rely on copies that are gone.
             let keys = copies.iter().map(|copy| copy.key.clone()).collect();
             self.advance(dir, RenameStep::Uncopied(keys)).await?;
+            if self.restored_until(rename).is_some() {
+                // Their originals may be gone. As unrecorded copies, they are compared first.
+                continue;
+            }
             let deletions = stream::iter(copies).map(|copy| async move {
                 let object = Object {
                     key: rename.new_key(&copy.key),

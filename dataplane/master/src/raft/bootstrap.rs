@@ -2,12 +2,18 @@
 //! existing one.
 //!
 //! A quorum is founded only when all of its masters are reachable and none knows of an existing one. A master that
-//! has lost its disk must not vote as its former node, and it cannot know that it has lost its disk.
+//! has lost its disk must not vote as its former node, and it cannot know that it has lost its disk. One that knows
+//! its cluster founds nothing: it waits for the operator to heal that.
 
 use super::{hello::hello, node_id, stored::JOURNAL};
 use crate::{
-    chance,
-    rpc::{hello::HelloService, server},
+    OpenUnderStore, chance,
+    recovery::heal::Healer,
+    rpc::{
+        healing::{HealingService, Order},
+        hello::HelloService,
+        server,
+    },
 };
 use anyhow::Context;
 use bytes::Bytes;
@@ -16,10 +22,10 @@ use forebay_config::MasterConfig;
 use forebay_consensus::{Bootstrap, Raft, START_OVER};
 use forebay_proto::v1::AddMasterRequest;
 use forebay_rpc::{Dialer, Server};
-use forebay_service::{Shutdown, config::ConfigError, data_dir::DataDir};
+use forebay_service::{Shutdown, config::ConfigError, data_dir::DataDir, http};
 use forebay_types::{Address, Addresses};
-use std::{collections::BTreeMap, time::Duration};
-use tokio::time::sleep;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{sync::mpsc, time::sleep};
 
 /// How often the other masters are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -44,13 +50,14 @@ pub(crate) async fn bootstrap(
     dialer: &Dialer,
     server: &Server,
     data_dir: &DataDir,
+    under_stores: &OpenUnderStore,
     shutdown: &Shutdown,
 ) -> anyhow::Result<Identity> {
     let node = if let Some(node) = data_dir.id() {
         check(config.id, node, data_dir)?;
         node
     } else {
-        let node = decide(config, dialer, server, shutdown).await?;
+        let node = decide(config, dialer, server, data_dir, under_stores, shutdown).await?;
         data_dir.bind_id(node)?;
         node
     };
@@ -98,23 +105,71 @@ async fn decide(
     config: &MasterConfig,
     dialer: &Dialer,
     server: &Server,
+    data_dir: &DataDir,
+    under_stores: &OpenUnderStore,
     shutdown: &Shutdown,
 ) -> anyhow::Result<u64> {
-    let others: Vec<Address> = others(config);
-    if others.is_empty() {
+    let others = &others(config);
+    if others.is_empty() && config.cluster.is_none() {
         return Ok(node_id::founder(config.id));
     }
-    // The others ask this master at the same time.
     let asking = Shutdown::new();
-    let hello = HelloService::empty(config.id);
+    if let Some(listen) = config.http.filter(|_| config.cluster.is_some()) {
+        // Or the kubelet would end a long restore.
+        let readiness = Arc::new(|| Some("waiting for metadata".to_owned()));
+        http::serve(listen, Arc::default(), readiness, &asking).await?;
+    }
+    // The others ask this master at the same time.
+    let (hello, (healing, orders)) = (HelloService::empty(config.id), mpsc::channel(1));
     let twin = server.twin().context("cannot listen twice")?;
-    server::serve_hello(twin, hello, &asking);
+    server::serve_hello(twin, hello, HealingService(healing), &asking);
+    let deciding = async {
+        let Some(cluster) = &config.cluster else {
+            drop(orders);
+            return ask(config, dialer, others).await;
+        };
+        join_or_heal(
+            &Healer {
+                config,
+                cluster,
+                others,
+                dialer,
+                data_dir,
+                under_stores,
+            },
+            orders,
+        )
+        .await
+    };
     let decided = tokio::select! {
-        node = ask(config, dialer, &others) => Some(node),
+        node = deciding => Some(node),
         () = shutdown.begun() => None,
     };
     asking.finish().await;
     decided.context("stopped before the other masters answered")
+}
+
+async fn join_or_heal(healer: &Healer<'_>, mut orders: mpsc::Receiver<Order>) -> u64 {
+    tracing::info!(
+        cluster = healer.cluster,
+        "this master is empty: waiting for another one with metadata, or for the operator"
+    );
+    loop {
+        let (request, result) = tokio::select! {
+            node = ask(healer.config, healer.dialer, healer.others) => return node,
+            Some(order) = orders.recv() => order,
+        };
+        let healed = healer
+            .heal(request)
+            .await
+            .map_err(|error| format!("{error:#}"));
+        // The operator may have restarted.
+        let _ = result.send(healed.clone().map(drop));
+        match healed {
+            Ok(node) => return node,
+            Err(error) => tracing::warn!(error, "cannot heal the cluster yet"),
+        }
+    }
 }
 
 fn others(config: &MasterConfig) -> Vec<Address> {
@@ -137,12 +192,14 @@ async fn ask(config: &MasterConfig, dialer: &Dialer, others: &[Address]) -> u64 
             tracing::info!(node, "joining the existing quorum");
             return node;
         }
-        if config.join.is_empty() && answers.iter().all(Option::is_some) {
+        if config.join.is_empty() && config.cluster.is_none() && answers.iter().all(Option::is_some)
+        {
             tracing::info!("all masters are reachable: founding a quorum");
             return node_id::founder(config.id);
         }
         rounds += 1;
-        if rounds == ROUNDS_BEFORE_WARNING {
+        if rounds == ROUNDS_BEFORE_WARNING && (config.cluster.is_none() || answers.contains(&None))
+        {
             let silent = others.iter().zip(&answers).filter(|(_, a)| a.is_none());
             let silent: Vec<_> = silent.map(|(address, _)| address.to_string()).collect();
             tracing::warn!(silent = silent.join(", "), "waiting for the other masters");

@@ -11,11 +11,21 @@ use forebay_kv_rocksdb::{Options, RocksKv};
 use forebay_meta::{Command, Proposal, legacy};
 use forebay_service::data_dir::DataDir;
 use forebay_types::Level;
-use std::path::Path;
+use std::{fs, io, path::Path};
 
 /// The directories of journal and tables in a data directory.
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const TABLES: &str = "meta";
+/// That of the snapshots which raft sends and receives.
+pub(crate) const SNAPSHOTS: &str = "raft";
+
+/// Removes a directory with all in it, if it exists.
+pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
 
 /// A data directory that this version can open.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,7 +76,10 @@ impl Stored {
 }
 
 /// The commands from `first` on, with their indexes.
-fn commands(kv: &dyn Kv, first: u64) -> impl Iterator<Item = anyhow::Result<(u64, bytes::Bytes)>> {
+pub(crate) fn commands(
+    kv: &dyn Kv,
+    first: u64,
+) -> impl Iterator<Item = anyhow::Result<(u64, bytes::Bytes)>> {
     journal::records(kv, first).filter_map(|record| match record {
         Ok(record) => match record.content {
             Content::Command(bytes) => Some(Ok((record.index, bytes))),

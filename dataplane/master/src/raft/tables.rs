@@ -68,19 +68,14 @@ impl Tables {
         self.open_number(current)
     }
 
-    /// Creates the tables from copies of these files, given by path and name.
-    pub(crate) fn restore<'a>(
-        &self,
-        files: impl Iterator<Item = (PathBuf, &'a str)>,
-    ) -> anyhow::Result<Arc<Meta>> {
-        let dir = self.path(0);
-        fs::create_dir_all(&dir)?;
-        for (from, name) in files {
-            let to = dir.join(name);
-            fs::copy(&from, &to).with_context(|| format!("cannot copy {}", from.display()))?;
-            File::open(&to)?.sync_all()?;
+    /// Makes the checkpoint in `from`, on the same file system, the first tables.
+    pub(crate) fn adopt(&self, from: &Path) -> anyhow::Result<Arc<Meta>> {
+        for entry in fs::read_dir(from)? {
+            File::open(entry?.path())?.sync_all()?;
         }
-        File::open(&dir)?.sync_all()?;
+        File::open(from)?.sync_all()?;
+        fs::create_dir_all(&self.dir)?;
+        fs::rename(from, self.path(0))?;
         self.make_current(0)?;
         self.open_number(0)
     }

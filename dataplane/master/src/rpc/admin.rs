@@ -1,8 +1,9 @@
 //! The gRPC service for administration: the command line and the operator use it.
 
-use super::{Answer, backup::Backups};
+use super::{Answer, backup};
 use crate::{
     access::{Authorizer, changes},
+    backup::checkpoint::Checkpoints,
     error::{Error, Result, blocking},
     insight::ledger::commit_before_leaving,
     jobs::{
@@ -12,7 +13,8 @@ use crate::{
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
-    workers::{dirty::require_clean, former_stores::using_former_secondary},
+    recovery::report,
+    workers::{dirty::require_clean, former_stores::using_former_secondary, settings::spreading},
 };
 use forebay_consensus::Member;
 use forebay_meta::{ProblemReason, WarmupSpec};
@@ -40,7 +42,7 @@ pub(crate) struct AdminService {
     /// Held while the access policy is replaced.
     pub(crate) policy_turn: tokio::sync::Mutex<()>,
     pub(crate) dialer: Dialer,
-    pub(crate) backups: Backups,
+    pub(crate) checkpoints: Checkpoints,
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) metrics: Arc<Metrics>,
@@ -193,6 +195,7 @@ impl Admin for AdminService {
         at_file_limit.retain(|tenant| meta.file_limit(tenant, 0).is_some());
         let renames = meta.renames();
         let using_former = using_former_secondary(&term, now)?;
+        let spreading = spreading(&term, now);
         let usage = rows.iter().map(|(id, mount)| {
             let renames = renames.iter().filter(|(_, rename)| rename.mount == *id);
             let listed = meta.usage(*id).unwrap_or_default();
@@ -208,6 +211,7 @@ impl Admin for AdminService {
                 events: term.events.status(*id),
                 moving: term.moves.status(*id),
                 uses_former_secondary: using_former.contains(id),
+                is_spreading: spreading.contains(id),
                 at_file_limit: at_file_limit.contains(mount.spec.tenant()),
                 at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),
                 ..usage
@@ -226,6 +230,9 @@ impl Admin for AdminService {
             has_access_policy: meta.policy().is_some(),
             has_gateway_access: term.announced.has_gateway_access(),
             has_volume_pods: term.announced.has_pods(),
+            level: meta.level().0,
+            loss: report::unreleased(meta)?.unwrap_or_default(),
+            awaits_policy: meta.awaits_policy(),
         }))
     }
 
@@ -264,12 +271,12 @@ impl Admin for AdminService {
         self.metrics.call("Backup");
         let who = caller_name(&request);
         let term = self.leadership.confirmed_term().await?;
-        let cluster = term.cluster.clone();
+        let meta = term.namespace.meta().clone();
         let asked = request.into_inner();
         let entry = Entry::new(who, "export metadata", &term.cluster);
-        let answers = self.backups.serve(cluster, asked, &term.shutdown);
-        entry.close(&answers);
-        let answers = answers?;
+        let checkpoint = self.checkpoints.reserve();
+        entry.close(&checkpoint);
+        let answers = backup::serve(checkpoint?, meta, asked, &term.shutdown);
         Ok(Response::new(answers.boxed()))
     }
 
@@ -408,6 +415,11 @@ impl Admin for AdminService {
         let _turn = self.policy_turn.lock().await;
         let term = self.leadership.confirmed_term().await?;
         let meta = term.namespace.meta();
+        if request.get_ref().unless_lost && meta.awaits_policy() {
+            return Err(
+                Error::new(Code::Unavailable, "the mounts must be checked after a loss").into(),
+            );
+        }
         changes::replace(meta, &self.proposer, request.into_inner().into(), &who).await?;
         term.workers().set_policy(changes::for_workers(meta));
         Ok(Response::new(v1::SetAccessPolicyResponse {}))
@@ -478,22 +490,6 @@ impl Admin for AdminService {
         raised?;
         let level = term.upgrade.level().0;
         Ok(Response::new(v1::FinishUpgradeResponse { level }))
-    }
-
-    async fn release_lost(
-        &self,
-        request: Request<v1::ReleaseLostRequest>,
-    ) -> std::result::Result<Response<v1::ReleaseLostResponse>, Status> {
-        self.metrics.call("ReleaseLost");
-        let term = self.leadership.confirmed_term().await?;
-        let entry = Entry::new(caller_name(&request), "release lost files", &term.cluster);
-        let released = term
-            .upgrade
-            .propose(forebay_meta::Command::ReleaseLost)
-            .await;
-        entry.close(&released);
-        released?;
-        Ok(Response::new(v1::ReleaseLostResponse {}))
     }
 
     async fn jobs(

@@ -2,28 +2,24 @@
 //! long as the stream.
 
 use crate::{
-    backup::{Item, Manifest},
+    backup::checkpoint::Checkpoint,
     error::{Error, Result, blocking},
-    raft::state_machine::Machine,
 };
 use bytes::Bytes;
+use forebay_meta::Meta;
 use forebay_proto::v1::{BackupRequest, BackupResponse, backup_response::What};
 use forebay_service::Shutdown;
 use forebay_types::Code;
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read},
-    path::{Path, PathBuf},
     sync::Arc,
 };
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 const PIECE: u64 = 1 << 20;
-
-/// The directory for checkpoints, within the data directory.
-const DIR: &str = "backup";
 
 const WAITING: usize = 4;
 
@@ -32,80 +28,30 @@ type Sender = mpsc::Sender<Answer>;
 
 pub(super) type Answers = ReceiverStream<Answer>;
 
-/// Deletes its files when it is dropped.
-struct Checkpoint {
-    dir: PathBuf,
-}
-
-impl Drop for Checkpoint {
-    fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.dir) {
-            tracing::warn!(dir = %self.dir.display(), %error, "cannot remove a checkpoint");
+/// Serves a backup; `shutdown` owns the task.
+pub(super) fn serve(
+    checkpoint: Checkpoint,
+    meta: Arc<Meta>,
+    asked: Streaming<BackupRequest>,
+    shutdown: &Shutdown,
+) -> Answers {
+    let (answers, stream) = mpsc::channel(WAITING);
+    shutdown.spawn(async move {
+        if let Err(error) = send(checkpoint, meta, asked, &answers).await {
+            // The client may be gone.
+            let _ = answers.send(Err(error.into())).await;
         }
-    }
+    });
+    ReceiverStream::new(stream)
 }
 
-/// Backups of the state of this master, one at a time.
-pub(crate) struct Backups {
-    machine: Arc<Machine>,
-    dir: PathBuf,
-    turn: Arc<Semaphore>,
-}
-
-impl Backups {
-    /// Removes the checkpoint of a backup that was interrupted by the end of the process.
-    pub(crate) fn new(machine: Arc<Machine>, data_dir: &Path) -> io::Result<Backups> {
-        let dir = data_dir.join(DIR);
-        match fs::remove_dir_all(&dir) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        Ok(Backups {
-            machine,
-            dir,
-            turn: Arc::new(Semaphore::new(1)),
-        })
-    }
-
-    /// Serves a backup; `shutdown` owns the task.
-    pub(super) fn serve(
-        &self,
-        cluster: String,
-        asked: Streaming<BackupRequest>,
-        shutdown: &Shutdown,
-    ) -> Result<Answers> {
-        let turn = self.turn.clone().try_acquire_owned();
-        let turn = turn.map_err(|_| {
-            let text = "another backup is running: wait until it has finished";
-            Error::new(Code::Busy, text)
-        })?;
-        let (answers, stream) = mpsc::channel(WAITING);
-        let (machine, dir) = (self.machine.clone(), self.dir.clone());
-        shutdown.spawn(async move {
-            if let Err(error) = serve(machine, dir, cluster, asked, &answers).await {
-                // The client may be gone.
-                let _ = answers.send(Err(error.into())).await;
-            }
-            drop(turn);
-        });
-        Ok(ReceiverStream::new(stream))
-    }
-}
-
-async fn serve(
-    machine: Arc<Machine>,
-    dir: PathBuf,
-    cluster: String,
+async fn send(
+    checkpoint: Checkpoint,
+    meta: Arc<Meta>,
     mut asked: Streaming<BackupRequest>,
     answers: &Sender,
 ) -> Result<()> {
-    let made = blocking(move || checkpoint(&machine, &dir, cluster));
-    let (checkpoint, manifest) = made.await?.map_err(|error| {
-        Error::new(
-            Code::Internal,
-            format!("cannot make a checkpoint: {error:#}"),
-        )
-    })?;
+    let (checkpoint, manifest) = checkpoint.write(meta).await?;
     let items = manifest.files.clone();
     let text = serde_json::to_vec(&manifest)
         .map_err(|error| Error::new(Code::Internal, error.to_string()))?;
@@ -159,29 +105,4 @@ fn broken(error: &io::Error) -> Error {
         Code::Internal,
         format!("cannot read the checkpoint: {error}"),
     )
-}
-
-fn checkpoint(
-    machine: &Machine,
-    parent: &Path,
-    cluster: String,
-) -> anyhow::Result<(Checkpoint, Manifest)> {
-    fs::create_dir_all(parent)?;
-    let dir = parent.join(uuid::Uuid::new_v4().to_string());
-    let checkpoint = Checkpoint { dir };
-    let index = machine.meta().checkpoint(&checkpoint.dir)?;
-    let mut files = Vec::new();
-    for entry in fs::read_dir(&checkpoint.dir)? {
-        let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        files.push(Item::of(&entry.path(), name)?);
-    }
-    files.sort();
-    let manifest = Manifest {
-        format: machine.meta().level().format(),
-        cluster,
-        index,
-        files,
-    };
-    Ok((checkpoint, manifest))
 }

@@ -175,11 +175,17 @@ impl Metadata for MetadataService {
             .enter(name, Level(request.get_ref().level));
         let (authorizer, mut filter) = (self.authorizer.clone(), WatchFilter::default());
         let changes = self.hub.subscribe(session, term.shutdown.clone());
+        let mut lost_below = term
+            .namespace
+            .meta()
+            .loss()
+            .map_or(0, |loss| loss.first_ino.0);
         let changes = changes.map(move |mut message| {
             let _lives_with_the_stream = &presence;
             if let Some(node) = authorizer.restrict(node.as_deref()) {
                 filter.apply(&node, &mut message);
             }
+            message.lost_below = std::mem::take(&mut lost_below);
             message
         });
         // Clients keep their leases while messages arrive. A partitioned master misses changes, so it must

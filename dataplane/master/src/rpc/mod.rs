@@ -2,8 +2,9 @@
 //! done elsewhere.
 
 pub(crate) mod admin;
-pub(crate) mod backup;
+mod backup;
 mod calls;
+pub(crate) mod healing;
 pub(crate) mod hello;
 mod insight;
 mod keys;
@@ -14,6 +15,7 @@ mod locks;
 pub(crate) mod metadata;
 mod mount;
 pub(crate) mod raft;
+pub(crate) mod recovery;
 pub(crate) mod registry;
 mod scratch;
 pub(crate) mod server;

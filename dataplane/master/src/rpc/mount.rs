@@ -11,6 +11,10 @@ use forebay_types::{MountId, MountSpec};
 pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Result<MountId> {
     let (path, mut gains_store) = (spec.path.clone(), false);
     if let Some((id, old)) = term.mounts.at(&path) {
+        if !old.spec.same_store(&spec) {
+            // Or a new leader would not know which workers still have the old settings.
+            term.settled().await;
+        }
         if old.spec.is_writable() && (old.spec.uri != spec.uri || !spec.is_writable()) {
             require_clean(term, &path).await?;
         }

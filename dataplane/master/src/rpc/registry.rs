@@ -37,8 +37,9 @@ impl Registry for RegistryService {
             return Err(Error::new(
                 Code::InvalidArgument,
                 format!(
-                    "the worker belongs to cluster {} and this is cluster {}: point it at its own \
-                     master, or give it an empty data directory",
+                    "the worker belongs to cluster {0} and this is cluster {1}: point it at its own \
+                     master, or give it an empty data directory; if the masters have lost their metadata, \
+                     stop and empty them, and run 'forebay recover {0} --config FILE' for one",
                     request.cluster, term.cluster
                 ),
             )
@@ -81,6 +82,7 @@ impl Registry for RegistryService {
             level: Level::HIGHEST.0,
             joined_s: worker.joined_s,
             first_ino: era.map_or(0, |era| era.first_ino.0),
+            term_first_ino: term.first_ino.0,
         }))
     }
 

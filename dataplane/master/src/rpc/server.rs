@@ -1,16 +1,17 @@
 //! Serves the services until shutdown.
 
 use super::{
-    admin::AdminService, hello::HelloService, insight::InsightService, keys::KeyService,
-    leader_hint, locations::LocationService, locks::LockService, metadata::MetadataService,
-    raft::RaftService, registry::RegistryService, scratch::ScratchService,
-    write_back::WriteBackService,
+    admin::AdminService, healing::HealingService, hello::HelloService, insight::InsightService,
+    keys::KeyService, leader_hint, locations::LocationService, locks::LockService,
+    metadata::MetadataService, raft::RaftService, recovery::RecoveryService,
+    registry::RegistryService, scratch::ScratchService, write_back::WriteBackService,
 };
 use crate::{leader::leadership::Leadership, raft::transport::MAX_MESSAGE};
 use forebay_proto::v1::{
-    admin_server::AdminServer, gateways_server::GatewaysServer, insight_server::InsightServer,
-    keys_server::KeysServer, locations_server::LocationsServer, locks_server::LocksServer,
-    metadata_server::MetadataServer, raft_server::RaftServer, registry_server::RegistryServer,
+    admin_server::AdminServer, gateways_server::GatewaysServer, healing_server::HealingServer,
+    insight_server::InsightServer, keys_server::KeysServer, locations_server::LocationsServer,
+    locks_server::LocksServer, metadata_server::MetadataServer, raft_server::RaftServer,
+    recovery_server::RecoveryServer, registry_server::RegistryServer,
     scratch_server::ScratchServer, write_back_server::WriteBackServer,
 };
 use forebay_rpc::Server;
@@ -29,9 +30,10 @@ pub(crate) fn serve(
     registry: RegistryService,
     admin: AdminService,
     raft: RaftService,
-    leadership: Arc<Leadership>,
+    recovery: RecoveryService,
     shutdown: &Shutdown,
 ) {
+    let leadership = admin.leadership.clone();
     let write_back = WriteBackService {
         authorizer: admin.authorizer.clone(),
         leadership: leadership.clone(),
@@ -65,6 +67,7 @@ pub(crate) fn serve(
             MetadataServer::from_arc(metadata)
                 .max_decoding_message_size(forebay_proto::MAX_BATCH_BYTES as usize),
         )
+        .add_service(RecoveryServer::new(recovery))
         .add_service(RegistryServer::new(registry))
         .add_service(WriteBackServer::new(write_back))
         .add_service(ScratchServer::new(scratch))
@@ -77,11 +80,18 @@ pub(crate) fn serve(
     server.serve(with_hint(routes, leadership), LAST_ANSWERS, shutdown);
 }
 
-/// Serves only what another master asks one that is starting.
-pub(crate) fn serve_hello(server: Server, hello: HelloService, shutdown: &Shutdown) {
+/// Serves only what others ask a master that is empty.
+pub(crate) fn serve_hello(
+    server: Server,
+    hello: HelloService,
+    healing: HealingService,
+    shutdown: &Shutdown,
+) {
     // Callers would take `Unimplemented` for an older version, and give up.
     let starting = async || Status::unavailable("the master is starting").into_http::<Body>();
-    let routes = Routes::new(RaftServer::new(hello)).into_axum_router();
+    let routes = Routes::new(RaftServer::new(hello))
+        .add_service(HealingServer::new(healing))
+        .into_axum_router();
     server.serve(routes.fallback(starting).into(), LAST_ANSWERS, shutdown);
 }
 
@@ -107,7 +117,8 @@ mod tests {
             .await
             .unwrap();
         let mut registry = RegistryClient::new(dialer.channel(server.address()));
-        serve_hello(server, HelloService::empty(1), &shutdown);
+        let healing = HealingService(tokio::sync::mpsc::channel(1).0);
+        serve_hello(server, HelloService::empty(1), healing, &shutdown);
         let refusal = registry
             .register(RegisterRequest::default())
             .await

@@ -5,13 +5,14 @@ use crate::{
     error::{Error, Result},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
+    namespace::tree::segments,
     raft::proposer::Proposer,
     workers::dirty::dirty,
 };
 use forebay_client::DraftRecord;
 use forebay_meta::Command;
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
-use forebay_types::{Code, MountId, Op, SetAttr};
+use forebay_types::{Code, Ino, MountId, Op, SetAttr};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -34,6 +35,15 @@ impl WriteBackService {
         let record = record.ok_or_else(invalid)?;
         let details = record.details();
         let ((parent, name), meta) = (record.place.ok_or_else(invalid)?, term.namespace.meta());
+        let is_lost = meta.loss().is_some_and(|loss| parent < loss.first_ino)
+            && meta.dir_state(parent)?.is_none();
+        let parent = if is_lost {
+            directory_of(term, record.mount, &record.key)
+                .await?
+                .ok_or_else(invalid)?
+        } else {
+            parent
+        };
         let mount = meta
             .dir_state(parent)?
             .and_then(|state| meta.mount(state.mount?));
@@ -57,6 +67,27 @@ impl WriteBackService {
         }
         Ok(())
     }
+}
+
+/// The directory of an object, which the tree gets from the store if necessary.
+async fn directory_of(term: &LeaderTerm, mount: MountId, key: &[u8]) -> Result<Option<Ino>> {
+    let (namespace, meta) = (&term.namespace, term.namespace.meta());
+    let Some(path) = term.mounts.path(mount) else {
+        return Ok(None);
+    };
+    let mut at = namespace.resolve(path.as_bytes()).await?.attr.ino;
+    let mut names = segments(&[b"/", key].concat())?;
+    names.pop();
+    for name in names {
+        if meta.lookup(at, &name)?.is_none() {
+            namespace.sync().compare_name(at, &name).await?;
+        }
+        let Some(found) = meta.lookup(at, &name)? else {
+            return Ok(None);
+        };
+        at = found.ino;
+    }
+    Ok(Some(at))
 }
 
 #[tonic::async_trait]

@@ -5,5 +5,6 @@ pub(crate) mod fleet;
 pub(crate) mod former_stores;
 mod heartbeat_interval;
 pub(crate) mod registry;
+pub(crate) mod settings;
 pub(crate) mod topology_log;
 pub(crate) mod usage;

@@ -427,6 +427,20 @@ impl Workers {
             .collect()
     }
 
+    /// The different mount tables that live workers use, each with the digests of its settings.
+    pub(crate) fn settings(&self, now: Instant) -> BTreeSet<BTreeMap<MountId, u64>> {
+        let table = |worker: &Known| {
+            let mounts = worker.mounts.iter().filter(|it| it.settings != 0);
+            mounts.map(|it| (MountId(it.mount), it.settings)).collect()
+        };
+        self.known
+            .lock()
+            .values()
+            .filter(|w| w.is_live(now))
+            .map(table)
+            .collect()
+    }
+
     /// The dirty files of a mount on the live workers, by directory.
     pub(crate) fn dirty(&self, mount: MountId, now: Instant) -> Vec<v1::DirtyFiles> {
         let known = self.known.lock();

@@ -58,6 +58,7 @@ pub(crate) fn config(dir: &Path, stores: &Stores) -> MasterConfig {
         id: 1,
         peers: Vec::new(),
         join: Vec::new(),
+        cluster: None,
         lock_timeout_seconds: None,
         http: None,
         mounts: stores.iter().map(mount).collect(),

@@ -94,7 +94,7 @@ impl Side {
             if certificates.is_some() {
                 let policy = v1::AccessPolicy {
                     nodes: [(NODE.to_owned(), node)].into(),
-                    limits: [].into(),
+                    ..v1::AccessPolicy::default()
                 };
                 operator.admin().set_access_policy(policy).await?;
             }

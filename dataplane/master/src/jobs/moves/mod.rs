@@ -136,7 +136,11 @@ impl Moves {
         is_dry: bool,
         restart: bool,
     ) -> Option<(Arc<Job>, Slot)> {
-        let (secondary, policy) = (spec.secondary()?, MovePolicy::of(spec).ok()??);
+        let (secondary, mut policy) = (spec.secondary()?, MovePolicy::of(spec).ok()??);
+        // A restored policy may have been withdrawn or reversed since.
+        let era = self.context.namespace.meta().era().ok()?;
+        let is_restored = era.is_some_and(|era| era.may_lack_names(mount));
+        policy.delete_source_after.take_if(|_| is_restored);
         let mut slots = self.slots.lock();
         let slot = slots.entry((mount, is_dry)).or_default();
         slot.starts += u64::from(restart);
@@ -148,7 +152,7 @@ impl Moves {
         let job = Spec {
             kind: if is_dry { Kind::Survey } else { Kind::Move },
             name: mount.to_string(),
-            revision: format!("{} {secondary} {options:?}", slot.starts),
+            revision: format!("{} {secondary} {options:?} {is_restored}", slot.starts),
             subject: spec.path.clone().into(),
             // With a lease, a cancelled job is not started again at once.
             lease: Some(ABANDONED),
