@@ -60,7 +60,7 @@ pub(crate) struct Description {
     /// `None`: its object is unknown.
     pub(crate) proof: Option<Proof>,
     /// The registration under which it was last described.
-    pub(crate) seen_in: u32,
+    pub(crate) seen_in: u16,
     /// Seconds since the Unix epoch; 0: unknown.
     pub(crate) cached_s: u32,
     /// Unless the index has it.

@@ -15,8 +15,9 @@ use forebay_proto::{
     v1::{
         admin_client::AdminClient, gateways_client::GatewaysClient, keys_client::KeysClient,
         locations_client::LocationsClient, locks_client::LocksClient,
-        metadata_client::MetadataClient, registry_client::RegistryClient,
-        scratch_client::ScratchClient, write_back_client::WriteBackClient,
+        metadata_client::MetadataClient, recovery_client::RecoveryClient,
+        registry_client::RegistryClient, scratch_client::ScratchClient,
+        write_back_client::WriteBackClient,
     },
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
@@ -264,6 +265,10 @@ impl Master {
 
     pub fn scratch(&self) -> ScratchClient<Channel> {
         ScratchClient::new(self.channel())
+    }
+
+    pub fn recovery(&self) -> RecoveryClient<Channel> {
+        RecoveryClient::new(self.channel())
     }
 
     pub fn admin(&self) -> AdminClient<Channel> {

@@ -159,9 +159,12 @@ impl Vfs {
         self.local.as_ref()
     }
 
-    /// A name in a directory.
+    /// A name in a directory; `Stale` if the masters have lost that with their state.
     pub async fn lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
-        self.namespace.lookup(parent, name).await
+        match self.namespace.lookup(parent, name).await {
+            Err(error) if self.namespace.may_be_lost(parent) => Err(self.vanished(parent, error)),
+            found => found,
+        }
     }
 
     /// The attributes of an inode; `Stale` if the masters do not know it any more.

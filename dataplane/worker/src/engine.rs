@@ -11,7 +11,7 @@ use crate::{
     metrics::Metrics,
     pending::table::Table,
     source::{Reach, Sources, schedule::Urgency},
-    upload::{buffer::Buffers, moves::Moves, streaming::Streams},
+    upload::{buffer::Buffers, lost_mounts::LostMounts, moves::Moves, streaming::Streams},
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
@@ -60,6 +60,7 @@ pub struct Engine {
     pub(crate) streams: Streams,
     pub(crate) buffers: Buffers,
     pub(crate) moves: Moves,
+    pub(crate) lost_mounts: LostMounts,
     /// The directory with a record of each multipart upload.
     pub(crate) upload_records: PathBuf,
     /// For files of cloned volumes, a cached file with the same bytes.
@@ -118,6 +119,7 @@ impl Engine {
             streams: Streams::default(),
             buffers: Buffers::default(),
             moves: Moves::default(),
+            lost_mounts: LostMounts::default(),
             upload_records: data_dir.join("uploads"),
             aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),

@@ -175,6 +175,7 @@ impl Worker {
                 address: advertised,
                 data_dir,
                 engine: engine.clone(),
+                master: master.clone(),
                 open: opener(
                     master.clone(),
                     under_stores,

@@ -167,6 +167,11 @@ impl Namespace {
         self.view.progress.level()
     }
 
+    /// Whether an inode is from before the masters last lost their state.
+    pub(crate) fn may_be_lost(&self, ino: Ino) -> bool {
+        self.view.progress.may_be_lost(ino)
+    }
+
     /// Returns when the cache has applied every change that was committed before the call, and has sent it to the
     /// receivers of [`Namespace::invalidations`]. Takes one call to the leader. If the `Watch` stream cannot vouch for the
     /// changes, everything is invalidated instead. Fails if no master answers.

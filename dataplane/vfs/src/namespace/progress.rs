@@ -1,8 +1,8 @@
 //! How far the `Watch` stream has reported the journal, and the feature level that it has reported.
 
-use forebay_types::Level;
+use forebay_types::{Ino, Level};
 use std::{
-    sync::atomic::{AtomicU32, Ordering},
+    sync::atomic::{AtomicU32, AtomicU64, Ordering},
     time::Duration,
 };
 use tokio::{sync::watch, time::timeout};
@@ -15,6 +15,8 @@ pub(super) struct Progress {
     /// The index up to which the cache and the receivers have all changes. `None` while the stream is broken.
     reported: watch::Sender<Option<u64>>,
     level: AtomicU32,
+    /// Lower inodes may have been lost with the state of the masters.
+    lost_below: AtomicU64,
 }
 
 impl Progress {
@@ -22,6 +24,7 @@ impl Progress {
         Progress {
             reported: watch::Sender::new(Some(0)),
             level: AtomicU32::new(Level::BASE.0),
+            lost_below: AtomicU64::new(0),
         }
     }
 
@@ -32,6 +35,14 @@ impl Progress {
     /// Records a level, unless a higher one is known.
     pub(super) fn raise_level(&self, level: Level) {
         self.level.fetch_max(level.0, Ordering::AcqRel);
+    }
+
+    pub(super) fn note_loss(&self, below: Ino) {
+        self.lost_below.fetch_max(below.0, Ordering::AcqRel);
+    }
+
+    pub(super) fn may_be_lost(&self, ino: Ino) -> bool {
+        ino.0 < self.lost_below.load(Ordering::Acquire)
     }
 
     /// A new stream starts. The index and the level may fall, because the cluster may have been restored from a backup.

@@ -180,7 +180,14 @@ async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
         && draft.is_changed()
     {
         let is_hopeless = draft.is_uploaded() || error.code == Code::NotFound;
+        let is_lost = || {
+            draft
+                .place()
+                .is_some_and(|(dir, _)| context.vfs.namespace().may_be_lost(dir))
+        };
         match refusal(context, draft, is_hopeless && draft.writers() == 0).await {
+            // The worker publishes it by its key.
+            Some(Code::NotFound) if is_lost() && draft.disown() => {}
             Some(Code::NotFound) if draft.set_aside(&error).await => draft.give_up().await,
             // The ticket has ended with the last pod.
             Some(Code::PermissionDenied) if draft.disown() => {}

@@ -106,6 +106,7 @@ impl Engine {
         let mount = record
             .ok_or_else(|| refused("its record is invalid"))?
             .mount;
+        let mount = self.present(mount);
         let mounted = self.sources.mounted(mount).await?;
         if !mounted.spec().writes_back()
             || mounted.spec().is_isolated()

@@ -97,7 +97,7 @@ impl Engine {
     /// Keeps a file until [`Engine::forget_draft`]. `false`: its under store has to have it now.
     pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
         let (mount, id) = (keep.record.mount, id_of(&content)?);
-        let mounted = self.written(mount).await?;
+        let (mounted, mount) = (self.written(mount).await?, self.present(mount));
         let spec = mounted.spec();
         let before = self
             .pending

@@ -106,7 +106,7 @@ impl Table {
         due
     }
 
-    /// The files that their owner has to commit now. One that this worker does not have is due at once.
+    /// The files that their owner has to commit now. One that this worker does not have is due at once, and one that it has taken over is not.
     pub(super) fn due(&mut self, ask: &Due, now: Moment) -> Vec<ContentId> {
         for file in &ask.files {
             if let Some(failure) = &file.failure {
@@ -116,7 +116,9 @@ impl Table {
         let is_due = |file: &&OwnedFile| {
             let rest = if file.is_open { OPEN_REST } else { REST };
             let entry = self.entries.get(&file.id);
-            entry.is_none_or(|entry| self.is_due(entry, rest, ask.is_urgent, now))
+            entry.is_none_or(|entry| {
+                !entry.is_orphan && self.is_due(entry, rest, ask.is_urgent, now)
+            })
         };
         let due = ask.files.iter().filter(is_due).map(|file| file.id);
         self.take_turns(due.collect(), ask.most, now.instant)

@@ -96,7 +96,7 @@ impl Recovery {
     fn is_unmounted(&self, entry: &Entry) -> bool {
         let view = self.engine.sources.view();
         view.mounts
-            .get(&entry.mount())
+            .get(&self.engine.present(entry.mount()))
             .is_none_or(|mounted| !mounted.spec().has_store(&entry.row.uri))
     }
 
@@ -155,6 +155,9 @@ impl Recovery {
                 running.push(async move {
                     if let Err(error) = self.recover(&orphan).await {
                         let mut table = self.engine.pending.lock();
+                        if let Some(entry) = table.current(&orphan) {
+                            entry.error = None;
+                        }
                         table.fail(orphan.content, &error.message, Instant::now());
                     }
                     key
@@ -187,6 +190,7 @@ impl Recovery {
         if self.is_obsolete(orphan).await {
             return engine.forget_draft(content).await;
         }
+        record.mount = engine.present(record.mount);
         if self.is_unmounted(orphan) {
             let Some(mount) = self.successor(orphan).await? else {
                 let why = "its under store was unmounted";
@@ -245,7 +249,7 @@ impl Recovery {
         let (uri, path) = (&orphan.row.uri, &orphan.row.mount_path);
         let missing = || {
             let text =
-                format!("a restore has lost its mount: mount {uri} for writing at {path} again");
+                format!("the masters have lost its mount: mount {uri} for writing at {path} again");
             Error::new(Code::Unavailable, text)
         };
         self.engine

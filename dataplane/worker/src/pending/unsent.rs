@@ -60,7 +60,7 @@ impl Engine {
             .sources
             .view()
             .mounts
-            .get(&MountId(file.mount))
+            .get(&self.present(MountId(file.mount)))
             .cloned();
         let (uri, mount_path) = match (dirty, mounted) {
             (Some(dirty), _) => (dirty.row.uri, dirty.row.mount_path),

@@ -54,8 +54,8 @@ pub trait Registrant: Send + Sync + 'static {
     fn set_joined_s(&self, _joined_s: u64) {}
     /// The connection to the leader was interrupted, so the masters may have another state by now.
     fn doubt_ids(&self) {}
-    /// Takes the first inode since the cluster was last restored.
-    fn set_first_ino(&self, _first: Ino) {}
+    /// Takes the first inode since the cluster was last restored, and that of the leader's term.
+    fn set_first_inos(&self, _era: Ino, _term: Ino) {}
 
     fn tiers(&self) -> Vec<Tier>;
     fn counters(&self) -> WorkerCounters;
@@ -224,7 +224,8 @@ impl<N: Registrant> Registration<N> {
             self.worker.set_joined_s(answer.joined_s);
         }
         self.worker.bind(&answer.cluster)?;
-        self.worker.set_first_ino(Ino(answer.first_ino));
+        self.worker
+            .set_first_inos(Ino(answer.first_ino), Ino(answer.term_first_ino));
         tracing::info!(worker = %format_args!("{:016x}", worker.id), cluster = answer.cluster, "registered");
         self.set_interval(answer.heartbeat_ms);
         Ok(reported)
@@ -252,7 +253,10 @@ impl<N: Registrant> Registration<N> {
                     }
                 },
                 Ok(Err(error)) => tracing::debug!(%error, "heartbeat failed"),
-                Err(_) => tracing::debug!("heartbeat timed out"),
+                Err(_) => {
+                    self.worker.doubt_ids();
+                    tracing::debug!("heartbeat timed out");
+                }
             }
             sleep(jittered(self.interval(), share())).await;
         }

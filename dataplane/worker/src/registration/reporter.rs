@@ -18,6 +18,7 @@ use forebay_proto::{
 };
 use forebay_service::data_dir::DataDir;
 use forebay_types::{Address, FileRef, Ino, MountId, ShownMount, WorkerId};
+use forebay_ufs::settings_digest;
 use futures::{FutureExt, future::BoxFuture};
 use std::{
     collections::{BTreeMap, HashMap},
@@ -66,6 +67,7 @@ pub(crate) struct Reporter {
     pub(crate) address: Address,
     pub(crate) data_dir: DataDir,
     pub(crate) engine: Arc<Engine>,
+    pub(crate) master: Master,
     pub(crate) open: OpenStore,
     pub(crate) homes: Arc<HomeTracker>,
 }
@@ -90,8 +92,9 @@ impl Registrant for Reporter {
         self.engine.store.doubt_ids();
     }
 
-    fn set_first_ino(&self, first: Ino) {
-        self.engine.store.set_first_ino(first);
+    fn set_first_inos(&self, era: Ino, term: Ino) {
+        self.engine.store.set_first_ino(era);
+        self.engine.store.set_inherited_below(term);
     }
 
     fn cluster(&self) -> Option<String> {
@@ -142,14 +145,16 @@ impl Registrant for Reporter {
         for (mount, ids) in activity.secondaries.by_mount(exists) {
             mounts.entry(mount).or_default().secondaries.extend(ids);
         }
-        for (id, mounted) in &view.mounts {
-            // An empty list would mean that nothing has changed.
-            if mounted.spec().is_writable() {
-                mounts.entry(*id).or_default();
-            }
+        for (id, spec) in &view.topology.mounts {
+            mounts.entry(*id).or_default().settings =
+                settings_digest(spec, spec.credentials.as_ref());
         }
         for (mount, dirty) in self.engine.pending.lock().report() {
-            mounts.entry(mount).or_default().dirty = dirty;
+            mounts
+                .entry(self.engine.present(mount))
+                .or_default()
+                .dirty
+                .extend(dirty);
         }
         let row = |(mount, counters): (MountId, MountCounters)| MountCounters {
             mount: mount.0,
@@ -174,6 +179,14 @@ impl Registrant for Reporter {
         let mounts = mounted_stores(&view.mounts, &topology.mounts, &self.open);
         let first = view.topology.cluster.is_empty();
         let removed = view.mounts.keys().any(|id| !mounts.contains_key(id));
+        for (id, former) in &view.mounts {
+            if !mounts.contains_key(id) {
+                self.engine
+                    .lost_mounts
+                    .note(&self.master, *id, former.spec())
+                    .await;
+            }
+        }
         let settings = self.rules.apply(&self.engine, &view, topology);
         let store = self.engine.store.clone();
         let (tenants, quotas) = (tenants(topology), quotas(&settings));

@@ -3,6 +3,7 @@
 pub(crate) mod buffer;
 pub(crate) mod incomplete;
 mod large_part;
+pub(crate) mod lost_mounts;
 pub(crate) mod moves;
 mod object;
 mod space;
@@ -52,7 +53,7 @@ impl Engine {
     pub(crate) async fn written(&self, mount: MountId) -> Result<Arc<MountedStore>> {
         let known = async {
             loop {
-                match self.sources.mounted(mount).await {
+                match self.sources.mounted(self.present(mount)).await {
                     Err(error) if error.code == Code::NotFound => {}
                     known => return known,
                 }
@@ -79,9 +80,16 @@ impl Engine {
         })
     }
 
+    /// The mount itself, or the one that replaces it since the masters lost it.
+    pub(crate) fn present(&self, mount: MountId) -> MountId {
+        let lost = self.lost_mounts.get(mount);
+        lost.and_then(|spec| self.writable_mount(&spec.uri, &spec.path))
+            .unwrap_or(mount)
+    }
+
     /// Creates a file without a name for content of a mount that clients can change.
     pub(crate) async fn create_draft(&self, mount: MountId) -> Result<File> {
-        let mounted = self.written(mount).await?;
+        let (mounted, mount) = (self.written(mount).await?, self.present(mount));
         if !mounted.spec().is_writable() && !mounted.spec().is_scratch() {
             let path = &mounted.spec().path;
             let text = format!("{path} is mounted read-only: mount it with write=through");

@@ -1,0 +1,31 @@
+//! The mounts that the masters have lost while this worker ran. Files that are open for writing still name them.
+
+use forebay_client::Master;
+use forebay_proto::v1::LostRequest;
+use forebay_types::{MountId, ShownMount};
+use parking_lot::Mutex;
+use std::{collections::HashMap, time::Duration};
+use tokio::time::timeout;
+
+/// How long a new topology waits for the leader's answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct LostMounts(Mutex<HashMap<MountId, ShownMount>>);
+
+impl LostMounts {
+    /// Remembers a mount that has left the topology, unless it was unmounted.
+    pub(crate) async fn note(&self, master: &Master, id: MountId, spec: &ShownMount) {
+        let mut client = master.write_back();
+        if spec.is_writable()
+            && let Ok(Ok(answer)) = timeout(TIMEOUT, client.lost(LostRequest { mount: id.0 })).await
+            && answer.get_ref().is_lost
+        {
+            self.0.lock().insert(id, spec.clone());
+        }
+    }
+
+    pub(super) fn get(&self, id: MountId) -> Option<ShownMount> {
+        self.0.lock().get(&id).cloned()
+    }
+}
