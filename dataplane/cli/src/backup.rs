@@ -1,7 +1,7 @@
-//! `forebay backup`, `forebay restore`, `forebay release-lost` and `forebay journal dump`.
+//! `forebay backup`, `forebay restore` and `forebay journal dump`.
 
 use crate::{
-    args::{BackupArgs, ClusterArgs, JournalDumpArgs, RestoreArgs},
+    args::{BackupArgs, JournalDumpArgs, RestoreArgs},
     failure::Failure,
     output,
 };
@@ -11,7 +11,6 @@ use forebay_master::{
     backup::{self, Taken},
     dump::{self, Dumped},
 };
-use forebay_proto::v1::ReleaseLostRequest;
 use forebay_rpc::Dialer;
 use forebay_service::config;
 use std::io::{self, Write};
@@ -54,21 +53,6 @@ pub(crate) fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         manifest.index,
         args.config.display()
     );
-    Ok(())
-}
-
-pub(crate) async fn release_lost(dialer: &Dialer, args: &ClusterArgs) -> Result<(), Failure> {
-    let master = Master::new(dialer, args.masters()?);
-    let ask = || {
-        let mut admin = master.admin();
-        async move { admin.release_lost(ReleaseLostRequest {}).await }
-    };
-    master.retrying("release-lost", ask).await?;
-    if args.json {
-        println!("{}", serde_json::json!({ "released": true }));
-    } else {
-        println!("released: workers delete scratch files without a name within two hours");
-    }
     Ok(())
 }
 

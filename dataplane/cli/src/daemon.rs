@@ -15,11 +15,14 @@ use forebay_fuse::{
     keeper::{self, KeeperConfig},
 };
 use forebay_gateway::Gateway;
-use forebay_master::Master;
+use forebay_master::{Master, recovery};
 use forebay_service::{Shutdown, config, http};
 use forebay_worker::Worker;
 use prometheus_client::registry::Registry;
-use std::{net::SocketAddr, path::Path, sync::Arc};
+use std::{
+    env, net::SocketAddr, os::unix::process::CommandExt as _, path::Path, process::Command,
+    sync::Arc,
+};
 
 /// `forebay master --config FILE`.
 pub(crate) async fn master(file: &Path) -> Result<(), Failure> {
@@ -28,6 +31,8 @@ pub(crate) async fn master(file: &Path) -> Result<(), Failure> {
     let shutdown = Shutdown::new();
     let mut config: MasterConfig = config::load(Some(file))?;
     config.mounts = mount_arg::with_options(config.mounts, &[])?;
+    config.cluster = known_cluster(file)?;
+    let data_dir = config.data_dir.clone();
     let dialer = certificate::dialer(config.tls.clone(), config.insecure, None, &shutdown);
     let starting = async {
         dialer.transport().ready().await;
@@ -41,7 +46,27 @@ pub(crate) async fn master(file: &Path) -> Result<(), Failure> {
     master.step_down().await;
     shutdown.finish().await;
     master.close().await;
+    if stopped.is_err() && recovery::is_forced(&data_dir) {
+        tracing::info!("restarting as the only member of the quorum");
+        let error = Command::new(env::current_exe()?)
+            .args(env::args_os().skip(1))
+            .exec();
+        return Err(Failure::run(format!(
+            "cannot restart: {error}: start this master again"
+        )));
+    }
     stopped
+}
+
+/// What the operator has written beside the configuration of a master.
+fn known_cluster(config: &Path) -> Result<Option<String>, Failure> {
+    let file = config.with_extension(MasterConfig::CLUSTER_EXTENSION);
+    if file == config || !file.is_file() {
+        return Ok(None);
+    }
+    let unreadable = |error| Failure::run(format!("cannot read {}: {error}", file.display()));
+    let bytes = forebay_types::input::read(&file).map_err(unreadable)?;
+    Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned()))
 }
 
 /// `forebay worker --config FILE`.

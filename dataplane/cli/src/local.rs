@@ -115,6 +115,7 @@ pub(crate) async fn run(dialer: &Dialer, args: LocalArgs) -> Result<(), Failure>
         id: 1,
         peers: Vec::new(),
         join: Vec::new(),
+        cluster: None,
         lock_timeout_seconds: None,
         http: None,
         mounts: plan.mounts.clone(),

@@ -29,6 +29,7 @@ mod playground;
 mod process;
 mod progress;
 mod quorum;
+mod recovery;
 mod report;
 mod signal;
 mod store_help;
@@ -140,7 +141,8 @@ fn run(cli: Cli) -> Result<(), Failure> {
             Command::Drain(args) => drain::run(&dialer()?, &args).await,
             Command::Backup(args) => backup::take(&dialer()?, &args).await,
             Command::Restore(args) => backup::restore(&args),
-            Command::ReleaseLost(args) => backup::release_lost(&dialer()?, &args).await,
+            Command::Recover(args) => recovery::recover(&args),
+            Command::ReleaseLost(args) => recovery::release_lost(&dialer()?, &args).await,
             Command::Journal(args) => match &args.command {
                 JournalCommand::Dump(args) => backup::dump(args),
             },

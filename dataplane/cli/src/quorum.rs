@@ -26,6 +26,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &QuorumArgs) -> Result<(), Failur
     match &args.command {
         QuorumCommand::Status => status(dialer, &master, args.cluster.json).await,
         QuorumCommand::Add { address } => add(&master, address).await,
+        QuorumCommand::Force => crate::recovery::force_quorum(&master, args.cluster.json).await,
         QuorumCommand::Remove { id } => {
             let ask = || {
                 let (mut admin, id) = (master.admin(), *id);

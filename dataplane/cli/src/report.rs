@@ -52,6 +52,12 @@ fn hits(c: &WorkerCounters) -> (u64, u64) {
 
 fn print(report: &ReportResponse) {
     println!("cluster     {}", report.cluster);
+    if !report.loss.is_empty() {
+        println!(
+            "lost        {}; see 'forebay release-lost --help'",
+            report.loss
+        );
+    }
     println!("inodes      {}", report.inodes);
     println!("journal     index {}", report.journal_index);
     if report.problems > 0 {
@@ -339,6 +345,7 @@ fn json(report: &ReportResponse) -> serde_json::Value {
     let mounts: Vec<_> = mounts.collect();
     serde_json::json!({
         "cluster": report.cluster,
+        "loss": Some(&report.loss).filter(|loss| !loss.is_empty()),
         "inodes": report.inodes,
         "journal_index": report.journal_index,
         "problems": report.problems,

@@ -56,9 +56,9 @@ impl World {
     }
 
     /// Puts these bytes under `key`.
-    pub(crate) fn put_bytes(&self, key: &str, bytes: &'static [u8]) {
+    pub(crate) fn put_bytes(&self, key: &str, bytes: &[u8]) {
         self.store
-            .put(BUCKET, key, Bytes::from_static(bytes).into())
+            .put(BUCKET, key, Bytes::copy_from_slice(bytes).into())
             .unwrap();
     }
 

@@ -71,9 +71,12 @@ pub(crate) enum Command {
     Backup(BackupArgs),
     /// Create a master's data directory from a backup
     Restore(RestoreArgs),
-    /// Give up the files that a restore has left without a name or a mount
+    /// Create a master's data directory for a cluster that has lost its metadata and has no backup
+    Recover(RecoverArgs),
+    /// Give up what is kept from before the masters lost their metadata
     ///
-    /// Workers then delete such scratch files, and keep such dirty files as unsent files for a week.
+    /// Scratch files without a name are deleted, dirty files without a mount become unsent files,
+    /// earlier backups expire, and restored moves delete their sources again.
     ReleaseLost(ClusterArgs),
     /// Inspect the journal of a stopped master
     Journal(JournalArgs),
@@ -168,6 +171,16 @@ pub(crate) struct RestoreArgs {
 }
 
 #[derive(Args)]
+pub(crate) struct RecoverArgs {
+    /// ID of the cluster, from the log of a worker or from forebay.json in its data directory
+    #[arg(value_name = "CLUSTER")]
+    pub(crate) cluster: String,
+    /// Configuration of one master, a TOML file; its data directory must be empty
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+}
+
+#[derive(Args)]
 pub(crate) struct JournalArgs {
     #[command(subcommand)]
     pub(crate) command: JournalCommand,
@@ -222,6 +235,11 @@ pub(crate) enum QuorumCommand {
         #[arg(value_name = "ID")]
         id: u64,
     },
+    /// Go on from the only master that has kept its disk
+    ///
+    /// Give the address of that master alone. All others must run with empty data directories, and
+    /// then join it. Changes that had not reached it are lost.
+    Force,
     /// Transfer leadership to a master
     Transfer {
         /// ID of the master, see 'forebay quorum status'

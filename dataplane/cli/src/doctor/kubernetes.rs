@@ -209,7 +209,7 @@ fn kernels(nodes: &[Node]) -> Finding {
         return finding("kernels", Verdict::Ok, text);
     }
     let text = format!(
-        "{} have no FUSE passthrough, so reads are slower and mounts do not survive restarts: use Linux 6.9 or newer",
+        "{} have no FUSE passthrough, so reads are slower: use Linux 6.9 or newer",
         named(&old)
     );
     finding("kernels", Verdict::Warning, text)

@@ -13,6 +13,8 @@ use tokio::time::sleep;
 
 /// How long requests to a removed secondary store are waited for, …
 const FORMER_STORE_WAIT: Duration = Duration::from_mins(10);
+/// … how long workers may take to apply a change, …
+const WORKERS_WAIT: Duration = Duration::from_mins(1);
 /// … and how often the masters are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -29,18 +31,29 @@ pub(crate) async fn mount(
         options: args.options.clone(),
     };
     for spec in mount_arg::mounts(&wanted)? {
-        await_former_store(&master, master.mount(&spec).await?).await?;
+        await_effect(&master, master.mount(&spec).await?).await?;
     }
     Ok(())
 }
 
-/// Returns when a secondary store that was removed from a mount can be switched off.
-async fn await_former_store(master: &Master, mount: MountId) -> Result<(), Error> {
-    let mut since = None;
+/// Returns when the workers have the change, and a secondary store that was removed from the mount can be switched off.
+async fn await_effect(master: &Master, mount: MountId) -> Result<(), Error> {
+    let (started, mut since) = (Instant::now(), None);
     loop {
         let mut usage = master.report().await?.usage.into_iter();
-        if !usage.any(|usage| usage.mount == mount.0 && usage.uses_former_secondary) {
-            return Ok(());
+        let usage = usage
+            .find(|usage| usage.mount == mount.0)
+            .unwrap_or_default();
+        if !usage.uses_former_secondary {
+            if !usage.is_spreading {
+                return Ok(());
+            }
+            if started.elapsed() >= WORKERS_WAIT {
+                let text = "the mount has changed, but a worker still has its former settings: see the logs of the workers, and repeat this command";
+                return Err(Error::new(Code::Timeout, text));
+            }
+            sleep(POLL_INTERVAL).await;
+            continue;
         }
         let since = since.get_or_insert_with(|| {
             eprintln!("waiting for the last requests to the former secondary store");

@@ -2,18 +2,21 @@
 
 mod cluster_locks;
 mod crash_matrix;
+mod healing;
 pub(crate) mod in_place;
 mod large_writes;
 mod long_outage;
 pub(crate) mod mappings;
 mod mixed_versions;
 mod mounter;
+mod old_kernel;
 mod one_winner;
 pub(crate) mod program;
 mod provisioned;
 mod replacement;
 mod restore;
 mod scratch;
+mod settings;
 mod write_back;
 mod writing;
 
@@ -70,7 +73,10 @@ fn daemon(role: &str, config: &Path) -> Running {
 
 /// The same with another program.
 fn daemon_of(program: &Path, role: &str, config: &Path) -> Running {
-    let command = Forebay::at(program, role);
+    serving(Forebay::at(program, role), config)
+}
+
+fn serving(command: Forebay, config: &Path) -> Running {
     let mut process = command.arg("--config").arg(config).spawn().unwrap();
     assert!(process.line(PATIENCE).unwrap().starts_with("ready "));
     process
@@ -180,6 +186,18 @@ impl Node {
         write: &str,
         more: &[(&str, &str)],
     ) -> Result<(), forebay_client::Error> {
+        let spec = self.spec(path, prefix, secret, write, more);
+        self.runtime.block_on(self.master.mount(&spec)).map(|_| ())
+    }
+
+    fn spec(
+        &self,
+        path: &str,
+        prefix: &str,
+        secret: &str,
+        write: &str,
+        more: &[(&str, &str)],
+    ) -> MountSpec {
         let named = [
             (
                 "AWS_ACCESS_KEY_ID",
@@ -208,8 +226,7 @@ impl Node {
             .key
             .seal(&spec, &Credentials::new(named.into()))
             .unwrap();
-        let spec = spec.with(Some(sealed));
-        self.runtime.block_on(self.master.mount(&spec)).map(|_| ())
+        spec.with(Some(sealed))
     }
 
     pub(crate) fn mount_well(&self, path: &str, prefix: &str) {
@@ -272,7 +289,11 @@ fn start_keeper(dir: &Path) -> Running {
 }
 
 fn start_host(dir: &Path) -> Running {
-    daemon("node", &node::configure(dir).unwrap().host)
+    let mut command = Forebay::new("node").unwrap();
+    if dir.join(old_kernel::MARK).exists() {
+        command = command.env("FOREBAY_KERNEL_FEATURES", "off");
+    }
+    serving(command, &node::configure(dir).unwrap().host)
 }
 
 impl Drop for Node {

@@ -1,23 +1,26 @@
 //! The state of the masters is restored or lost, while workers and a FUSE host keep what they have.
 
 use super::{write_back::RECOVERY, writing::writable_volume, *};
-use crate::releases::run;
+use crate::releases::{kill, run};
 use forebay_proto::v1::{CollectRequest, TopologyRequest};
-use forebay_testkit::process::{Member, wait_for_end};
+use forebay_testkit::{
+    process::Member,
+    s3::{Backend as _, Effect, Fault, Op},
+};
 use forebay_types::ScratchContent;
 use std::{collections::BTreeSet, os::unix::fs::MetadataExt as _, process::Command};
 
 const FILES: usize = 20;
 
 /// A node whose only master is replaced.
-struct Cluster {
-    node: Node,
-    successor: Option<Running>,
+pub(super) struct Cluster {
+    pub(super) node: Node,
+    pub(super) successor: Option<Running>,
 }
 
 impl Cluster {
     /// The bucket has files of one size that hold their own names.
-    fn start() -> Cluster {
+    pub(super) fn start() -> Cluster {
         let node = Node::in_cluster(1, 2);
         for name in ["cats", "dogs", "owls"].into_iter().flat_map(files) {
             let content = bytes::Bytes::from(name.clone()).into();
@@ -33,41 +36,50 @@ impl Cluster {
         }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.node.world.dir.path().join(name)
     }
 
-    fn run(&self, words: &str) -> String {
+    pub(super) fn run(&self, words: &str) -> String {
         run(&self.node.master.addresses().to_string(), words)
     }
 
-    fn master(&self) -> &Member {
+    pub(super) fn master(&self) -> &Member {
         self.node.playground.role("master").next().unwrap()
     }
 
-    fn with_config(&self, command: &str) -> Forebay {
+    pub(super) fn with_config(&self, command: &str) -> Forebay {
         let command = Forebay::new(command).unwrap();
         let command = command.env("FOREBAY_SEAL_KEY", self.path("key").to_str().unwrap());
         command.arg("--config").arg(&self.master().config)
     }
 
-    fn attach(&self, id: &str) -> PathBuf {
+    pub(super) fn attach(&self, id: &str) -> PathBuf {
         self.node.attach(&self.node.volume(id, "/ns/x")).unwrap()
     }
 
-    /// Kills the master, changes its data directory, and starts it again.
-    fn restart(&mut self, change: impl FnOnce(&Cluster, &Path)) {
+    pub(super) fn kill(&mut self) {
         if let Some(mut master) = self.successor.take() {
             master.kill();
         } else {
             let pid = self.master().pid;
-            kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL).unwrap();
-            wait_for_end(pid, PATIENCE).unwrap();
+            kill(pid);
         }
+    }
+
+    /// Kills the master, changes its data directory, and starts it again.
+    pub(super) fn restart(&mut self, change: impl FnOnce(&Cluster, &Path)) {
+        self.kill();
         change(self, &self.path("pg/master-0"));
         let mut master = self.with_config("master").spawn().unwrap();
         assert!(master.line(PATIENCE).unwrap().starts_with("ready "));
         self.successor = Some(master);
+    }
+
+    fn await_registrations(&self) {
+        eventually("the workers register", PATIENCE, || {
+            self.node.report().workers.len() == 2
+        });
     }
 
     fn back_up(&self) {
@@ -113,7 +125,7 @@ fn files(dir: &str) -> impl Iterator<Item = String> {
 
 /// Each file of a directory becomes readable, and never has other bytes than its own. Returns their inodes.
 #[track_caller]
-fn assert_own_bytes(at: &Path, dir: &str) -> BTreeSet<u64> {
+pub(super) fn assert_own_bytes(at: &Path, dir: &str) -> BTreeSet<u64> {
     let check = |name: String| {
         eventually(&name, RECOVERY, || {
             let read = fs::read_to_string(at.join(&name));
@@ -176,14 +188,14 @@ fn the_cache_notices_a_data_directory_that_was_put_back() {
         let copied = Command::new("cp").arg("-a").args([dir, &copy]).status();
         assert!(copied.unwrap().success());
     });
-    cluster.node.await_workers();
+    cluster.await_registrations();
     let cats = assert_own_bytes(&cluster.attach("1"), "cats");
     cluster.node.detach("1");
     cluster.restart(|_, dir| {
         fs::remove_dir_all(dir).unwrap();
         fs::rename(&copy, dir).unwrap();
     });
-    cluster.node.await_workers();
+    cluster.await_registrations();
     cluster.node.replace_host(true);
     assert!(!assert_own_bytes(&cluster.attach("2"), "dogs").is_disjoint(&cats));
 }
@@ -196,9 +208,11 @@ fn a_dirty_file_in_a_lost_directory_reaches_its_store() {
     let refusal = cluster.node.refuse_uploads("cats/new");
     fs::write(at.join("cats/new"), "written").unwrap();
     cluster.restore();
+    assert_own_bytes(&at, "cats");
     refusal.lift();
     cluster.node.await_object("cats/new", b"written");
     cluster.node.await_clean();
+    assert_eq!(fs::read(at.join("cats/new")).unwrap(), b"written");
 }
 
 #[test]
@@ -247,4 +261,72 @@ fn scratch_files_without_a_name_stay_until_they_are_released() {
     kill_process(Pid::from_raw(worker.cast_signed()).unwrap(), Signal::KILL).unwrap();
     cluster.run("release-lost");
     assert_eq!(cluster.doomed(), 2);
+}
+
+#[test]
+fn what_was_written_after_the_backup_shows_at_once() {
+    let mut cluster = Cluster::start();
+    let (node, at) = (&cluster.node, writable_volume(&cluster.node, "through"));
+    let spec = MountSpec {
+        sync: SyncPolicy::Interval(Duration::from_hours(1)),
+        ..node.spec(
+            "/ns/x",
+            "x",
+            &node.world.credentials.secret_key,
+            "through",
+            &[],
+        )
+    };
+    node.runtime.block_on(node.master.mount(&spec)).unwrap();
+    assert_eq!(names(&at.join("cats")).len(), FILES);
+    assert_own_bytes(&at, "cats");
+    cluster.back_up();
+    for name in ["cats/00", "cats/new"] {
+        fs::write(at.join(name), "written").unwrap();
+    }
+    cluster.restore();
+    for name in ["00", "new"] {
+        assert_eq!(cluster.run(&format!("fs cat /ns/x/cats/{name}")), "written");
+    }
+}
+
+#[test]
+fn a_restored_rename_deletes_nothing_that_has_no_copy() {
+    const LARGE: usize = 1_100;
+    let mut cluster = Cluster::start();
+    for number in 0..LARGE {
+        cluster
+            .node
+            .world
+            .put_bytes(&format!("x/old/{number}"), b"1");
+    }
+    let at = writable_volume(&cluster.node, "through");
+    let refusal = cluster
+        .node
+        .world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Delete));
+    fs::rename(at.join("old"), at.join("new")).unwrap();
+    assert!(refusal.wait_for_hits(1, RECOVERY));
+    cluster.back_up();
+    // The store as it is after the rename has ended, and was reversed.
+    cluster.kill();
+    cluster
+        .node
+        .world
+        .store
+        .delete_all(BUCKET, "x/new/")
+        .unwrap();
+    eventually("no deletion is under way", PATIENCE, || {
+        cluster.node.world.server.is_idle()
+    });
+    refusal.lift();
+    cluster.restore();
+    let node = &cluster.node;
+    eventually("the rename ends", RECOVERY, || {
+        node.runtime.block_on(node.master.report()).unwrap().usage[0]
+            .renames
+            .is_empty()
+    });
+    assert!((0..LARGE).all(|number| node.object(&format!("old/{number}")).is_some()));
 }

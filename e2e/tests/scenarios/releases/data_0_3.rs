@@ -240,7 +240,7 @@ impl Recorded {
     }
 
     /// Checks what the masters have stored, and lets the move finish.
-    fn assert_metadata(&mut self, masters: &str, root: &Path) {
+    fn assert_metadata(&mut self, masters: &str) {
         let status = run(masters, "upgrade status");
         assert!(status.contains("feature level 1 of"), "{status}");
         assert_usage(&self.world, masters);
@@ -254,7 +254,6 @@ impl Recorded {
         assert_eq!(bucket::names(&self.world, "old/"), ["copied", "copying"]);
         assert_eq!(bucket::names(&self.world, "moving/"), ["copied", "moved"]);
         drop(self.stall.take());
-        assert_moved(&self.world, root);
     }
 
     /// Checks what the workers have stored.
@@ -323,7 +322,8 @@ fn a_killed_mount_keeps_its_data_and_finishes_its_move() {
     let local = start_local(&recorded.world);
     let master = local_master(&recorded.world);
     assert_locked(&local.mount_point);
-    recorded.assert_metadata(&master, &local.mount_point);
+    recorded.assert_metadata(&master);
+    assert_moved(&recorded.world, &local.mount_point);
     recorded.assert_contents(&local.mount_point);
     assert!(local.stop().unwrap().success());
 }
@@ -339,7 +339,8 @@ fn a_crashed_cluster_keeps_its_data_and_finishes_its_move() {
     let playground = start_cluster(&recorded.world, "cluster", &CLUSTER);
     let root = playground.mount_points()[0];
     assert_locked(root);
-    recorded.assert_metadata(&masters(&playground), root);
+    recorded.assert_metadata(&masters(&playground));
+    assert_moved(&recorded.world, root);
     recorded.assert_contents(root);
     assert!(playground.stop().unwrap().success());
 }
@@ -354,6 +355,15 @@ fn a_restored_backup_keeps_its_metadata_and_finishes_its_move() {
     program.run(OPEN_LOCKED);
     program.run("flock(fd, LOCK_EX | LOCK_NB)");
     program.end();
-    recorded.assert_metadata(&masters(&playground), playground.mount_points()[0]);
+    let (masters, root) = (masters(&playground), playground.mount_points()[0]);
+    recorded.assert_metadata(&masters);
+    // A restored move copies, but deletes only after a release.
+    run(&masters, "fs move /moving");
+    assert_eq!(
+        bucket::names(&recorded.world, "old/"),
+        ["copied", "copying"]
+    );
+    run(&masters, "release-lost");
+    assert_moved(&recorded.world, root);
     assert!(playground.stop().unwrap().success());
 }

@@ -81,7 +81,7 @@ fn assert_stored(world: &World, key: &str, expected: &[u8]) {
     });
 }
 
-fn kill(pid: u32) {
+pub(crate) fn kill(pid: u32) {
     // It may have ended already.
     let _ = kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL);
     wait_for_end(pid, PATIENCE).unwrap();
