@@ -16,9 +16,9 @@ pub struct Auth {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(description = mount_option::secret_description())]
     pub secret_ref: Option<SecretRef>,
-    /// ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary
+    /// ServiceAccount in the same namespace. Its tokens are exchanged for temporary
     /// credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs,
-    /// `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens.
+    /// `tenantId` and `clientId` for az. The author of this object must be allowed to create its tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = "^[a-z0-9][-.a-z0-9]*$"))]
     pub service_account_name: Option<String>,

@@ -1,7 +1,7 @@
 //! CacheCluster: a distributed cache on the nodes of a Kubernetes cluster.
 
 use crate::{
-    Access, CacheClusterStatus, Duration, Gateway, NamespaceLimits, PodSettings, Quantity,
+    Access, Backup, CacheClusterStatus, Duration, Gateway, NamespaceLimits, PodSettings, Quantity,
     SecretRef, Tier, schema,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -156,6 +156,9 @@ pub struct Masters {
     /// Defaults to 10Gi of the default StorageClass.
     #[serde(default)]
     pub storage: MasterStorage,
+    /// Backups of the metadata, from which masters that have lost it start. Defaults to none: they start empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
     /// Where they run and what they get.
     #[serde(flatten)]
     pub pods: PodSettings,
@@ -166,6 +169,7 @@ impl Default for Masters {
         Masters {
             replicas: one(),
             storage: MasterStorage::default(),
+            backup: None,
             pods: PodSettings::default(),
         }
     }
@@ -201,8 +205,8 @@ pub struct MasterStorage {
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
     /// Keeps journal and metadata in memory instead of a volume, so that no file name reaches a disk. `size` is added to the
-    /// memory requests and limits of the pods. If most masters lose their pods at once, the CacheCluster must be created
-    /// anew. Needs 3 or 5 replicas, and cannot be changed. Defaults to false.
+    /// memory requests and limits of the pods. If most masters lose their pods at once, the metadata is lost
+    /// as with their volumes. Needs 3 or 5 replicas, and cannot be changed. Defaults to false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub memory: bool,
 }

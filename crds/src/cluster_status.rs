@@ -1,6 +1,6 @@
 //! The status of a CacheCluster.
 
-use crate::{GatewayStatus, Medium, ObjectRef, Percent, Quantity};
+use crate::{BackupStatus, GatewayStatus, Medium, ObjectRef, Percent, Quantity};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -61,6 +61,15 @@ pub struct MastersStatus {
     /// Raft term of the leader. Every election increases it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
+    /// The identity by which workers know the masters. It stays when these lose their metadata.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// Feature level of the cluster. Absent while it is 0, or the masters are older than version 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feature_level: Option<u32>,
+    /// The last backup that has succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<BackupStatus>,
 }
 
 /// State of a group of workers.

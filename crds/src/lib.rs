@@ -15,6 +15,7 @@
 
 mod access;
 mod auth;
+mod backup;
 mod cache;
 mod cache_cluster;
 mod cluster_status;
@@ -39,6 +40,7 @@ mod warmup_policy;
 
 pub use access::Access;
 pub use auth::Auth;
+pub use backup::{Backup, BackupStatus};
 pub use cache::*;
 pub use cache_cluster::*;
 pub use cluster_status::*;

@@ -286,6 +286,342 @@ spec:
                   Settings of the masters, which manage metadata. Defaults to one master with a
                   10Gi volume of the default StorageClass.
                 properties:
+                  backup:
+                    description: "Backups of the metadata, from which masters that have lost it start. Defaults to none: they start empty."
+                    properties:
+                      auth:
+                        description: >-
+                          How to authenticate to the store, with a Secret or ServiceAccount in the
+                          namespace of the CacheCluster.
+                        properties:
+                          anonymous:
+                            description: "`true` sends unsigned requests, for public buckets."
+                            type: boolean
+                          secretRef:
+                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                            properties:
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          serviceAccountName:
+                            description: "ServiceAccount in the same namespace. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of this object must be allowed to create its tokens."
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
+                            type: string
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
+                          rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
+                      keep:
+                        default: 7
+                        description: >-
+                          Number of backups to keep. Those from before a loss stay until it is released.
+                          Defaults to 7.
+                        maximum: 1000.0
+                        minimum: 1.0
+                        type: integer
+                      options:
+                        description: Options of the store, as in the mount of a Dataset.
+                        properties:
+                          account:
+                            description: Storage account. Only for az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          acl:
+                            description: >-
+                              Canned ACL of uploads and copies, such as `bucket-owner-full-control`. Only for
+                              s3 and gs.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          anonymous:
+                            description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs and az."
+                            x-kubernetes-preserve-unknown-fields: true
+                          clientId:
+                            description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          connectTimeout:
+                            description: >-
+                              Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs and
+                              az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          connections:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: Maximum number of concurrent requests per process and mount. Defaults to `128`.
+                            maximum: 10000.0
+                            minimum: 1.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          dirMode:
+                            description: Permissions of all directories. Defaults to `0755`.
+                            maximum: 511.0
+                            minimum: 0.0
+                            type: integer
+                          encryptionScope:
+                            description: Encryption scope of uploads. Only for az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          endpoint:
+                            description: >-
+                              URL of the service without the bucket, such as `https://host:port`. Only for
+                              s3, gs and az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be http://host:port or https://host:port, without user and query
+                              rule: self.matches('^https?://[^@?#]+$')
+                          fileMode:
+                            description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                            maximum: 511.0
+                            minimum: 0.0
+                            type: integer
+                          gid:
+                            description: Number of the group of all files and directories.
+                            format: int64
+                            maximum: 4294967295.0
+                            minimum: 0.0
+                            type: integer
+                          identityProvider:
+                            description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          idleTimeout:
+                            description: >-
+                              Maximum pause within a response before the rest is requested again. Defaults to
+                              `10s`.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          kmsKeyName:
+                            description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          listParallel:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Maximum number of concurrent requests to list a large directory; `1` lists it
+                              sequentially. Defaults to `16`. Only for s3, gs and hdfs.
+                            maximum: 256.0
+                            minimum: 1.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          listing:
+                            description: "`false` for a bucket whose objects may be read but not listed: files open by path, and directories cannot be read. Defaults to `true`. Only for s3, gs and az."
+                            type: boolean
+                          pathStyle:
+                            description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
+                            x-kubernetes-preserve-unknown-fields: true
+                          region:
+                            description: Region of the bucket. Only for s3.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          requestTimeout:
+                            description: Maximum time to wait for a response. Defaults to `15s`.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          requesterPays:
+                            description: "`true` pays for requests to a bucket whose owner has enabled Requester Pays. Defaults to `false`. Only for s3."
+                            type: boolean
+                          retries:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Maximum number of retries of a request after transient failures. Defaults to
+                              `6`.
+                            maximum: 100.0
+                            minimum: 0.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          retryBudget:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Number of retries that a mount can make in a row; ten successful requests
+                              restore one. Defaults to `100`.
+                            maximum: 1000000.0
+                            minimum: 0.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          roleArn:
+                            description: "With a ServiceAccount: ARN of the IAM role that trusts it. Only for s3."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          sse:
+                            description: Server-side encryption that uploads and copies ask for. Only for s3.
+                            enum:
+                            - AES256
+                            - aws:kms
+                            - aws:kms:dsse
+                            type: string
+                          sseKmsKeyId:
+                            description: >-
+                              ID, ARN or alias of the KMS key for uploads and copies; implies `sse=aws:kms`.
+                              Only for s3.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          storageClass:
+                            description: >-
+                              Storage class of new objects, such as `STANDARD_IA` or `NEARLINE`; in Azure the
+                              access tier, such as `Cool`. Only for s3, gs and az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          syncTimeout:
+                            description: >-
+                              Maximum time to compare cached metadata with the store; after that, cached
+                              metadata is served, or an error if `sync` is `always`. Defaults to `5s`.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          tenantId:
+                            description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          tokenEndpoint:
+                            description: "With a ServiceAccount: URL of the service that exchanges its token, such as `https://host:port`. Only for s3, gs and az."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be http://host:port or https://host:port, without user and query
+                              rule: self.matches('^https?://[^@?#]+$')
+                          uid:
+                            description: Number of the user who owns all files and directories.
+                            format: int64
+                            maximum: 4294967295.0
+                            minimum: 0.0
+                            type: integer
+                          user:
+                            description: User name that is sent to HDFS. Only for hdfs.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                        type: object
+                      schedule:
+                        description: When to take a backup. The first one is taken at once.
+                        properties:
+                          cron:
+                            description: "Schedule in cron format: `0 3 * * *` runs daily at 3:00, `*/30 8-18 * * MON-FRI` every 30 minutes during working hours. The fields are minute, hour, day of the month, month and day of the week."
+                            maxLength: 100
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must have five fields (minute, hour, day of the month, month, day of the week),
+                                such as "0 3 * * *"
+                              rule: >-
+                                self.matches('^([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?(,([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?)* ([*]|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3]))?)(/[1-9][0-9]?)?(,([*]|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3]))?)(/[1-9][0-9]?)?)* ([*]|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01]))?)(/[1-9][0-9]?)?(,([*]|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01]))?)(/[1-9][0-9]?)?)* ([*]|(0?[1-9]|1[0-2]|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(-(0?[1-9]|1[0-2]|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(/[1-9][0-9]?)?(,([*]|(0?[1-9]|1[0-2]|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(-(0?[1-9]|1[0-2]|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(/[1-9][0-9]?)?)* ([*]|([0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(-([0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(/[1-9][0-9]?)?(,([*]|([0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(-([0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(/[1-9][0-9]?)?)*$')
+                          timeZone:
+                            default: UTC
+                            description: IANA name of the time zone of `cron`, such as `Europe/Berlin`. Defaults to UTC.
+                            maxLength: 64
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the IANA name of a time zone, such as Europe/Berlin or UTC
+                              rule: self.matches('^[A-Z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$') && self != 'Local'
+                        required:
+                        - cron
+                        type: object
+                      uri:
+                        description: >-
+                          Where to keep them, such as `s3://backups/forebay`. They have the file names of
+                          all Datasets, so no Dataset should reach that place.
+                        maxLength: 1280
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or
+                            hdfs://namenode:8020/directory, without user, password and '?'
+                          rule: >-
+                            self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255})(/[^?]*)?$')
+                    required:
+                    - schedule
+                    - uri
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
+                        requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
+                        fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout,
+                        idleTimeout, connections, listParallel, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: >-
+                        supported options of gs:// are endpoint, anonymous, listing, identityProvider,
+                        tokenEndpoint, storageClass, kmsKeyName, acl, fileMode, dirMode, uid, gid,
+                        connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
+                        retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: >-
+                        supported options of az:// are endpoint, anonymous, listing, account, tenantId,
+                        clientId, tokenEndpoint, storageClass, encryptionScope, fileMode, dirMode, uid,
+                        gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                        retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                    - message: >-
+                        supported options of hdfs:// are user, fileMode, dirMode, uid, gid,
+                        requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                    - message: auth is required for a bucket
+                      rule: has(self.auth) || self.uri.startsWith('hdfs://')
                   env:
                     description: >-
                       Environment variables of the containers, such as `HTTPS_PROXY`. Defaults to
@@ -404,8 +740,8 @@ spec:
                         description: >-
                           Keeps journal and metadata in memory instead of a volume, so that no file name
                           reaches a disk. `size` is added to the memory requests and limits of the pods. If
-                          most masters lose their pods at once, the CacheCluster must be created anew.
-                          Needs 3 or 5 replicas, and cannot be changed. Defaults to false.
+                          most masters lose their pods at once, the metadata is lost as with their
+                          volumes. Needs 3 or 5 replicas, and cannot be changed. Defaults to false.
                         type: boolean
                       size:
                         default: 10Gi
@@ -1163,6 +1499,40 @@ spec:
               masters:
                 description: State of the masters.
                 properties:
+                  clusterId:
+                    description: >-
+                      The identity by which workers know the masters. It stays when these lose their
+                      metadata.
+                    type: string
+                  featureLevel:
+                    description: >-
+                      Feature level of the cluster. Absent while it is 0, or the masters are older
+                      than version 0.4.
+                    minimum: 0.0
+                    type: integer
+                  lastBackup:
+                    description: The last backup that has succeeded.
+                    properties:
+                      bytes:
+                        description: Its size in bytes.
+                        minimum: 0.0
+                        type: integer
+                      name:
+                        description: Its directory below `uri`.
+                        type: string
+                      time:
+                        description: When it was started.
+                        format: date-time
+                        type: string
+                      uri:
+                        description: "`spec.masters.backup.uri` at that time."
+                        type: string
+                    required:
+                    - bytes
+                    - name
+                    - time
+                    - uri
+                    type: object
                   leader:
                     description: >-
                       Pod of the leader. Absent while no leader is elected; metadata cannot be

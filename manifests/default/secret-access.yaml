@@ -1,4 +1,4 @@
-# The operator reads only the Secrets that Datasets refer to, the encryption key of each CacheCluster and the keys of its
+# The operator reads only the Secrets that Datasets and backups refer to, the encryption key of each CacheCluster and the keys of its
 # gateway, each by its name. RBAC cannot express that without listing all names, so there are two options:
 #
 # - As configured here, Datasets work in every namespace, and the operator's ServiceAccount can read all Secrets.
@@ -142,4 +142,46 @@ metadata:
   name: forebay-gateway-secret
 spec:
   policyName: forebay-gateway-secret
+  validationActions: [Deny]
+---
+# The same holds for the credentials of spec.masters.backup. Checked when that field or the image changes.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-backup-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [forebay.io]
+      apiVersions: ["*"]
+      resources: [cacheclusters]
+      operations: [CREATE, UPDATE]
+  variables:
+  - name: secret
+    expression: "dyn(object.spec).?masters.?backup.?auth.?secretRef.?name.orValue('')"
+  - name: account
+    expression: "dyn(object.spec).?masters.?backup.?auth.?serviceAccountName.orValue('')"
+  - name: isUnchanged
+    expression: >-
+      oldObject != null && dyn(oldObject.spec).?masters.?backup == dyn(object.spec).?masters.?backup &&
+      oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
+  validations:
+  - expression: >-
+      variables.secret == '' || variables.isUnchanged ||
+      authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(variables.secret).check('get').allowed()
+    messageExpression: "'backups can only use a Secret that the author of the CacheCluster may read, and you may not read ' + variables.secret"
+    reason: Forbidden
+  - expression: >-
+      variables.account == '' || variables.isUnchanged ||
+      authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(variables.account).check('create').allowed()
+    messageExpression: "'backups can only use a ServiceAccount whose tokens the author of the CacheCluster may create, and you may not create those of ' + variables.account"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-backup-secret
+spec:
+  policyName: forebay-backup-secret
   validationActions: [Deny]

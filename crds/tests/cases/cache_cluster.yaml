@@ -202,3 +202,9 @@ spec: {gateway: {tls: {secretName: s3-certificate}, resources: {limits: {memory:
 ---
 refused: "spec.gateway.resources: requests.memory must not exceed limits.memory"
 spec: {gateway: {resources: {requests: {memory: 2Gi}, limits: {memory: 1Gi}}}}
+---
+accepted: backups in a bucket
+spec: {masters: {backup: {uri: "s3://backups", schedule: {cron: "0 3 * * *"}, auth: {secretRef: {name: keys}}}}}
+---
+refused: "spec.masters.backup: auth is required for a bucket"
+spec: {masters: {backup: {uri: "s3://backups", schedule: {cron: "0 3 * * *"}}}}

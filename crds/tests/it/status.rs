@@ -62,6 +62,7 @@ fn a_cluster() {
             ready: 2,
             leader: Some("demo-master-0".to_owned()),
             term: Some(7),
+            ..MastersStatus::default()
         }),
         workers: vec![WorkerGroupStatus {
             name: "default".to_owned(),

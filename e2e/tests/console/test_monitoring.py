@@ -23,6 +23,7 @@ FAULTS = {
     "ForebayStoreUnreachable": ("forebay_master_stores_unreachable", "1+0x30"),
     "ForebayEventsLate": ("forebay_master_events_healthy", "0+0x30"),
     "ForebayCorruptPages": ("forebay_worker_corrupt_pages_total", "0 1+0x30"),
+    "ForebayBackupLate": ("forebay_operator_backup_due", "1+0x30"),
 }
 
 
@@ -96,6 +97,10 @@ def test_an_alert_fires_on_its_fault_alone(query, tmp_path, alert):
     }
     courses, series = dict([("forebay_master_events_healthy", "1+0x30"), FAULTS[alert]]), []
     for name in names:
+        # No operator runs here. The scenario "backups" reads its metric.
+        if name.startswith("forebay_operator_"):
+            series.append({"series": name, "values": courses.get(name, "0+0x30")})
+            continue
         assert query(name), f"{name} is not exported"
         for found in query(name):
             labels = ",".join(

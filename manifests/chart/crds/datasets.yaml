@@ -110,7 +110,7 @@ spec:
                     - name
                     type: object
                   serviceAccountName:
-                    description: "ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens."
+                    description: "ServiceAccount in the same namespace. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of this object must be allowed to create its tokens."
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -291,7 +291,7 @@ spec:
                           - name
                           type: object
                         serviceAccountName:
-                          description: "ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens."
+                          description: "ServiceAccount in the same namespace. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of this object must be allowed to create its tokens."
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -713,7 +713,7 @@ spec:
                               - name
                               type: object
                             serviceAccountName:
-                              description: "ServiceAccount in the namespace of the Dataset. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of the Dataset must be allowed to create its tokens."
+                              description: "ServiceAccount in the same namespace. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of this object must be allowed to create its tokens."
                               maxLength: 253
                               minLength: 1
                               pattern: ^[a-z0-9][-.a-z0-9]*$

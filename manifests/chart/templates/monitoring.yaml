@@ -287,4 +287,14 @@ spec:
       expr: increase(forebay_worker_corrupt_pages_total[1h]) > 0
       labels:
         severity: warning
+    - alert: ForebayBackupLate
+      annotations:
+        description: The condition Degraded of the CacheCluster has the error, and
+          status.masters.lastBackup the last success.
+        runbook: docs/operate/troubleshooting.md#forebaybackuplate
+        summary: A scheduled backup of the metadata is half an hour late.
+      expr: max by (cache_cluster) (forebay_operator_backup_due) == 1
+      for: 30m
+      labels:
+        severity: warning
 {{- end }}

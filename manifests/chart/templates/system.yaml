@@ -682,6 +682,41 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: forebay-backup-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - forebay.io
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cacheclusters
+  validations:
+  - expression: variables.secret == '' || variables.isUnchanged || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(variables.secret).check('get').allowed()
+    messageExpression: '''backups can only use a Secret that the author of the CacheCluster
+      may read, and you may not read '' + variables.secret'
+    reason: Forbidden
+  - expression: variables.account == '' || variables.isUnchanged || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(variables.account).check('create').allowed()
+    messageExpression: '''backups can only use a ServiceAccount whose tokens the author
+      of the CacheCluster may create, and you may not create those of '' + variables.account'
+    reason: Forbidden
+  variables:
+  - expression: dyn(object.spec).?masters.?backup.?auth.?secretRef.?name.orValue('')
+    name: secret
+  - expression: dyn(object.spec).?masters.?backup.?auth.?serviceAccountName.orValue('')
+    name: account
+  - expression: oldObject != null && dyn(oldObject.spec).?masters.?backup == dyn(object.spec).?masters.?backup
+      && oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
+    name: isUnchanged
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: forebay-dataset-options
 spec:
   failurePolicy: Fail
@@ -820,6 +855,15 @@ spec:
   - expression: oldObject != null && dyn(oldObject.spec).?gateway.?tls.?secretName.orValue('')
       == variables.secret && oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
     name: isUnchanged
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-backup-secret
+spec:
+  policyName: forebay-backup-secret
+  validationActions:
+  - Deny
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

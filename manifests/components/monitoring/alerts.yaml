@@ -69,3 +69,11 @@ spec:
         summary: A worker has found cached data with a wrong checksum.
         description: The data was dropped and is fetched again. Check the disk and the memory of the node.
         runbook: docs/operate/troubleshooting.md#forebaycorruptpages
+    - alert: ForebayBackupLate
+      expr: max by (cache_cluster) (forebay_operator_backup_due) == 1
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: A scheduled backup of the metadata is half an hour late.
+        description: The condition Degraded of the CacheCluster has the error, and status.masters.lastBackup the last success.
+        runbook: docs/operate/troubleshooting.md#forebaybackuplate
