@@ -18,6 +18,12 @@ pub(crate) struct Metrics {
     pods_patched: Counter,
     leading: Gauge,
     unreadable: Family<Objects, Gauge>,
+    backups_due: Family<Cluster, Gauge>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Cluster {
+    cache_cluster: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -86,6 +92,11 @@ impl Metrics {
             "Objects that this version of the operator cannot read. Nothing that may belong to them is deleted.",
             self.unreadable.clone(),
         );
+        registry.register(
+            "backup_due",
+            "1 from the time of a scheduled backup until one succeeds.",
+            self.backups_due.clone(),
+        );
     }
 
     pub(crate) fn plan(&self, kind: &'static str) {
@@ -118,6 +129,15 @@ impl Metrics {
         let kind = kind.to_owned();
         let gauge = self.unreadable.get_or_create_owned(&Objects { kind });
         gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+
+    pub(crate) fn backup_due(&self, cache_cluster: String, is_due: bool) {
+        let labels = Cluster { cache_cluster };
+        if is_due {
+            self.backups_due.get_or_create(&labels).set(1);
+        } else {
+            self.backups_due.remove(&labels);
+        }
     }
 
     pub(crate) fn leads(&self, leads: bool) {

@@ -295,6 +295,7 @@ impl Operator {
         let monitor = Arc::new(monitor);
         let calls = MountCalls::new(queues, Arc::clone(&self.metrics), shutdown.clone());
         let cluster = Arc::new(ClusterController {
+            tokens: TokenCache::new(client.clone()),
             client,
             informers: Arc::clone(&informers),
             applier: Arc::clone(&applier),

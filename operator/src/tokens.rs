@@ -1,14 +1,10 @@
-//! Requests and renews the tokens of the ServiceAccounts that Datasets name.
+//! Requests and renews the tokens of the ServiceAccounts that Datasets and CacheClusters name.
 
 use crate::{
     clock,
     error::{Error, Result},
-    plan::{
-        dataset::auth::{self, TokenSpec, Tokens},
-        name::uid,
-    },
+    plan::dataset::auth::{TokenSpec, Tokens},
 };
-use forebay_crds::Dataset;
 use forebay_types::Credentials;
 use k8s_openapi::{
     api::{
@@ -17,9 +13,9 @@ use k8s_openapi::{
     },
     jiff::{SignedDuration, Timestamp},
 };
-use kube::{Api, Client, ResourceExt, api::PostParams};
+use kube::{Api, Client, api::PostParams};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest lifetime that EKS issues. The API server may shorten it.
 const LIFETIME: SignedDuration = SignedDuration::from_hours(24);
@@ -34,7 +30,7 @@ struct Token {
 
 pub(crate) struct TokenCache {
     client: Client,
-    /// By the uid of the Dataset.
+    /// By the uid of the object that needs them.
     issued: Mutex<BTreeMap<String, BTreeMap<TokenSpec, Token>>>,
 }
 
@@ -46,14 +42,19 @@ impl TokenCache {
         }
     }
 
-    /// The tokens of a Dataset. The periodic reconciliation calls this often enough to renew them.
-    pub(crate) async fn of(&self, dataset: &Dataset) -> Tokens {
-        let mut before = self.issued.lock().remove(&uid(dataset)).unwrap_or_default();
+    /// The tokens of an object. The periodic reconciliation calls this often enough to renew them.
+    pub(crate) async fn of(
+        &self,
+        uid: &str,
+        namespace: &str,
+        wanted: BTreeSet<TokenSpec>,
+    ) -> Tokens {
+        let mut before = self.issued.lock().remove(uid).unwrap_or_default();
         let (mut tokens, mut kept) = (Tokens::new(), BTreeMap::new());
-        for spec in auth::tokens(dataset) {
+        for spec in wanted {
             let token = match before.remove(&spec) {
                 Some(token) if clock::now() < token.renew_at => Ok(token),
-                _ => self.request(dataset, &spec).await,
+                _ => self.request(namespace, &spec).await,
             };
             if let Ok(token) = &token {
                 kept.insert(spec.clone(), token.clone());
@@ -66,19 +67,18 @@ impl TokenCache {
             );
         }
         if !kept.is_empty() {
-            self.issued.lock().insert(uid(dataset), kept);
+            self.issued.lock().insert(uid.to_owned(), kept);
         }
         tokens
     }
 
-    /// Forgets a deleted Dataset.
+    /// Forgets a deleted object.
     pub(crate) fn forget(&self, uid: &str) {
         self.issued.lock().remove(uid);
     }
 
-    async fn request(&self, dataset: &Dataset, spec: &TokenSpec) -> Result<Token> {
-        let namespace = dataset.namespace().unwrap_or_default();
-        let accounts: Api<ServiceAccount> = Api::namespaced(self.client.clone(), &namespace);
+    async fn request(&self, namespace: &str, spec: &TokenSpec) -> Result<Token> {
+        let accounts: Api<ServiceAccount> = Api::namespaced(self.client.clone(), namespace);
         let request = TokenRequest {
             spec: TokenRequestSpec {
                 audiences: vec![spec.audience.clone()],

@@ -19,11 +19,11 @@ use crate::{
     plan::{
         admission::host_path::HostPaths,
         cluster::{
-            self, Plan, footprint, master::DATA, observed::Observed, observed_pod::ObservedPod,
-            worker::WORKER,
+            self, Plan, backup, footprint, master::DATA, observed::Observed,
+            observed_pod::ObservedPod, worker::WORKER,
         },
         condition,
-        dataset::{self, mount::Fault, volume},
+        dataset::{self, auth::Sources, mount::Fault, volume},
         gateway::{self, GATEWAY, buckets, keys, objects::TRAFFIC_DISTRIBUTION},
         name::{CLUSTER, COMPONENT, GROUP, Key, MANAGED_BY, MANAGER, Names, labels, owner, uid},
         object::Kind,
@@ -31,6 +31,7 @@ use crate::{
         secret::{Contents, SecretState},
     },
     status::StatusWriter,
+    tokens::TokenCache,
 };
 use forebay_crds::{CacheCluster, Dataset, ObjectRef};
 use forebay_seal::{SealError, SealKey};
@@ -79,6 +80,7 @@ pub(crate) struct ClusterController {
     pub(crate) status: StatusWriter,
     pub(crate) events: Events,
     pub(crate) secrets: Secrets,
+    pub(crate) tokens: TokenCache,
     pub(crate) monitor: Arc<MasterMonitor>,
     pub(crate) metrics: Arc<Metrics>,
     /// Certificate of the authority for masters and workers, in PEM.
@@ -108,12 +110,24 @@ impl ClusterController {
         };
         let watched = keys::watched(&cluster, &tenants).into_iter();
         let watched = watched.map(|slot| slot.secret).chain([seal_key.clone()]);
-        let mut secrets = self.secrets.refer(&user, &watched.collect());
+        let of_backups = backup::secret(&cluster).map(|name| Key::new(&key.namespace, name));
+        let mut secrets = self
+            .secrets
+            .refer(&user, &watched.chain(of_backups.clone()).collect());
+        let of_backups =
+            of_backups.and_then(|key| Some((key.name.clone(), secrets.get(&key)?.credentials())));
+        let of_backups = of_backups.into_iter().collect();
+        let tokens = backup::token(&cluster).into_iter().collect();
+        let tokens = self.tokens.of(&names.uid, &key.namespace, tokens).await;
         let seal = secrets.remove(&seal_key).unwrap_or(SecretState::Loading);
         let masters = self.masters(&cluster, &names, &seal);
         // Read before the view, which may be replaced in between.
         let is_observed = masters.is_observed();
-        let view = masters.view();
+        let (view, settings, tasks) = (
+            masters.view(),
+            masters.settings(),
+            masters.tasks.lock().clone(),
+        );
         let seen = Related::new(&self.informers, &names);
         let not_grown = self.not_grown.lock().get(&names.uid).cloned();
         let short = seen.short_of_pods();
@@ -151,6 +165,15 @@ impl ClusterController {
             not_applied: key_fault(&seal, &seal_key),
             namespace_ends: false,
             view: &view,
+            tasks,
+            sources: Sources {
+                namespace: key.namespace.clone(),
+                default: None,
+                secrets: &of_backups,
+                tokens: &tokens,
+                key: settings.key.as_deref(),
+            },
+            now: clock::now(),
             authority: &self.authority,
             image: &self.image,
             system: &self.system,
@@ -200,6 +223,7 @@ impl ClusterController {
             }
             self.secrets.refer(&user, &BTreeSet::new());
             self.not_grown.lock().remove(&names.uid);
+            self.tokens.forget(&names.uid);
             self.status.set_finalizer(&*cluster, false).await?;
             return Ok(None);
         }
@@ -240,6 +264,11 @@ impl ClusterController {
     ) -> Result<()> {
         if cluster.metadata.deletion_timestamp.is_none() {
             self.status.set_finalizer(cluster, true).await?;
+        }
+        self.metrics
+            .backup_due(Key::of(cluster).to_string(), plan.is_backup_due);
+        if let Some(task) = &plan.task {
+            self.monitor.start(masters, task.clone());
         }
         if matches!(seal, SecretState::Absent) && plan.finalizer {
             self.create_key(cluster).await?;

@@ -61,7 +61,10 @@ pub(crate) struct DatasetController {
 impl DatasetController {
     pub(crate) async fn reconcile(&self, dataset: Arc<Dataset>) -> Result<Option<Duration>> {
         let (key, uid) = (Key::of(&*dataset), uid(&*dataset));
-        let tokens = self.tokens.of(&dataset).await;
+        let tokens = self
+            .tokens
+            .of(&uid, &key.namespace, dataset::auth::tokens(&dataset))
+            .await;
         let cluster = cluster_of(&dataset);
         let unreadable = &self.informers.unreadable;
         let volume = Key::new("", volume::name(&uid));

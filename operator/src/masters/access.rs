@@ -3,8 +3,11 @@
 use crate::{
     clock,
     informers::Informers,
-    masters::{gateway::GatewayPublisher, group::MasterGroup},
-    plan::access::{self, Granted},
+    masters::{gateway::GatewayPublisher, group::MasterGroup, recovery::await_mounts},
+    plan::{
+        access::{self, Granted},
+        view::View,
+    },
 };
 use forebay_client::Error as CallError;
 use forebay_proto::v1;
@@ -31,6 +34,8 @@ pub(super) async fn publish(
     let mut changes = informers.access.subscribe();
     let mut granted = Granted::default();
     let (mut sent, mut resend_at, mut has_warned) = (None, clock::now(), false);
+    // A view from before the last call says nothing of its effect.
+    let awaits = |view: &View, resend_at| view.awaits_policy && view.seen + RESEND > resend_at;
     if is_upgrading {
         masters.allow_mounts();
     }
@@ -41,6 +46,13 @@ pub(super) async fn publish(
             sleep(PAUSE).await;
             continue;
         }
+        if awaits(&view, resend_at) {
+            sent = None;
+            if !await_mounts(&masters, &informers).await {
+                continue;
+            }
+        }
+        let (unless_lost, view) = (!view.awaits_policy, masters.view());
         changes.mark_unchanged();
         let now = clock::now();
         let names = masters.names();
@@ -57,7 +69,7 @@ pub(super) async fn publish(
         let policy = granted.policy(access::limits(&cluster));
         let took = clock::now().duration_since(now).unsigned_abs();
         if sent.as_ref() != Some(&policy) || now >= resend_at {
-            let outcome = send(&masters, &policy).await;
+            let outcome = send(&masters, &policy, unless_lost).await;
             match &outcome {
                 Ok(()) => masters.allow_mounts(),
                 Err(_) if has_warned => {}
@@ -82,14 +94,21 @@ pub(super) async fn publish(
             tokio::select! {
                 () = sleep(wait) => {}
                 _ = changes.changed() => {}
-                () = masters.wait_for(|view| gateway.is_outdated(view)) => {}
+                () = masters.wait_for(|view| gateway.is_outdated(view) || awaits(view, resend_at)) => {}
             }
         }
     }
 }
 
-async fn send(masters: &MasterGroup, policy: &AccessPolicy) -> Result<(), CallError> {
-    let request = v1::AccessPolicy::from(policy);
+async fn send(
+    masters: &MasterGroup,
+    policy: &AccessPolicy,
+    unless_lost: bool,
+) -> Result<(), CallError> {
+    let request = v1::AccessPolicy {
+        unless_lost,
+        ..policy.into()
+    };
     let call = masters.set("set the access policy", |mut admin| async move {
         admin.set_access_policy(request).await
     });

@@ -3,6 +3,7 @@
 use crate::{
     clock,
     plan::{
+        cluster::task::Tasks,
         dataset::mount::{Fault, Row},
         name::Names,
         view::{Change, View},
@@ -42,6 +43,7 @@ pub(crate) struct MasterGroup {
     faults: RwLock<Arc<BTreeMap<String, Fault>>>,
     /// Why the leader does not take the keys of gateways.
     gateway_fault: Mutex<Option<Fault>>,
+    pub(crate) tasks: Mutex<Tasks>,
 }
 
 /// What the CacheCluster says of its masters.
@@ -69,6 +71,7 @@ impl MasterGroup {
             leader: RwLock::default(),
             faults: RwLock::default(),
             gateway_fault: Mutex::default(),
+            tasks: Mutex::default(),
         }
     }
 

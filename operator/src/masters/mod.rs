@@ -8,3 +8,4 @@ pub(crate) mod group;
 mod locations;
 pub(crate) mod monitor;
 mod probe;
+mod recovery;

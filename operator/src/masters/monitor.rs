@@ -9,19 +9,19 @@ use crate::{
         calls::remove_warmup,
         gateway::GatewayPublisher,
         group::{MasterGroup, Settings},
-        locations, probe,
+        locations, probe, recovery,
     },
     plan::{
-        cluster::drain,
+        cluster::{drain, task::Task},
         name::{Key, Names},
-        view::{View, Warmups},
+        view::{Disk, View, Warmups},
     },
 };
 use forebay_client::call::{jittered, share};
 use forebay_crds::{DrainStatus, WarmupPolicy};
 use forebay_proto::{
     convert::code_of,
-    v1::{self, admin_client::AdminClient},
+    v1::{self, admin_client::AdminClient, raft_client::RaftClient},
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_service::Shutdown;
@@ -136,6 +136,26 @@ impl MasterMonitor {
     pub(crate) fn get(&self, uid: &str) -> Option<Arc<MasterGroup>> {
         let monitored = self.monitored.lock();
         Some(Arc::clone(&monitored.get(uid)?.masters))
+    }
+
+    /// Starts a backup or a recovery. The cluster is requeued when it ends.
+    pub(crate) fn start(&self, masters: &Arc<MasterGroup>, task: Task) {
+        let (names, monitored) = (masters.names(), self.monitored.lock());
+        let (Ok(address), Some(monitored)) =
+            ((self.dial)(names, task.master), monitored.get(&names.uid))
+        else {
+            return;
+        };
+        let (masters, channel, clusters) = (
+            Arc::clone(masters),
+            self.dialer.channel(&address),
+            self.queues.clusters.clone(),
+        );
+        masters.tasks.lock().is_running = true;
+        monitored.task.spawn(async move {
+            recovery::run(&masters, channel, task).await;
+            clusters.push(&masters.names().key);
+        });
     }
 
     /// Stops monitoring clusters that no longer exist.
@@ -289,12 +309,23 @@ async fn ask(
     } else {
         // Followers still name the leader for a moment after it has failed.
         view.quorum = None;
+        view.disks = disks(channels).await;
         view.leaderless_since = Some(before.leaderless_since.unwrap_or(view.seen));
         view.table = Arc::clone(&before.table);
         view.warmups = before.warmups.clone();
     }
     view.keep_usage(&before, USAGE_INTERVAL);
     view
+}
+
+/// What each master that answers has of the metadata.
+async fn disks(channels: &BTreeMap<u64, (Address, Channel)>) -> BTreeMap<u64, Disk> {
+    let answers = channels.iter().map(|(id, (_, channel))| async {
+        let mut raft = RaftClient::new(channel.clone());
+        let answer = timeout(RESPONSE, raft.hello(v1::HelloRequest::default())).await;
+        Some((*id, answer.ok()?.ok()?.into_inner().into()))
+    });
+    join_all(answers).await.into_iter().flatten().collect()
 }
 
 /// Starts or continues the drain of the worker at an address.

@@ -172,6 +172,7 @@ mod tests {
                 sync: SyncPolicy::default(),
                 credentials: None,
                 uses_former_secondary: false,
+                is_spreading: false,
             };
             (path.to_owned(), row)
         };

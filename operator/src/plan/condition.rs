@@ -31,7 +31,7 @@ pub struct Finding {
     pub reason: Reason,
     /// What is wrong and what to do.
     pub message: String,
-    /// Whether the last edit has not taken effect yet: the condition keeps its observed generation,
+    /// Whether the last edit has not taken effect yet: the condition has an earlier observed generation,
     /// and clients that wait for it after an edit continue to wait.
     pub outdated: bool,
 }
@@ -84,8 +84,9 @@ pub fn merge(
             .find(|c| c.type_ == finding.kind && c.status == status);
         // The API server keeps whole seconds.
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
-        // With the other status, the condition may already have the present generation.
-        let earlier = same.map_or(generation.map(|it| it - 1), |c| c.observed_generation);
+        // The condition may already have the present generation: with the other status, or before a Secret changed.
+        let earlier = generation.map(|it| it - 1);
+        let earlier = same.map_or(earlier, |c| c.observed_generation.min(earlier));
         Condition {
             last_transition_time: same.map_or(Time(now), |c| c.last_transition_time.clone()),
             message: shortened(&finding.message),
@@ -169,6 +170,8 @@ mod tests {
             let edited = merge(before, std::slice::from_ref(&edited), Some(3), at(35));
             assert_eq!(edited[0].observed_generation, Some(2));
         }
+        let secret = merge(&third, &[edited], Some(2), at(35));
+        assert_eq!(secret[0].observed_generation, Some(1));
         assert_eq!(merge(&third, &[], Some(2), at(40)), []);
     }
 

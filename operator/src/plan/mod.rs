@@ -17,6 +17,7 @@ pub mod locations;
 pub mod name;
 pub mod object;
 pub mod reason;
+pub mod schedule;
 pub mod secret;
 pub mod succession;
 pub mod unreadable;

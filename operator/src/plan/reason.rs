@@ -26,14 +26,14 @@ macro_rules! reasons {
 }
 
 reasons! {
-    Accepted AccessDenied ApiServerFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
+    Accepted AccessDenied ApiServerFailed BackupFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
     ClusterNotFound Copying CopyFailed DeleteFailed SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed
     Forbidden GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
-    MastersDown MastersStarting MastersUnavailable ModeNotSupported
+    MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
     MountFailed Mounting MoveFailing NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady
-    PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable Readable Rejected RollingOut Running
+    PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded TierFailed
     TokenNotIssued Unreadable UpgradePending UploadsFailing VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting

@@ -43,6 +43,14 @@ pub struct View {
     pub table: Arc<Table>,
     /// Empty while there is no leader.
     pub workers: Vec<Worker>,
+    /// The identity and the feature level that the leader reports.
+    pub cluster: Option<(String, u32)>,
+    /// What the masters have lost, until a person releases it.
+    pub loss: Option<String>,
+    /// After a loss, nodes wait for the next access policy.
+    pub awaits_policy: bool,
+    /// While there is no leader: the disks of the masters that answer.
+    pub disks: BTreeMap<u64, Disk>,
     /// Whether the leader enforces tickets.
     pub has_access_policy: bool,
     /// Whether the leader has got the keys of gateways since it leads.
@@ -56,6 +64,26 @@ pub struct View {
     pub usage: Arc<BTreeMap<String, v1::MountUsage>>,
     /// When they were updated.
     pub usage_seen: Timestamp,
+}
+
+/// What a master has of the metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disk {
+    /// Nothing, and it can be healed.
+    Empty,
+    /// Nothing, and it asks the others to add it.
+    Joining,
+    Kept,
+}
+
+impl From<v1::HelloResponse> for Disk {
+    fn from(hello: v1::HelloResponse) -> Disk {
+        match (hello.node, hello.cluster.is_empty()) {
+            (0, _) => Disk::Empty,
+            (_, true) => Disk::Joining,
+            (_, false) => Disk::Kept,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -153,6 +181,9 @@ impl View {
             .map(|usage| (path(usage.mount), usage.clone()));
         let usage = usage.filter_map(|(path, usage)| Some((path?, usage)));
         self.usage = Arc::new(usage.collect());
+        self.cluster = Some((report.cluster, report.level));
+        self.loss = Some(report.loss).filter(|loss| !loss.is_empty());
+        self.awaits_policy = report.awaits_policy;
         self.has_access_policy = report.has_access_policy;
         self.has_gateway_access = report.has_gateway_access;
         self.has_volume_pods = report.has_volume_pods;
@@ -261,6 +292,7 @@ impl View {
                 view.quorum.clone(),
                 view.leaderless_since,
                 view.drains.clone(),
+                (view.cluster.clone(), view.loss.clone(), view.disks.clone()),
                 workers.collect::<Vec<_>>(),
             )
         };
@@ -317,6 +349,7 @@ fn row(mount: v1::Mount, usage: &BTreeMap<String, v1::MountUsage>) -> Option<(St
         uses_former_secondary: usage
             .get(&spec.path)
             .is_some_and(|it| it.uses_former_secondary),
+        is_spreading: usage.get(&spec.path).is_some_and(|it| it.is_spreading),
     };
     Some((spec.path, row))
 }
@@ -402,6 +435,7 @@ mod tests {
                 }],
                 usage: vec![v1::MountUsage {
                     uses_former_secondary,
+                    is_spreading: uses_former_secondary,
                     ..v1::MountUsage::default()
                 }],
                 ..v1::ReportResponse::default()

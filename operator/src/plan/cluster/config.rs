@@ -38,6 +38,7 @@ pub fn master(names: &Names, replicas: u32, pods: &PodSettings, setup: &Setup<'_
         id: 1,
         peers: Vec::new(),
         join: Vec::new(),
+        cluster: None,
         lock_timeout_seconds: None,
         http: Some(all_interfaces(http, setup)),
         mounts: Vec::new(),

@@ -9,6 +9,7 @@ use crate::plan::{
     name::{CLUSTER, COMPONENT, MANAGED_BY, MANAGER, MASTER_PORTS, Names, labels},
     object::Object,
 };
+use forebay_config::MasterConfig;
 use forebay_crds::CacheCluster;
 use k8s_openapi::{
     api::{
@@ -38,12 +39,13 @@ pub const MEMBERS: &str = "forebay.io/masters";
 /// Everything except the Secret, in the order in which it is applied.
 ///
 /// `replicas` may differ from the specification while the quorum changes. `size` is that of the
-/// volumes when the StatefulSet was created: it cannot be changed there.
+/// volumes when the StatefulSet was created: it cannot be changed there. With the `id` of the cluster, empty masters found no other.
 pub fn objects(
     cluster: &CacheCluster,
     setup: &Setup<'_>,
     replicas: u32,
     size: &str,
+    id: Option<String>,
 ) -> [Object; 4] {
     let names = Names::of(cluster);
     let labels = names.labels(MASTER);
@@ -76,15 +78,18 @@ pub fn objects(
         certificates: config::certificates(MASTER_VOLUME),
         affinity: apart(&selector),
         config_map: names.master(),
+        optional_file: Some(id_file()),
         config_hash: file.hash,
         grace_seconds: None,
         lifecycle: None,
         has_seal_key: true,
         kerberos: cluster.spec.kerberos.as_ref(),
     };
+    let mut data = files("master.toml", file.text, setup);
+    data.extend(id.map(|id| (id_file(), id)));
     let config_map = ConfigMap {
         metadata: metadata(&names.master()),
-        data: Some(files("master.toml", file.text, setup)),
+        data: Some(data),
         ..ConfigMap::default()
     };
     let budget = PodDisruptionBudget {
@@ -128,6 +133,10 @@ pub fn objects(
         budget.into(),
         set.into(),
     ]
+}
+
+fn id_file() -> String {
+    format!("master.{}", MasterConfig::CLUSTER_EXTENSION)
 }
 
 /// Prefers a node without another master.

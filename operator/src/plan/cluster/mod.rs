@@ -1,6 +1,7 @@
 //! Plans of CacheClusters: the objects that they need, changes of the number of masters, and their
 //! deletion.
 
+pub mod backup;
 pub mod config;
 pub mod drain;
 pub mod erase;
@@ -13,7 +14,9 @@ pub mod network;
 pub mod observed;
 pub mod observed_pod;
 pub mod pod;
+pub mod recovery;
 pub mod status;
+pub mod task;
 #[cfg(test)]
 mod tests;
 pub mod worker;
@@ -79,6 +82,10 @@ pub struct Plan {
     pub grow: Vec<(Key, String)>,
     /// A change of the quorum.
     pub step: Option<Step>,
+    /// A backup or recovery to start.
+    pub task: Option<task::Task>,
+    /// The last scheduled backup has not succeeded yet.
+    pub is_backup_due: bool,
     /// Paths of mounts whose Dataset no longer exists.
     pub unmount: Vec<String>,
     pub findings: Vec<Finding>,
@@ -119,12 +126,21 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         _ => membership::plan(wanted, have, observed.view.quorum.as_ref()),
     };
     let keys = keys::plan(cluster, &observed.gateway, false);
+    let (backup, recovery) = (
+        backup::plan(observed),
+        recovery::plan(observed, membership.replicas),
+    );
+    let task = recovery
+        .start
+        .or(backup.start.filter(|_| recovery.fault.is_none()));
     let (mut findings, status) = status::status(&Facts {
+        backup: backup.fault,
+        recovery: recovery.fault,
         observed,
         membership: &membership,
         gateway: gateway::status::state(observed, &keys),
     });
-    let requeue_after = (deleting && observed.users.is_empty()).then_some(unreadable::LOOK);
+    let look = (deleting && observed.users.is_empty()).then_some(unreadable::LOOK);
     findings.extend(blocked.filter(|_| deleting));
     let apply = observed
         .seal
@@ -145,7 +161,12 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         unmount: orphans(observed),
         findings,
         status,
-        requeue_after,
+        task,
+        is_backup_due: backup.is_backup_due,
+        requeue_after: [look, backup.requeue_after, recovery.requeue_after]
+            .into_iter()
+            .flatten()
+            .min(),
         ..Plan::default()
     }
 }
@@ -220,7 +241,8 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
         system: observed.system,
         is_ipv6: observed.is_ipv6,
     };
-    let masters = master::objects(cluster, &setup, membership.replicas, &size);
+    let id = recovery::identity(observed).map(|(id, _)| id);
+    let masters = master::objects(cluster, &setup, membership.replicas, &size, id);
     let groups = cluster.spec.workers.iter();
     let groups = groups.filter(|group| observed.host_paths.refused(group).is_none());
     let workers = (groups.clone()).flat_map(|group| worker::objects(cluster, group, &setup));

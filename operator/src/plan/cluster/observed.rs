@@ -1,13 +1,22 @@
 //! What a plan of a CacheCluster is based on.
 
 use crate::plan::{
-    admission::host_path::HostPaths, cluster::observed_pod::ObservedPod, gateway, name::Key,
-    reason::Reason, unreadable::Unreadable, view::View,
+    admission::host_path::HostPaths,
+    cluster::{observed_pod::ObservedPod, task::Tasks},
+    dataset::auth::Sources,
+    gateway,
+    name::Key,
+    reason::Reason,
+    unreadable::Unreadable,
+    view::View,
 };
 use forebay_crds::{CacheCluster, ObjectRef};
-use k8s_openapi::api::{
-    apps::v1::{DaemonSet, StatefulSet},
-    core::v1::{ConfigMap, PersistentVolumeClaim},
+use k8s_openapi::{
+    api::{
+        apps::v1::{DaemonSet, StatefulSet},
+        core::v1::{ConfigMap, PersistentVolumeClaim},
+    },
+    jiff::Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +52,10 @@ pub struct Observed<'a> {
     /// Whether the namespace is being deleted: nothing can be created in it.
     pub namespace_ends: bool,
     pub view: &'a View,
+    pub tasks: Tasks,
+    /// For the store of backups.
+    pub sources: Sources<'a>,
+    pub now: Timestamp,
     /// Certificate of the authority that certifies masters and workers, in PEM.
     pub authority: &'a str,
     /// The operator's own image, the default for masters and workers.

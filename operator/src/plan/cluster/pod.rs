@@ -54,6 +54,8 @@ pub struct Daemon<'a> {
     pub affinity: Affinity,
     /// ConfigMap with `NAME.toml`.
     pub config_map: String,
+    /// Another file that it may have.
+    pub optional_file: Option<String>,
     /// Hash of its contents.
     pub config_hash: String,
     /// How long it may take to stop while it is alive. `None`: the default of Kubernetes.
@@ -105,7 +107,10 @@ impl Daemon<'_> {
         });
         mounts.extend(self.mounts);
         let seal = self.has_seal_key.then(|| names.seal());
-        let mut volumes = vec![configuration(self.config_map, &file, seal), token()];
+        let mut volumes = vec![
+            configuration(self.config_map, &file, self.optional_file, seal),
+            token(),
+        ];
         volumes.extend(self.volumes);
         let mut own_env = self.env;
         // For commands that people run in the pod.
@@ -332,7 +337,20 @@ pub fn files(name: &str, text: String, setup: &Setup<'_>) -> BTreeMap<String, St
 }
 
 /// The volume with the configuration file, the certificate of the authority, and the key in `seal`.
-fn configuration(config_map: String, file: &str, seal: Option<String>) -> Volume {
+fn configuration(
+    config_map: String,
+    file: &str,
+    optional: Option<String>,
+    seal: Option<String>,
+) -> Volume {
+    let optional = optional.map(|file| VolumeProjection {
+        config_map: Some(ConfigMapProjection {
+            name: config_map.clone(),
+            items: Some(vec![item(&file, &file, None)]),
+            optional: Some(true),
+        }),
+        ..VolumeProjection::default()
+    });
     let file = VolumeProjection {
         config_map: Some(ConfigMapProjection {
             name: config_map,
@@ -354,7 +372,7 @@ fn configuration(config_map: String, file: &str, seal: Option<String>) -> Volume
         name: "config".to_owned(),
         projected: Some(ProjectedVolumeSource {
             default_mode: Some(0o444),
-            sources: Some(std::iter::once(file).chain(key).collect()),
+            sources: Some(std::iter::once(file).chain(key).chain(optional).collect()),
         }),
         ..Volume::default()
     }

@@ -2,11 +2,12 @@
 
 use crate::plan::{
     cluster::{
-        drain,
+        backup, drain,
         master::MASTER,
         membership::Membership,
         observed::Observed,
         observed_pod::{ObservedPod, trouble},
+        recovery,
         worker::WORKER,
     },
     condition::{DEGRADED, Finding, PROGRESSING, READY},
@@ -30,6 +31,10 @@ pub struct Facts<'a> {
     pub observed: &'a Observed<'a>,
     pub membership: &'a Membership,
     pub gateway: gateway::status::State,
+    /// Why backups fail.
+    pub backup: Option<(Reason, String)>,
+    /// Why the masters have no metadata to serve.
+    pub recovery: Option<(Reason, String)>,
 }
 
 /// A group of workers.
@@ -59,11 +64,15 @@ pub fn status(facts: &Facts<'_>) -> (Vec<Finding>, CacheClusterStatus) {
         let members = quorum.map(|q| q.members.as_slice()).unwrap_or_default();
         members.iter().any(|m| m.id == **id && m.voter)
     };
+    let (cluster_id, level) = recovery::identity(observed).unzip();
     let masters = MastersStatus {
         replicas: cluster.spec.masters.replicas,
         ready: view.following.iter().filter(counting).count() as u32,
         leader: quorum.map(|quorum| names.master_pod(quorum.leader)),
         term: quorum.map(|quorum| quorum.term),
+        cluster_id,
+        feature_level: level.filter(|level| *level > 0),
+        last_backup: backup::last(observed).cloned(),
     };
     let workers = groups.iter().map(|group| WorkerGroupStatus {
         name: group.name.to_owned(),
@@ -144,6 +153,9 @@ fn ready(facts: &Facts<'_>, groups: &[Group<'_>]) -> Finding {
         && observed.workers.is_empty()
     {
         return Finding::no(READY, Reason::HostPathNotAllowed, fault);
+    }
+    if let Some((reason, message)) = &facts.recovery {
+        return Finding::no(READY, *reason, message);
     }
     if observed.view.quorum.is_none() {
         let pods = observed.pods.iter().copied();
@@ -319,6 +331,13 @@ fn degraded(
         found.push((*reason, message.clone()));
     }
     found.extend(facts.gateway.faults.iter().cloned());
+    found.extend(
+        facts
+            .backup
+            .clone()
+            .into_iter()
+            .chain(recovery::loss(observed)),
+    );
     match found.first() {
         None => Finding::no(DEGRADED, Reason::Healthy, ""),
         Some((reason, _)) => {

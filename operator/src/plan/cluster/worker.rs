@@ -82,6 +82,7 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         certificates: config::certificates(&layout::worker_volume(group)),
         affinity: one_per_node(&names, WORKER, group),
         config_map: name.clone(),
+        optional_file: None,
         config_hash: file.hash,
         grace_seconds: Some(GRACE_SECONDS),
         lifecycle: None,

@@ -7,7 +7,8 @@ use crate::plan::{
     },
     reason::Reason,
 };
-use forebay_crds::{Auth, Dataset, Mount, SecretRef, Store, option_name};
+use forebay_crds::{Auth, Dataset, Mount, Secondary, SecretRef, Store, option_name};
+use forebay_seal::SealKey;
 use forebay_types::{
     Credentials,
     mount_option::{SECONDARY, SECONDARY_PREFIX},
@@ -27,6 +28,18 @@ pub struct TokenSpec {
 
 /// Each token, or why the API server did not issue it.
 pub type Tokens = BTreeMap<TokenSpec, Result<Credentials, String>>;
+
+/// Where the stores of an object get their credentials.
+pub struct Sources<'a> {
+    pub namespace: String,
+    /// For stores without their own.
+    pub default: Option<&'a Auth>,
+    /// By name.
+    pub secrets: &'a BTreeMap<String, Secret>,
+    pub tokens: &'a Tokens,
+    /// The key that encrypts credentials for the masters.
+    pub key: Option<&'a SealKey>,
+}
 
 /// The names of the Secrets that the mounts of a Dataset need.
 pub fn secrets(dataset: &Dataset) -> impl Iterator<Item = String> {
@@ -53,9 +66,31 @@ pub(super) fn add(
     mount: &Mount,
     wanted: &mut Wanted,
 ) -> Result<(), Standing> {
-    let mut found = credentials(observed, mount.primary(), "", wanted)?;
-    if let Some(secondary) = &mount.secondary {
-        let second = credentials(observed, secondary.store(), SECONDARY_PREFIX, wanted);
+    let sources = Sources {
+        namespace: observed.dataset.namespace().unwrap_or_default(),
+        default: observed.dataset.spec.auth.as_ref(),
+        secrets: observed.secrets,
+        tokens: observed.tokens,
+        key: observed.key,
+    };
+    add_from(
+        &sources,
+        mount.primary(),
+        mount.secondary.as_ref().map(Secondary::store),
+        wanted,
+    )
+}
+
+/// The same for any stores.
+pub fn add_from(
+    from: &Sources<'_>,
+    primary: Store<'_>,
+    secondary: Option<Store<'_>>,
+    wanted: &mut Wanted,
+) -> Result<(), Standing> {
+    let mut found = credentials(from, primary, "", wanted)?;
+    if let Some(secondary) = secondary {
+        let second = credentials(from, secondary, SECONDARY_PREFIX, wanted);
         let second = second.map_err(|standing| match standing {
             Standing::Failed { reason, message } => failed(reason, format!("secondary: {message}")),
             other => other,
@@ -71,7 +106,7 @@ pub(super) fn add(
     let Some((source, credentials)) = found else {
         return Ok(());
     };
-    let key = observed.key.ok_or_else(|| {
+    let key = from.key.ok_or_else(|| {
         let text = "the Secret with the encryption key of the cluster does not exist yet";
         failed(Reason::MastersUnavailable, text.to_owned())
     })?;
@@ -85,20 +120,19 @@ pub(super) fn add(
 /// The credentials of a store, and their source for messages. A public store gets an option instead, whose key starts with
 /// `prefix`.
 fn credentials(
-    observed: &Observed<'_>,
+    from: &Sources<'_>,
     store: Store<'_>,
     prefix: &str,
     wanted: &mut Wanted,
 ) -> Result<Option<(String, Credentials)>, Standing> {
-    let default = observed.dataset.spec.auth.as_ref();
     store
-        .check(default)
+        .check(from.default)
         .map_err(|why| failed(Reason::InvalidMount, why))?;
-    let auth = store.auth(default);
+    let auth = store.auth(from.default);
     if let Some(SecretRef { name }) = auth.secret_ref {
-        let known = match observed.secrets.get(&name) {
+        let known = match from.secrets.get(&name) {
             Some(Secret::Present(all)) => credentials_for(store.uri, all),
-            state => return Err(missing(observed.dataset, &name, state)),
+            state => return Err(missing(&from.namespace, &name, state)),
         };
         // Beside the credentials of another store, none would stand for the identity of the nodes.
         if wanted.options.contains_key(SECONDARY) && known == Credentials::default() {
@@ -112,7 +146,7 @@ fn credentials(
     }
     if let Some(account) = auth.service_account_name {
         let source = format!("ServiceAccount {account}");
-        let issued = observed.tokens.get(&token(store, account)?);
+        let issued = from.tokens.get(&token(store, account)?);
         let issued = issued.ok_or(Standing::Pending)?.clone();
         let token = issued.map_err(|why| failed(Reason::TokenNotIssued, why))?;
         return Ok(Some((source, token)));
@@ -124,7 +158,8 @@ fn credentials(
     Ok(None)
 }
 
-fn token(store: Store<'_>, account: String) -> Result<TokenSpec, Standing> {
+/// The token that a store needs of a ServiceAccount.
+pub fn token(store: Store<'_>, account: String) -> Result<TokenSpec, Standing> {
     let invalid = |text| failed(Reason::InvalidMount, text);
     let federation = store_of(store.uri).and_then(|store| store.federation);
     let federation = federation
@@ -143,8 +178,7 @@ fn failed(reason: Reason, message: String) -> Standing {
     Standing::Failed { reason, message }
 }
 
-pub(super) fn missing(dataset: &Dataset, name: &str, secret: Option<&Secret>) -> Standing {
-    let namespace = dataset.namespace().unwrap_or_default();
+pub(super) fn missing(namespace: &str, name: &str, secret: Option<&Secret>) -> Standing {
     match secret {
         None | Some(Secret::Loading | Secret::Present(_)) => Standing::Pending,
         Some(Secret::Absent) => Standing::Failed {

@@ -148,7 +148,7 @@ fn webhook_trouble(observed: &Observed<'_>, mount: &Mount) -> Option<(Reason, St
                 format!("key {TOKEN_KEY} of Secret {name}: {why}"),
             ))
         }
-        secret => match auth::missing(observed.dataset, name, secret) {
+        secret => match auth::missing(&Key::of(observed.dataset).namespace, name, secret) {
             Standing::Failed { reason, message } => Some((reason, message)),
             Standing::Mounted | Standing::Pending => None,
         },

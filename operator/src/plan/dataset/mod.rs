@@ -24,7 +24,7 @@ use crate::plan::{
     condition::{DEGRADED, Finding, PROGRESSING, READY},
     dataset::{
         claim::VolumeAndClaim,
-        mount::{Attempt, Call, Fault, Outcome, Standing, Table, Verdict, Wanted},
+        mount::{Attempt, Call, Effect, Fault, Outcome, Standing, Table, Verdict, Wanted},
         placement::Placement,
         volume::Claimant,
     },
@@ -385,7 +385,13 @@ fn mounts(
                 verdict
             }
             // An existing mount is kept: old credentials are better than none.
-            Some(standing) => Verdict::of(standing, &wanted, table, in_use),
+            Some(standing) => {
+                let mut verdict = Verdict::of(standing, &wanted, table, in_use);
+                if is_edited(dataset) {
+                    verdict.effect = Effect::None;
+                }
+                verdict
+            }
         };
         found.push(Found {
             path: mount.path.clone(),
@@ -405,6 +411,12 @@ fn mounts(
         plan.requeue_after = earliest(plan.requeue_after, found.verdict.requeue_after);
     }
     plan.findings = findings(&found, fit, !plan.calls.is_empty());
+}
+
+/// Whether the condition Ready has not caught up with an edit.
+fn is_edited(dataset: &Dataset) -> bool {
+    let mut conditions = dataset.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|c| c.type_ == READY && c.observed_generation < dataset.metadata.generation)
 }
 
 /// The options of a mount that follow from other fields of the Dataset and of its cluster.
@@ -486,12 +498,12 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
         .any(|f| f.verdict.standing == Standing::Pending);
     let leaving = found
         .iter()
-        .find(|f| f.verdict.uses_former_secondary)
-        .map(|f| {
-            format!(
-                "the former secondary store of {} is still in use: keep it running",
-                f.path
-            )
+        .find_map(|Found { path, verdict }| match verdict.effect {
+            Effect::Leaving => Some(format!(
+                "the former secondary store of {path} is still in use: keep it running"
+            )),
+            Effect::Spreading => Some(format!("a worker still has the former settings of {path}")),
+            Effect::None | Effect::Complete => None,
         });
     let ready = if let Some((reason, message)) = together(&|f| !f.verdict.readable) {
         Finding::no(READY, reason, message)
@@ -515,8 +527,9 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
         });
         Finding {
             outdated: former.is_some()
-                || leaving.is_some()
-                || found.iter().any(|f| f.verdict.has_other_secondary),
+                || found
+                    .iter()
+                    .any(|f| f.verdict.has_other_secondary || f.verdict.effect != Effect::Complete),
             ..Finding::yes(READY, Reason::Readable, message)
         }
     };

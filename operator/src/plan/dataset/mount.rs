@@ -30,6 +30,8 @@ pub struct Row {
     pub credentials: Option<SealedId>,
     /// Masters or workers may still ask a secondary store that the mount no longer has.
     pub uses_former_secondary: bool,
+    /// A worker still has the former settings.
+    pub is_spreading: bool,
 }
 
 impl Row {
@@ -41,8 +43,15 @@ impl Row {
             uses_former_secondary: before.is_some_and(|before| {
                 before.uses_former_secondary || before.options.get(SECONDARY).is_some_and(has_lost)
             }),
+            is_spreading: before
+                .is_some_and(|before| before.is_spreading || !self.has_settings_of(before)),
             ..self.clone()
         }
+    }
+
+    fn has_settings_of(&self, other: &Row) -> bool {
+        (&self.uri, &self.options, self.sync, &self.credentials)
+            == (&other.uri, &other.options, other.sync, &other.credentials)
     }
 }
 
@@ -80,6 +89,7 @@ impl Wanted {
             sync: self.sync,
             credentials: self.credentials.as_ref().map(Sealed::id),
             uses_former_secondary: false,
+            is_spreading: false,
         }
     }
 
@@ -170,10 +180,21 @@ pub struct Verdict {
     pub former: Option<String>,
     /// Whether a change of `secondary` has not been applied yet.
     pub has_other_secondary: bool,
-    /// As in [`Row`].
-    pub uses_former_secondary: bool,
+    pub effect: Effect,
     pub call: Option<Call>,
     pub requeue_after: Option<Duration>,
+}
+
+/// How far the last change of a mount has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// The masters have other settings.
+    None,
+    /// They have it, but may still ask a secondary store that it has removed.
+    Leaving,
+    /// They have it, but a worker does not.
+    Spreading,
+    Complete,
 }
 
 /// A call to the masters.
@@ -193,15 +214,19 @@ impl Verdict {
         let has_other_secondary =
             row.is_some_and(|row| row.options.get(SECONDARY) != wanted.options.get(SECONDARY));
         let former = uri.filter(|uri| in_use && **uri != wanted.uri);
-        let uses_former_secondary = row.is_some_and(|row| row.uses_former_secondary);
+        let effect = match row {
+            Some(row) if row.uses_former_secondary => Effect::Leaving,
+            Some(row) if row.is_spreading => Effect::Spreading,
+            _ => Effect::Complete,
+        };
         Verdict {
             standing,
             readable: uri.is_some() && (in_use || uri == Some(&wanted.uri) && !has_other_secondary),
             has_other_secondary,
-            uses_former_secondary,
+            effect,
             former: former.cloned(),
             call: None,
-            requeue_after: uses_former_secondary.then_some(RETRY_FIRST),
+            requeue_after: (effect != Effect::Complete).then_some(RETRY_FIRST),
         }
     }
 }
@@ -217,9 +242,10 @@ pub fn judge(
     let row = table.get(&wanted.path);
     let mut verdict = Verdict::of(Standing::Mounted, wanted, table, in_use);
     let same = attempt.filter(|a| a.wanted.as_ref() == Some(wanted));
-    if row.is_some_and(|row| *row == wanted.row().after(Some(row))) {
+    if row.is_some_and(|row| wanted.row().has_settings_of(row)) {
         return verdict;
     }
+    verdict.effect = Effect::None;
     let removed = row.and_then(|row| row.options.get(SECONDARY));
     let removed = removed.filter(|_| verdict.has_other_secondary);
     match same.map(|attempt| &attempt.outcome) {

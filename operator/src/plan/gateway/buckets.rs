@@ -160,6 +160,7 @@ mod tests {
                 sync: SyncPolicy::Auto,
                 credentials: None,
                 uses_former_secondary: false,
+                is_spreading: false,
             };
             (path.to_owned(), row)
         });

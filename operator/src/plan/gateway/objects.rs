@@ -120,6 +120,7 @@ pub fn of_group(
         certificates: config::certificates(GATEWAY_VOLUME),
         affinity: one_per_node(&names, GATEWAY, group),
         config_map: name.clone(),
+        optional_file: None,
         config_hash: file.hash,
         grace_seconds: None,
         lifecycle: Some(Lifecycle {

@@ -1,7 +1,6 @@
 //! Plans of WarmupPolicies: when the masters run them, their progress, and their deletion.
 
 pub mod observed;
-pub mod schedule;
 pub mod status;
 #[cfg(test)]
 mod tests;
@@ -11,10 +10,10 @@ use crate::plan::{
     dataset::{RELEASE_AFTER, mount},
     name::{FINALIZER, Key, cluster_of, root, uid},
     reason::Reason,
+    schedule::Times,
     view::Warmups,
     warmup::{
         observed::{Call, Masters, Observed, Run, whole_seconds},
-        schedule::Times,
         status::{current, findings, is_success},
     },
 };
@@ -49,7 +48,12 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         return plan_deletion(observed);
     }
     let policy = observed.policy;
-    let times = policy.spec.schedule.as_ref().map(Times::new).transpose();
+    let times = policy
+        .spec
+        .schedule
+        .as_ref()
+        .map(|it| Times::new(it, "spec.schedule"))
+        .transpose();
     let mut due = Due::default();
     if let Ok(Some(times)) = &times {
         due = due_by(observed, times);

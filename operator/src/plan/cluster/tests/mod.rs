@@ -1,5 +1,6 @@
 mod erasure;
 mod gateway;
+mod losses;
 mod objects;
 mod volumes;
 
@@ -59,6 +60,8 @@ struct Case {
     cluster: CacheCluster,
     users: Vec<ObjectRef>,
     view: View,
+    tasks: task::Tasks,
+    now: Timestamp,
     masters: Option<StatefulSet>,
     daemons: BTreeMap<String, DaemonSet>,
     gateways: BTreeMap<String, DaemonSet>,
@@ -125,6 +128,8 @@ impl Default for Case {
             gateways: BTreeMap::new(),
             gateway: super::gateway::Observed::default(),
             refused: BTreeMap::new(),
+            tasks: task::Tasks::default(),
+            now: Timestamp::UNIX_EPOCH,
             erasing: false,
             footprint: None,
             namespace_ends: false,
@@ -164,6 +169,15 @@ impl Case {
             refused: &self.refused,
             namespace_ends: self.namespace_ends,
             view: &self.view,
+            tasks: self.tasks.clone(),
+            now: self.now,
+            sources: dataset::auth::Sources {
+                namespace: "ns".to_owned(),
+                default: None,
+                secrets: &[("absent".to_owned(), dataset::Secret::Absent)].into(),
+                tokens: &BTreeMap::new(),
+                key: None,
+            },
             image: "forebay:1",
             system: "forebay-system",
             is_ipv6: false,
@@ -445,6 +459,7 @@ fn orphaned_mounts_are_unmounted() {
         sync: "60s".parse().unwrap(),
         credentials: None,
         uses_former_secondary: false,
+        is_spreading: false,
     };
     let table: Table = [
         ("/ns/gone", "s3://b"),

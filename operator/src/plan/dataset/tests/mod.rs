@@ -111,6 +111,7 @@ fn row(uri: &str, key: &str) -> Row {
         sync: "auto".parse().unwrap(),
         credentials: Some(sealed(uri, key).id()),
         uses_former_secondary: false,
+        is_spreading: false,
     }
 }
 

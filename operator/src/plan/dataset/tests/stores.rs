@@ -349,3 +349,22 @@ fn a_move_is_complete_only_after_a_run_that_left_nothing() {
         assert_eq!(said(&plan), format!("Readable !Settled {reason}"));
     }
 }
+
+#[test]
+fn ready_waits_until_masters_and_workers_have_a_change() {
+    let mut case = Case::default();
+    case.table
+        .as_mut()
+        .unwrap()
+        .get_mut("/ns/d")
+        .unwrap()
+        .is_spreading = true;
+    let plan = case.plan();
+    assert_eq!(said(&plan), "Readable Mounting !Healthy");
+    assert!(plan.findings[0].outdated && plan.calls.is_empty());
+
+    let mut case = Case::default();
+    case.secrets
+        .insert("s".to_owned(), Secret::Present(credentials("another key")));
+    assert!(case.plan().findings[0].outdated);
+}

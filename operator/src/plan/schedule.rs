@@ -1,4 +1,4 @@
-//! Schedules of WarmupPolicies.
+//! Schedules of warm-ups and backups.
 
 use crate::plan::reason::Reason;
 use cronexpr::Crontab;
@@ -16,12 +16,12 @@ pub struct Times {
 }
 
 impl Times {
-    /// Fails with reason and message for conditions.
-    pub fn new(schedule: &Schedule) -> Result<Times, (Reason, String)> {
+    /// Fails with reason and message for conditions, which name it as `field`.
+    pub fn new(schedule: &Schedule, field: &str) -> Result<Times, (Reason, String)> {
         let Schedule { cron, time_zone } = schedule;
         if TimeZone::get(time_zone).is_err() {
             let message = format!(
-                "spec.schedule.timeZone: unknown time zone {time_zone}: use an IANA name, such as Europe/Berlin or UTC"
+                "{field}.timeZone: unknown time zone {time_zone}: use an IANA name, such as Europe/Berlin or UTC"
             );
             return Err((Reason::InvalidTimeZone, message));
         }
@@ -32,15 +32,14 @@ impl Times {
             let why = error.lines().last().unwrap_or_default();
             let why = why.trim_start_matches([' ', '^']);
             let message = format!(
-                "spec.schedule.cron: \"{cron}\": {why}: use five fields (minute, hour, day of the month, month, day of the week), such as \"0 3 * * *\""
+                "{field}.cron: \"{cron}\": {why}: use five fields (minute, hour, day of the month, month, day of the week), such as \"0 3 * * *\""
             );
             (Reason::InvalidSchedule, message)
         })?;
         let times = Times { crontab };
         if times.next(Timestamp::UNIX_EPOCH).is_none() {
-            let message = format!(
-                "spec.schedule.cron: \"{cron}\" never matches: change the day or the month"
-            );
+            let message =
+                format!("{field}.cron: \"{cron}\" never matches: change the day or the month");
             return Err((Reason::InvalidSchedule, message));
         }
         Ok(times)
@@ -71,10 +70,13 @@ mod tests {
     use super::*;
 
     fn times(cron: &str, zone: &str) -> Result<Times, (Reason, String)> {
-        Times::new(&Schedule {
-            cron: cron.to_owned(),
-            time_zone: zone.to_owned(),
-        })
+        Times::new(
+            &Schedule {
+                cron: cron.to_owned(),
+                time_zone: zone.to_owned(),
+            },
+            "spec.schedule",
+        )
     }
 
     fn at(text: &str) -> Timestamp {

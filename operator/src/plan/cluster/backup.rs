@@ -1,0 +1,147 @@
+//! Plans the scheduled backups of the metadata.
+
+use crate::plan::{
+    cluster::{
+        observed::Observed,
+        task::{Plan, Request, Task},
+    },
+    dataset::{
+        auth::{self, Sources, TokenSpec},
+        mount::{Standing, Wanted},
+    },
+    reason::Reason,
+    schedule::Times,
+};
+use forebay_crds::{Backup, BackupStatus, CacheCluster};
+use forebay_proto::{
+    convert::mount_request,
+    v1::{MountRequest, StoreBackupRequest},
+};
+use forebay_types::{SyncPolicy, mount_option::WRITE};
+use forebay_ufs_spec::NETWORKS;
+use std::time::Duration;
+
+/// The pause after a backup has failed.
+const RETRY: Duration = Duration::from_mins(1);
+
+/// The name of the Secret that the backups need.
+pub fn secret(cluster: &CacheCluster) -> Option<String> {
+    Some(
+        cluster
+            .spec
+            .masters
+            .backup
+            .as_ref()?
+            .store()
+            .auth(None)
+            .secret_ref?
+            .name,
+    )
+}
+
+/// The token that they need.
+pub fn token(cluster: &CacheCluster) -> Option<TokenSpec> {
+    let store = cluster.spec.masters.backup.as_ref()?.store();
+    auth::token(store, store.auth(None).service_account_name?).ok()
+}
+
+/// Their store, with its sealed credentials. `Err(None)`: those are being loaded.
+pub(super) fn store(
+    backup: &Backup,
+    cluster: &CacheCluster,
+    sources: &Sources<'_>,
+) -> Result<MountRequest, Option<String>> {
+    let endpoints = cluster.spec.allowed_endpoints.iter().map(String::as_str);
+    let networks: Vec<_> = ["public", "private"].into_iter().chain(endpoints).collect();
+    let mut options = backup.store().options();
+    options.insert(NETWORKS.key.to_owned(), networks.join(","));
+    options.insert(WRITE.to_owned(), "through".to_owned());
+    // No Dataset has that path, so the credentials open for none.
+    let mut wanted = Wanted {
+        path: "/".to_owned(),
+        uri: backup.uri.clone(),
+        options,
+        sync: SyncPolicy::Never,
+        credentials: None,
+    };
+    match auth::add_from(sources, backup.store(), None, &mut wanted) {
+        Ok(()) => Ok(mount_request(&wanted.spec())),
+        Err(Standing::Failed { message, .. }) => Err(Some(message)),
+        Err(_) => Err(None),
+    }
+}
+
+/// The last success.
+pub(super) fn last<'a>(observed: &'a Observed<'_>) -> Option<&'a BackupStatus> {
+    let reported = || {
+        observed
+            .cluster
+            .status
+            .as_ref()?
+            .masters
+            .as_ref()?
+            .last_backup
+            .as_ref()
+    };
+    observed.tasks.last_backup.as_ref().or_else(reported)
+}
+
+pub(super) fn plan(observed: &Observed<'_>) -> Plan {
+    let Some(backup) = &observed.cluster.spec.masters.backup else {
+        return Plan::default();
+    };
+    let mut plan = Plan {
+        is_backup_due: true,
+        ..Plan::default()
+    };
+    let times = match Times::new(&backup.schedule, "spec.masters.backup.schedule") {
+        Ok(times) => times,
+        Err(fault) => {
+            return Plan {
+                fault: Some(fault),
+                ..plan
+            };
+        }
+    };
+    let last = last(observed).filter(|last| last.uri == backup.uri);
+    let next = last.and_then(|last| times.next(last.time.0));
+    if let Some(next) = next.filter(|next| *next > observed.now) {
+        (plan.is_backup_due, plan.requeue_after) = (
+            false,
+            Some(next.duration_since(observed.now).unsigned_abs()),
+        );
+    }
+    let Some(quorum) = &observed.view.quorum else {
+        return plan;
+    };
+    let error = match store(backup, observed.cluster, &observed.sources) {
+        Ok(store) if plan.is_backup_due => {
+            let request = StoreBackupRequest {
+                store: Some(store),
+                keep: backup.keep,
+            };
+            let request = Request::Backup {
+                request,
+                uri: backup.uri.clone(),
+            };
+            plan.attempt(
+                &observed.tasks,
+                observed.now,
+                Task {
+                    master: quorum.leader,
+                    request,
+                },
+                RETRY,
+            )
+        }
+        Ok(_) => None,
+        Err(why) => why,
+    };
+    plan.fault = error.map(|why| {
+        (
+            Reason::BackupFailed,
+            format!("cannot back up the metadata to {}: {why}", backup.uri),
+        )
+    });
+    plan
+}
