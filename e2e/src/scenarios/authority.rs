@@ -103,7 +103,10 @@ spec:
     )?;
 
     // The Secret beside a mount is for the store that is named there, and for no other.
-    let verbs = ["--verb=get,patch", "--resource=datasets.forebay.io"];
+    let verbs = [
+        "--verb=get,patch",
+        "--resource=datasets.forebay.io,cacheclusters.forebay.io",
+    ];
     kubectl.run(&[&["create", "role", EDITOR][..], &verbs[..]].concat())?;
     let role = format!("--role={EDITOR}");
     let user = format!("--user={EDITOR}");
@@ -124,6 +127,28 @@ spec:
             .err()
             .map_or(String::new(), |e| e.to_string());
         ensure!(why.contains("may not read"), "{path} was changed: {why}");
+    }
+
+    for auth in [
+        "secretRef: {name: minio-credentials}",
+        "serviceAccountName: default",
+    ] {
+        let patch = format!(
+            "spec: {{masters: {{backup: {{uri: 's3://elsewhere', schedule: {{cron: '0 3 * * *'}}, auth: {{{auth}}}}}}}}}"
+        );
+        let patched = kubectl.run(&[
+            "patch",
+            "cachecluster/authority",
+            "--type=merge",
+            "-p",
+            &patch,
+            "--as",
+            EDITOR,
+        ]);
+        ensure!(
+            format!("{patched:?}").contains("backups can only use"),
+            "with {auth}: {patched:?}"
+        );
     }
 
     // Whoever may edit in a namespace may use Datasets there, and run nothing on nodes.

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use forebay_testkit::kubernetes::{PATIENCE, Trial, bucket, secret};
+use std::time::Duration;
 
 /// The Dataset: what stays at `/`, and a second bucket somewhere.
 fn dataset(endpoint: &str, path: &str) -> String {
@@ -85,8 +86,18 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     // A Secret that is wrong, and the right one.
     kubectl.apply(&secret("edited", "wrong-password"))?;
     says("Readable/AccessDenied")?;
+    let waited = kubectl.wait(
+        &["dataset/edits"],
+        "condition=Ready",
+        Duration::from_secs(1),
+    );
+    ensure!(
+        waited.is_err(),
+        "it is Ready although the workers have the old key"
+    );
     read_on()?;
     kubectl.apply(&right)?;
+    trial.ready("default", "edits")?;
     says("Readable/Healthy")?;
     sees("/data/passing/b/file")?;
     read_on()?;

@@ -26,6 +26,7 @@ mod node_loss;
 mod outage;
 mod privileges;
 mod provisioning;
+mod recovery;
 mod reinstall;
 mod rollback;
 mod secrets;
@@ -254,6 +255,18 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "one and three masters are scaled to zero, or lose their StatefulSet: they return with their metadata",
         shares: false,
         run: stopped::run,
+    },
+    Scenario {
+        name: "lost",
+        claim: "the only master loses its volume, without and with a backup: pods go on, and dirty files arrive",
+        shares: true,
+        run: recovery::of_one,
+    },
+    Scenario {
+        name: "backups",
+        claim: "three masters go on from a survivor on request, and from a backup once that is reachable",
+        shares: true,
+        run: recovery::of_three,
     },
     Scenario {
         name: "warmup",
