@@ -206,6 +206,11 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
+    /// Fails unless the mount `present` has the path and the store of one that the masters have `lost`.
+    async fn check_successor(&self, _lost: MountId, _present: MountId) -> Result<()> {
+        Err(cannot_write())
+    }
+
     /// What a former process has kept, in the order in which it was written.
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
         Ok(Vec::new())

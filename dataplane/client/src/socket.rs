@@ -16,7 +16,7 @@ use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use forebay_proto::v1::{
     DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalRequest,
-    LocalRescue, LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalWrites,
+    LocalRescue, LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalSuccessor, LocalWrites,
     local_request::Call,
 };
 use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
@@ -492,6 +492,14 @@ impl LocalWorker for SocketWorker {
         let (response, _) = self.call(Call::Due(ask.into()), None).await?;
         let due = response.due.into_iter();
         Ok(due.filter_map(|at| ids.get(at as usize).copied()).collect())
+    }
+
+    async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
+        let call = Call::Successor(LocalSuccessor {
+            lost: lost.0,
+            present: present.0,
+        });
+        self.call_again(call, None).await.map(drop)
     }
 
     async fn make_room(&self, content: Arc<File>, bytes: u64) -> Result<()> {

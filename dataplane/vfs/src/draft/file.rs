@@ -32,6 +32,8 @@ pub(super) struct State {
     /// The content of an upload whose answer is not known.
     pub(super) unanswered: Option<Arc<File>>,
     pub(super) name: NameState,
+    /// The first inode of the era in which its directory was found. `None`: a predecessor of this process found it.
+    pub(super) placed_in: Option<Ino>,
     /// How many have it open for writing.
     pub(super) writers: u32,
 }
@@ -174,6 +176,7 @@ impl Draft {
                 dirty: None,
                 unanswered: None,
                 name: NameState::Settled,
+                placed_in: Some(context.vfs.namespace().lost_below()),
                 writers: 0,
             }),
         }
@@ -203,6 +206,7 @@ impl Draft {
         };
         let mut draft = Draft::new(context, id, record.clone(), file, progress);
         let state = draft.state.get_mut();
+        state.placed_in = None;
         // What was announced may have changed.
         state.content.streaming = Streaming::Off;
         if snapshot.is_claimed {

@@ -17,6 +17,7 @@ mod room;
 mod scratch;
 mod space;
 mod spool;
+mod stray;
 mod streaming;
 
 pub(crate) use context::Context;

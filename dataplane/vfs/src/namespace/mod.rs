@@ -169,7 +169,20 @@ impl Namespace {
 
     /// Whether an inode is from before the masters last lost their state.
     pub(crate) fn may_be_lost(&self, ino: Ino) -> bool {
-        self.view.progress.may_be_lost(ino)
+        ino < self.lost_below()
+    }
+
+    /// The first inode since then; 0 if they never have.
+    pub(crate) fn lost_below(&self) -> Ino {
+        self.view.progress.lost_below()
+    }
+
+    /// The same, but if a broken `Watch` stream may not have reported a loss that `matters`, it waits briefly for that.
+    pub(crate) async fn confirm_loss(&self, matters: impl FnOnce() -> bool) -> Ino {
+        if self.view.progress.is_broken() && matters() {
+            Box::pin(self.view.progress.resumed()).await;
+        }
+        self.lost_below()
     }
 
     /// Returns when the cache has applied every change that was committed before the call, and has sent it to the

@@ -41,8 +41,22 @@ impl Progress {
         self.lost_below.fetch_max(below.0, Ordering::AcqRel);
     }
 
-    pub(super) fn may_be_lost(&self, ino: Ino) -> bool {
-        ino.0 < self.lost_below.load(Ordering::Acquire)
+    pub(super) fn lost_below(&self) -> Ino {
+        Ino(self.lost_below.load(Ordering::Acquire))
+    }
+
+    pub(super) fn is_broken(&self) -> bool {
+        self.reported.borrow().is_none()
+    }
+
+    /// Gives a broken stream the time that it needs to reach masters which answer.
+    pub(super) async fn resumed(&self) {
+        const RECONNECTION: Duration = Duration::from_secs(3);
+        let _ = timeout(
+            RECONNECTION,
+            self.reported.subscribe().wait_for(Option::is_some),
+        )
+        .await;
     }
 
     /// A new stream starts. The index and the level may fall, because the cluster may have been restored from a backup.

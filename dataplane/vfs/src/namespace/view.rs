@@ -81,7 +81,6 @@ impl View {
     pub(super) fn apply(&self, message: v1::Invalidation) {
         let reported = message.reported;
         self.progress.raise_level(Level(message.level));
-        self.progress.note_loss(Ino(message.lost_below));
         if message.all {
             self.distrust_all();
         } else {

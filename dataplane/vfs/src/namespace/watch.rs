@@ -6,7 +6,7 @@ use forebay_client::{
     Session, Watch,
     call::{backoff, share},
 };
-use forebay_types::Level;
+use forebay_types::{Ino, Level};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -39,6 +39,7 @@ async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> St
             Ok(message) => message,
             Err(why) => return why,
         };
+        view.progress.note_loss(Ino(message.lost_below));
         if let Some(left_at) = left_at.take() {
             if left_at != message.reported {
                 // The receivers have missed the changes between the two streams.

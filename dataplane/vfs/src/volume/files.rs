@@ -36,6 +36,7 @@ impl Volume {
         let place = new.name.map(|name| (new.dir, name));
         let probe = || Name::new(Name::PROBE).expect("it is a valid name");
         let name = place.as_ref().map_or_else(probe, |(_, name)| name.clone());
+        self.gather_strays(new.dir, Some(&name)).await?;
         if self.shown_at(new.dir, &name).is_some() {
             let text = format!("'{name}' already exists");
             return Err(Error::new(Code::AlreadyExists, text));
@@ -96,6 +97,7 @@ impl Volume {
             let record = self.locate(ino.ok_or_else(gone)?).await?;
             let (attr, place) = (record.attr, record.place.clone().ok_or_else(gone)?);
             let ino = attr.ino;
+            self.gather_strays(place.0, Some(&place.1)).await?;
             if self.shown_at(place.0, &place.1).is_some() || !is_meant(&record) {
                 self.namespace().distrust(ino);
                 return Err(gone());

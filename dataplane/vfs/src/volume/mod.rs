@@ -61,6 +61,7 @@ mod recovery;
 mod remote;
 mod rename;
 mod shared;
+mod strays;
 mod turns;
 mod writer;
 

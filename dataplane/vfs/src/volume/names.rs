@@ -47,6 +47,7 @@ impl Volume {
             }),
             valid: Duration::ZERO,
         };
+        self.gather_strays(dir, Some(name)).await?;
         if let Some(draft) = self.shown_at(dir, name) {
             return Ok(written(draft));
         }
@@ -72,6 +73,7 @@ impl Volume {
         dir: Ino,
         number: impl Fn(DraftId) -> Ino,
     ) -> Result<Arc<Listing>> {
+        self.gather_strays(dir, None).await?;
         // First, because a draft may be published and end while the masters answer.
         let shown = self.drafts.shown_in(dir).into_iter();
         let listing = self.vfs().read_dir(dir).await?.value;
@@ -106,6 +108,7 @@ impl Volume {
     }
 
     pub(super) async fn named(&self, dir: Ino, name: &Name) -> Result<Named> {
+        self.gather_strays(dir, Some(name)).await?;
         let attr = self.vfs().lookup(dir, name).await?.value;
         // One that is only read may be of a version that another node has replaced.
         let is_present = |draft: &Arc<Draft>| {
@@ -153,8 +156,11 @@ impl Volume {
 
     /// Fails if a name leads to a directory with files that the masters may not know yet.
     pub(super) async fn check_unwritten(&self, parent: Ino, name: &Name) -> Result<()> {
-        let found = self.vfs().lookup(parent, name).await?.value;
-        if found.is_some_and(|dir| !self.drafts.shown_in(dir.ino).is_empty()) {
+        let Some(dir) = self.vfs().lookup(parent, name).await?.value else {
+            return Ok(());
+        };
+        self.gather_strays(dir.ino, None).await?;
+        if !self.drafts.shown_in(dir.ino).is_empty() {
             let text = format!("a file is written in directory '{name}'");
             return Err(Error::new(Code::NotEmpty, text));
         }

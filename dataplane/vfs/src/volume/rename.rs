@@ -114,6 +114,7 @@ impl Volume {
 
     /// Drafts below the directory continue under their new keys.
     async fn rename_directory(&self, dirs: &[Ino], rename: Op, dir: Ino) -> Result<()> {
+        self.gather_strays(dir, None).await?;
         self.moves.fetch_add(1, Ordering::Relaxed);
         let (mount, prefix) = self.vfs().keys_in(dir).await?;
         let all_below = || {

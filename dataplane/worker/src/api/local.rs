@@ -93,6 +93,10 @@ impl LocalWorker for LocalSession {
         Ok(self.engine.due(&ask))
     }
 
+    async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
+        self.engine.check_successor(lost, present).await
+    }
+
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
         self.engine.kept_drafts().await
     }

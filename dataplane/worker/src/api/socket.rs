@@ -169,6 +169,7 @@ impl Connection {
             ) => Ok((LocalResponse::default(), None)),
             Some(Call::Keep(keep)) => self.keep(keep, passed).await,
             Some(Call::Due(ask)) => Ok(self.due(&ask.into())),
+            Some(Call::Successor(mounts)) => self.check_successor(mounts).await,
             Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::MakeRoom(bytes)) => self.make_room(bytes, passed).await,
             Some(Call::Reserve(wanted)) => self.reserve(wanted, passed).await,
@@ -273,6 +274,13 @@ impl Connection {
             ..LocalResponse::default()
         };
         (response, None)
+    }
+
+    async fn check_successor(&self, mounts: v1::LocalSuccessor) -> Result<Answer> {
+        self.session
+            .check_successor(MountId(mounts.lost), MountId(mounts.present))
+            .await?;
+        Ok((LocalResponse::default(), None))
     }
 
     async fn forget(&self, passed: Option<OwnedFd>) -> Result<Answer> {

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use forebay_cache::Pending;
 use forebay_client::{DraftRecord, Error, Keep, KeptDraft, Result};
 use forebay_proto::v1::PendingFile;
-use forebay_types::{ContentId, Fingerprint, MountId, MountSpec, PAGE_SIZE, error::chain};
+use forebay_types::{Code, ContentId, Fingerprint, MountId, MountSpec, PAGE_SIZE, error::chain};
 use jiff::Timestamp;
 use prost::Message as _;
 use std::{collections::BTreeMap, fs::File, sync::Arc};
@@ -163,6 +163,27 @@ impl Engine {
                 Ok(false)
             }
         }
+    }
+
+    /// Fails unless `present` replaces a mount that the masters have lost. After a restart, only its dirty files describe that.
+    pub(crate) async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
+        self.sources.mounted(present).await?;
+        let described = || {
+            let table = self.pending.lock();
+            let row = &table
+                .entries
+                .values()
+                .find(|entry| entry.mount() == lost)?
+                .row;
+            self.writable_mount(&row.uri, &row.mount_path)
+        };
+        if self.present(lost) == present || described() == Some(present) {
+            return Ok(());
+        }
+        Err(Error::new(
+            Code::CrossMount,
+            format!("mount {present} does not replace mount {lost}"),
+        ))
     }
 
     /// `None`: there are too few workers.
