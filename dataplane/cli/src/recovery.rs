@@ -52,7 +52,7 @@ pub(crate) async fn release_lost(dialer: &Dialer, args: &ClusterArgs) -> Result<
     if args.json {
         println!("{}", json!({ "released": true }));
     } else {
-        println!("released: workers delete scratch files without a name within two hours");
+        println!("released: workers delete any scratch files without a name within two hours");
     }
     Ok(())
 }

@@ -46,6 +46,9 @@ pub fn error_of(to: &Address, what: &str, status: &Status) -> Error {
             format!("{reason}: {cause}")
         };
     }
+    if reason.is_empty() && status.code() == tonic::Code::Unimplemented {
+        reason.push_str("it does not know this call: check its address and its version");
+    }
     Error::new(code_of(status), format!("{what} at {to}: {reason}"))
 }
 

@@ -6,6 +6,7 @@ use std::{
     fmt::Display,
     fs,
     io::{self, Read},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
@@ -73,8 +74,9 @@ impl Manifest {
             Err(error) => anyhow::bail!("cannot read {}: {error}", path.display()),
         };
         let shown = path.display();
-        let manifest = Manifest::parse(&text)
-            .map_err(|error| anyhow::anyhow!("{shown} is damaged: {error}: take another backup"))?;
+        let manifest = Manifest::parse(&text).map_err(|error| {
+            anyhow::anyhow!("{shown} is damaged: {error}: give another directory")
+        })?;
         manifest.require_known_format(shown)?;
         Ok(Some(manifest))
     }
@@ -109,7 +111,7 @@ impl Manifest {
         let needed: Vec<_> = self.files.iter().map(|item| item.path(dir)).collect();
         for entry in fs::read_dir(dir.join(FILES))? {
             let path = entry?.path();
-            if !needed.contains(&path) {
+            if is_item(&path) && !needed.contains(&path) {
                 fs::remove_file(path)?;
             }
         }
@@ -118,9 +120,29 @@ impl Manifest {
 
     pub fn make_dir(dir: &Path) -> anyhow::Result<()> {
         let files = dir.join(FILES);
-        fs::create_dir_all(&files)
+        // They have the key that signs file references.
+        fs::create_dir_all(dir)
+            .and_then(|()| {
+                fs::DirBuilder::new()
+                    .recursive(true)
+                    .mode(0o770)
+                    .create(&files)
+            })
             .map_err(|error| anyhow::anyhow!("cannot create {}: {error}", files.display()))
     }
+}
+
+/// Whether a backup has written a file, by its name. The directory may have other files of its owner.
+fn is_item(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let [crc, size, table] = name.splitn(3, '-').collect::<Vec<_>>()[..] else {
+        return false;
+    };
+    let kind = table.trim_matches(|c: char| c.is_ascii_digit() || c == '~');
+    crc.len() == 8
+        && u32::from_str_radix(crc, 16).is_ok()
+        && size.parse::<u64>().is_ok()
+        && ["CURRENT", "MANIFEST-", "OPTIONS-", ".sst", ".log"].contains(&kind)
 }
 
 fn checksum(path: &Path) -> io::Result<(u64, u32)> {

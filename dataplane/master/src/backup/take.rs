@@ -26,6 +26,11 @@ pub struct Taken {
 pub fn take<'a>(master: &'a Master, dir: &'a Path) -> BoxFuture<'a, anyhow::Result<Taken>> {
     // Compiled here, not again in every program.
     async move {
+        ensure!(
+            !dir.to_string_lossy().contains("://"),
+            "{} is a URI: give a directory of this machine, or set spec.masters.backup of the CacheCluster",
+            dir.display()
+        );
         let before = Manifest::read(dir)?;
         let (wanted, manifest, mut parts) = begin(master).await?;
         if let Some(before) = before {
@@ -36,6 +41,11 @@ pub fn take<'a>(master: &'a Master, dir: &'a Path) -> BoxFuture<'a, anyhow::Resu
                 before.cluster,
                 manifest.cluster
             );
+            let loss = master.report().await?.loss;
+            if !loss.is_empty() {
+                keep_aside(&before, dir, &loss)
+                    .with_context(|| format!("cannot keep the backup in {} from before the loss", dir.display()))?;
+            }
         }
         Manifest::make_dir(dir)?;
         let mut sent = 0;
@@ -55,6 +65,23 @@ pub fn take<'a>(master: &'a Master, dir: &'a Path) -> BoxFuture<'a, anyhow::Resu
         Ok(Taken { manifest, sent })
     }
     .boxed()
+}
+
+/// Copies the backup in `dir` to a subdirectory, once for each loss: it may have what the masters now lack.
+fn keep_aside(backup: &Manifest, dir: &Path, loss: &str) -> anyhow::Result<()> {
+    let aside = dir.join(format!(
+        "before-loss-{:08x}",
+        crc32c::crc32c(loss.as_bytes())
+    ));
+    if Manifest::read(&aside)?.is_some() {
+        return Ok(());
+    }
+    Manifest::make_dir(&aside)?;
+    for item in backup.files.iter().filter(|item| item.path(dir).exists()) {
+        fs::copy(item.path(dir), item.path(&aside))?;
+        File::open(item.path(&aside))?.sync_all()?;
+    }
+    backup.write(&aside)
 }
 
 /// The channel for requested files, the manifest, and the data.

@@ -40,10 +40,16 @@ pub fn start_empty(config: &MasterConfig, cluster: &str) -> anyhow::Result<()> {
     rebuild.finish(&data_dir, &cluster).map(drop)
 }
 
-/// Removes what an interrupted rebuild has left.
+/// Removes what an interrupted rebuild has left. Fails if the master would then found another cluster.
 pub(crate) fn clean_up(config: &MasterConfig) -> anyhow::Result<()> {
     if config.data_dir.join(REBUILDING).exists() {
-        abandon(&DataDir::open(&config.data_dir, "master")?)?;
+        let data_dir = DataDir::open(&config.data_dir, "master")?;
+        ensure!(
+            config.cluster.is_some() || data_dir.id().is_some(),
+            "data directory {} is incomplete: run 'forebay restore' or 'forebay recover' again",
+            config.data_dir.display()
+        );
+        abandon(&data_dir)?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use forebay_proto::{
     },
 };
 use forebay_testkit::s3::{Effect, Fault};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
 impl Node {
     pub(super) fn report(&self) -> ReportResponse {
@@ -147,6 +147,122 @@ fn after_recover_programs_read_on_and_their_files_reach_the_store() {
     node.await_clean();
     assert!(!cluster.run("fs problems /").contains("cats/"));
     assert_says(&cluster.run("report"), "started empty");
+}
+
+#[test]
+fn names_lead_to_their_dirty_files_after_a_loss() {
+    for has_backup in [false, true] {
+        let mut cluster = Cluster::start();
+        let at = writable_volume(&cluster.node, "back");
+        fs::create_dir(at.join("next")).unwrap();
+        cluster.back_up();
+        fs::rename(at.join("next"), at.join("run")).unwrap();
+        fs::create_dir(at.join("next")).unwrap();
+        let write = |name: &str, text: &str| fs::write(at.join("run").join(name), text).unwrap();
+        write("log", "1");
+        write("model", "1");
+        cluster.node.await_clean();
+        let former = fs::metadata(at.join("run")).unwrap().ino();
+        let refusal = cluster.node.refuse_uploads("run/");
+        for name in ["log", "model", "removed", "renamed"] {
+            write(name, "2");
+        }
+        if has_backup {
+            cluster.restore();
+            // The mount has `sync=never`.
+            cluster.run("fs sync --recursive /ns/x");
+        } else {
+            cluster.recover(&cluster.node.report().cluster);
+            let node = &cluster.node;
+            node.mount("/ns/x", "x", &node.world.credentials.secret_key, "back")
+                .unwrap();
+        }
+        assert_own_bytes(&at, "cats");
+        eventually("the mount follows", RECOVERY, || {
+            fs::metadata(at.join("run")).is_ok_and(|run| run.ino() != former)
+        });
+        assert!(!at.join("next/model").exists());
+        assert_eq!(fs::read_to_string(at.join("run/model")).unwrap(), "2");
+        write("model", "3");
+        let mut program = Program::start(&at.join("run"));
+        program.run("log = open('log', 'a'); log.write('3'); log.close(); os.remove('removed'); os.rename('renamed', 'final')");
+        program.end();
+        refusal.lift();
+        for (name, content) in [("final", "2"), ("log", "23"), ("model", "3")] {
+            cluster
+                .node
+                .await_object(&format!("run/{name}"), content.as_bytes());
+        }
+        cluster.node.await_clean();
+        cluster.run("fs sync --recursive /ns/x");
+        assert_eq!(names(&at.join("run")), ["final", "log", "model"]);
+    }
+}
+
+#[test]
+fn a_backup_destroys_neither_other_files_nor_the_one_from_before_a_loss() {
+    let mut cluster = Cluster::start();
+    let (dir, own) = (
+        cluster.path("backup"),
+        cluster.path("backup/files/20260101-1-thesis.txt"),
+    );
+    fs::create_dir_all(own.with_file_name("photos")).unwrap();
+    fs::write(&own, "mine").unwrap();
+    cluster.node.mount_well("/ns/x", "x");
+    cluster.back_up();
+    cluster.recover(&cluster.node.report().cluster);
+    cluster.back_up();
+    cluster.back_up();
+    let listed = fs::read_to_string(dir.join("backup.json"))
+        .unwrap()
+        .matches("crc32c")
+        .count();
+    assert_eq!(
+        (own.exists(), names(&dir.join("files")).len()),
+        (true, listed + 2)
+    );
+    let kept = names(&dir)
+        .into_iter()
+        .find(|name| name.starts_with("before-loss-"))
+        .unwrap();
+    cluster.restart(|cluster, data| {
+        fs::remove_dir_all(data).unwrap();
+        cluster
+            .with_config("restore")
+            .arg(dir.join(kept))
+            .output()
+            .unwrap();
+    });
+    assert_eq!(cluster.node.report().mounts.len(), 1);
+}
+
+#[test]
+fn a_uri_is_no_directory_and_half_a_restore_no_new_cluster() {
+    let mut cluster = Cluster::start();
+    let masters = cluster.node.master.addresses().to_string();
+    let backup = Forebay::new("backup")
+        .unwrap()
+        .args(["s3://backups/x", "--master", &masters]);
+    assert_says(&backup.output().unwrap_err().to_string(), "is a URI");
+    cluster.back_up();
+    let manifest = cluster.path("backup/backup.json");
+    let whole = fs::read_to_string(&manifest).unwrap();
+    fs::write(
+        &manifest,
+        whole.replace(&cluster.node.report().cluster, "another"),
+    )
+    .unwrap();
+    cluster.kill();
+    fs::remove_dir_all(cluster.path("pg/master-0")).unwrap();
+    cluster
+        .with_config("restore")
+        .arg(cluster.path("backup"))
+        .output()
+        .unwrap_err();
+    let master = cluster.with_config("master").spawn().unwrap();
+    eventually("it refuses", PATIENCE, || {
+        master.stderr().contains("is incomplete")
+    });
 }
 
 /// Such a kernel keeps the names of lost inodes for their lease, here an hour.

@@ -82,11 +82,11 @@ impl Cluster {
         });
     }
 
-    fn back_up(&self) {
+    pub(super) fn back_up(&self) {
         self.run(&format!("backup {}", self.path("backup").display()));
     }
 
-    fn restore(&mut self) {
+    pub(super) fn restore(&mut self) {
         self.restart(|cluster, dir| {
             fs::remove_dir_all(dir).unwrap();
             cluster
