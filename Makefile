@@ -57,7 +57,7 @@ build: deps
 # Only what the demo needs: the operator and its Kubernetes client would double the first build.
 # `make build` replaces the program with the optimized one.
 demo:
-	@scripts/announce-build 42 $(BIN)/forebay
+	@scripts/announce-build 30 $(BIN)/forebay
 	@$(MAKE) --no-print-directory deps
 	$(CARGO) build $(PROFILE) --config .cargo/quick.toml --config .cargo/demo.toml \
 		--workspace --bin forebay --bin forebay-demo
@@ -89,7 +89,7 @@ reproducible: image
 ## Tests
 
 test:
-	@scripts/announce-build $(if $(wildcard $(BIN)/forebay),40,75) $(TEST_BIN)/forebay
+	@scripts/announce-build $(if $(wildcard $(BIN)/forebay),30,55) $(TEST_BIN)/forebay
 	@MAKE="$(MAKE)" scripts/steps deps fmt test-build lint tests
 
 # The Python package, the Hadoop jar, and S3 clients on the gateway. Needs Java and micromamba.
