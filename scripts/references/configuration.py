@@ -31,8 +31,8 @@ replaced as a whole:
   manifest of a backup, `hdfs-site.xml`, and the output of a `credential_process`.
 - An unknown key is an error, in the file and in the environment. But a command ignores the
   variables of other commands and of the operator, so one shell can serve them all.
-- `FOREBAY_MASTER` names the cluster for commands such as `forebay fs`. It also overrides `master` in
-  the files of `forebay worker`, `fuse` and `gateway`.
+- `FOREBAY_MASTER` names the cluster for commands such as `forebay fs`. It also overrides `master`
+  in the files of `forebay worker`, `fuse` and `gateway`.
 - The variables that Kubernetes sets for Services, such as `FOREBAY_MASTER_SERVICE_HOST`, are
   ignored. These are not keys either:
   {not_keys}.
@@ -115,7 +115,8 @@ class Item:
         pattern = FIELD if self.is_struct else VARIANT
         if rest := pattern.sub("", self.body).strip():
             raise self.error(f"cannot parse {rest.splitlines()[0]!r}")
-        return list(pattern.finditer(self.body))
+        found = pattern.finditer(self.body)
+        return [member for member in found if "#[serde(skip)]" not in member["attributes"]]
 
     def type_of(self, field: re.Match[str]) -> tuple[str, str]:
         """`Option`, `Vec` or nothing, and the type inside."""
@@ -165,8 +166,7 @@ class Schema:
 
     def keys(self, name: str) -> list[Key]:
         struct = self.item(name)
-        fields = (it for it in struct.members() if "#[serde(skip)]" not in it["attributes"])
-        return [self.key(struct, field) for field in fields]
+        return [self.key(struct, field) for field in struct.members()]
 
     def key(self, struct: Item, field: re.Match[str]) -> Key:
         # `deserialize_with` only lets the options of mounts go without quotes.
