@@ -22,6 +22,8 @@ from interfaces.tree import Tree
 
 # These accept `--json` only because their parent does.
 WITHOUT_JSON = {"fs ahead", "fs cat", "quorum add", "quorum remove", "quorum transfer"}
+# It needs masters that have lost their disks, which a playground cannot give.
+NOT_RUN = {*WITHOUT_JSON, "quorum force"}
 # A command of the journal is shown with the names of its Rust types, which may change.
 OPAQUE = (".content.commands[].change", ".content.commands[].command")
 TYPES = {
@@ -61,7 +63,7 @@ def extract(tree: Tree) -> Facts:
         administration(cluster, commands)
         if "forebay drain" in commands:
             jobs(cluster)
-    if others := commands - cluster.printed.keys() - {f"forebay {name}" for name in WITHOUT_JSON}:
+    if others := commands - cluster.printed.keys() - {f"forebay {name}" for name in NOT_RUN}:
         raise GenerationError(f"`{min(others)}` takes --json: run it in {__file__}")
     return shapes(cluster.printed)
 
@@ -148,6 +150,8 @@ def administration(cluster: Playground, commands: set[str]) -> None:
         if "forebay upgrade status" in commands:
             cluster.run("upgrade status")
             cluster.run("upgrade finish")
+        if "forebay release-lost" in commands:
+            cluster.run("release-lost")
         cluster.run("backup", cluster.directory / "backup")
         cluster.run("bench meta", "--operations=create,list", "--count=2", "--in-flight=1")
         # A master that stops in order compacts its journal, which leaves nothing to dump.
