@@ -204,7 +204,10 @@ fn helper(mount_point: &Path) -> io::Result<bool> {
 }
 
 fn detach(mount_point: &Path) -> io::Result<()> {
-    Ok(rustix::mount::unmount(mount_point, UnmountFlags::DETACH)?)
+    match rustix::mount::unmount(mount_point, UnmountFlags::DETACH) {
+        Err(Errno::PERM) => helper(mount_point).map(drop),
+        detached => Ok(detached?),
+    }
 }
 
 /// Raises the read-ahead of a mount; also sizes the read-around of mmap faults. Without permission the
