@@ -104,6 +104,8 @@ impl FuseHost {
                 shutdown,
             );
             let host = serving.await?;
+            let root = mount_point.clone();
+            tokio::task::spawn_blocking(move || mount::load_root_mode(&root)).await?;
             std::mem::forget(mounted);
             Ok(host)
         }

@@ -180,6 +180,22 @@ fn context_option(label: &str) -> io::Result<String> {
     )))
 }
 
+/// The root of a new mount has the mode 0 until the kernel keeps an answer to GETATTR, and it drops one that crosses an
+/// invalidation. A user's first call would then get EACCES. A child asks, because a process that waits for itself cannot be killed.
+pub(crate) fn load_root_mode(mount_point: &Path) {
+    const ATTEMPTS: usize = 3;
+    if rustix::process::geteuid().is_root() {
+        return;
+    }
+    let search = |_| Command::new("test").arg("-x").arg(mount_point).status();
+    if !(0..ATTEMPTS)
+        .flat_map(search)
+        .any(|status| status.success())
+    {
+        tracing::debug!("this user cannot search the root of the mount");
+    }
+}
+
 /// Unmounts, lazily if files are open; returns whether they are. Succeeds if nothing is mounted there.
 pub fn unmount(mount_point: &Path) -> io::Result<bool> {
     match rustix::mount::unmount(mount_point, UnmountFlags::empty()) {
