@@ -1,5 +1,5 @@
 #!/bin/bash
-# A default StorageClass with twenty local volumes of each node: nothing provisions, so they are there beforehand.
+# A default StorageClass with sixty local volumes of each node: nothing provisions, and none is used twice.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 {
@@ -10,7 +10,7 @@ metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-clas
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 Y
-for n in $(seq $N); do for i in $(seq 30); do
+for n in $(seq $N); do for i in $(seq 60); do
   mkdir -p "$DIR/nodes/$PFX$n/srv/pv$i"
   cat <<Y
 ---
