@@ -198,6 +198,15 @@ fn a_partial_file_is_read_byte_for_byte_and_keeps_its_mode_while_it_is_open() {
 }
 
 #[test]
+fn a_read_without_bytes_does_not_look_like_one_that_would_block() {
+    let f = fixture(false);
+    f.local
+        .set(f.master.add_file(ROOT, "a", 1000), Conduct::Unreachable);
+    let error = fs::read(f.mount.join("a")).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
+}
+
+#[test]
 fn without_passthrough_and_past_the_cache_the_bytes_are_the_same() {
     let f = fixture(false);
     let size = 2 * MIB + 9;

@@ -58,6 +58,15 @@ impl Failure {
         Failure::of(Code::Internal, self.message)
     }
 
+    /// The same as an error of `read`. After `EAGAIN`, Python returns what it has so far as if that were the whole file.
+    #[must_use]
+    pub fn of_reading(self) -> Failure {
+        if self.errno != libc::EAGAIN {
+            return self;
+        }
+        Failure::new(libc::ETIMEDOUT, self.message)
+    }
+
     /// A failure of a kind.
     pub fn of(code: Code, message: impl Into<String>) -> Failure {
         Failure {

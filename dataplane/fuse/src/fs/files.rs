@@ -217,7 +217,11 @@ impl<B: Backing> Fs<B> {
     /// Reads from an open file; cut at the end of the file.
     pub async fn read(&self, node: Ino, range: Range<u64>) -> Result<Data> {
         let Some(draft) = is_mutable(node).then(|| self.drafts.reader(node)).flatten() else {
-            return self.reading.read(node, range).await;
+            return self
+                .reading
+                .read(node, range)
+                .await
+                .map_err(Failure::of_reading);
         };
         // Boxed, because it would enlarge the future of every read.
         let read = Box::pin(async move {
@@ -238,7 +242,8 @@ impl<B: Backing> Fs<B> {
                 }
             }
         });
-        Ok(read.await?)
+        read.await
+            .map_err(|error| Failure::from(error).of_reading())
     }
 
     pub(crate) fn writer(&self, node: Ino) -> Result<Arc<Writer>> {

@@ -40,6 +40,8 @@ pub(crate) enum Conduct {
     StaleAtOpen,
     /// The same, said at the first read.
     StaleAtRead,
+    /// It can neither open it nor reach its store.
+    Unreachable,
 }
 
 /// What was asked.
@@ -136,7 +138,9 @@ impl LocalWorker for FakeLocal {
         let ino = file.id.ino;
         let conduct = FakeLocal::conduct(&state, ino);
         match conduct {
-            Conduct::NoSpace => return Err(Error::new(Code::NoSpace, "the disk is full")),
+            Conduct::NoSpace | Conduct::Unreachable => {
+                return Err(Error::new(Code::NoSpace, "the disk is full"));
+            }
             Conduct::StaleAtOpen => return Err(stale()),
             _ => {}
         }
@@ -204,6 +208,9 @@ impl LocalWorker for FakeLocal {
         };
         if conduct == Conduct::StaleAtRead {
             return Err(stale());
+        }
+        if conduct == Conduct::Unreachable {
+            return Err(Error::new(Code::Unavailable, "the store does not answer"));
         }
         Ok(bytes(file.id.ino.0, range.start..range.end.min(file.size())).into())
     }

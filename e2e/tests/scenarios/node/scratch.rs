@@ -81,7 +81,7 @@ fn files_of_a_lost_tier_keep_their_names_and_fail_until_they_are_overwritten() {
     let mut program = Program::start(&there);
     program.send("open('file').read()");
     let answer = program.answer().unwrap();
-    assert!(["ESTALE", "EAGAIN"].contains(&&answer[..]), "{answer}");
+    assert!(["ESTALE", "ETIMEDOUT"].contains(&&answer[..]), "{answer}");
     program.run("write('file', b'new'); assert open('file').read() == 'new'");
 }
 
