@@ -5,7 +5,10 @@ use std::{
     sync::atomic::{AtomicU32, AtomicU64, Ordering},
     time::Duration,
 };
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::{Notify, watch},
+    time::timeout,
+};
 
 /// How long a caller waits for the stream. A longer delay suggests a master that no longer leads.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -17,6 +20,8 @@ pub(super) struct Progress {
     level: AtomicU32,
     /// Lower inodes may have been lost with the state of the masters.
     lost_below: AtomicU64,
+    /// Somebody waits for the broken stream.
+    awaited: Notify,
 }
 
 impl Progress {
@@ -25,6 +30,7 @@ impl Progress {
             reported: watch::Sender::new(Some(0)),
             level: AtomicU32::new(Level::BASE.0),
             lost_below: AtomicU64::new(0),
+            awaited: Notify::new(),
         }
     }
 
@@ -52,11 +58,17 @@ impl Progress {
     /// Gives a broken stream the time that it needs to reach masters which answer.
     pub(super) async fn resumed(&self) {
         const RECONNECTION: Duration = Duration::from_secs(3);
+        self.awaited.notify_one();
         let _ = timeout(
             RECONNECTION,
             self.reported.subscribe().wait_for(Option::is_some),
         )
         .await;
+    }
+
+    /// Pauses before an attempt to open the stream, unless somebody waits for it.
+    pub(super) async fn pause(&self, time: Duration) {
+        let _ = timeout(time, self.awaited.notified()).await;
     }
 
     /// A new stream starts. The index and the level may fall, because the cluster may have been restored from a backup.

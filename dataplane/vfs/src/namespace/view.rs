@@ -66,7 +66,18 @@ impl View {
         if let Some(hit) = known(Trust::Leased(Instant::now())) {
             return Ok(hit);
         }
-        let ask = Box::pin(ask());
+        let ask = Box::pin(async {
+            let answer = ask().await;
+            // The stream says whether these masters have lost their state, which gives inodes another meaning.
+            if self.progress.is_broken()
+                && !answer
+                    .as_ref()
+                    .is_err_and(|error| error.code.is_transient())
+            {
+                self.progress.resumed().await;
+            }
+            answer
+        });
         let Some(last) = known(Trust::Known) else {
             return ask.await;
         };

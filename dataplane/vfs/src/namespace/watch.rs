@@ -8,7 +8,7 @@ use forebay_client::{
 };
 use forebay_types::{Ino, Level};
 use std::{sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Clients that lost the master together reconnect spread over this time.
 const SPREAD: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> St
 }
 
 async fn reopen(view: &View, session: &Session) -> Watch {
-    sleep(SPREAD.mul_f64(share())).await;
+    view.progress.pause(SPREAD.mul_f64(share())).await;
     let mut waits = backoff().without_max_times().build();
     let failed = || {
         if view.reachability.failed() {
@@ -73,6 +73,6 @@ async fn reopen(view: &View, session: &Session) -> Watch {
             Ok(Err(error)) => tracing::debug!(%error, "the master is still unreachable"),
             Err(_) => tracing::debug!("the master does not answer"),
         }
-        sleep(waits.next().unwrap_or_default()).await;
+        view.progress.pause(waits.next().unwrap_or_default()).await;
     }
 }

@@ -175,19 +175,23 @@ impl Queue {
 
 /// Commits a dirty draft whose turn it is.
 async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
+    let place = draft.place();
     if let Err(error) = draft.persist_dirty().await
         // If another program has put something else under the name, both versions are published by now.
         && draft.is_changed()
     {
         let is_hopeless = draft.is_uploaded() || error.code == Code::NotFound;
-        let is_lost = || {
-            draft
-                .place()
-                .is_some_and(|(dir, _)| context.vfs.namespace().may_be_lost(dir))
-        };
-        match refusal(context, draft, is_hopeless && draft.writers() == 0).await {
+        let refusal = refusal(context, draft, is_hopeless && draft.writers() == 0).await;
+        let era = context
+            .vfs
+            .namespace()
+            .confirm_loss(|| refusal.is_some())
+            .await;
+        match refusal {
+            // The refusal may be about the directory that it has left.
+            _ if draft.place() != place => return Err(error),
             // The worker publishes it by its key.
-            Some(Code::NotFound) if is_lost() && draft.disown() => {}
+            Some(Code::NotFound) if place.is_some_and(|(dir, _)| dir < era) && draft.disown() => {}
             Some(Code::NotFound) if draft.set_aside(&error).await => draft.give_up().await,
             // The ticket has ended with the last pod.
             Some(Code::PermissionDenied) if draft.disown() => {}
