@@ -29,7 +29,10 @@ pub(super) fn query(wanted: &ListQuery<'_>) -> String {
     }
     let max = wanted.max_keys.unwrap_or(PAGE).to_string();
     push_query(&mut query, "maxresults", max.as_bytes());
-    push_query(&mut query, "prefix", wanted.prefix);
+    // Signers and services disagree on how an empty value is signed.
+    if !wanted.prefix.is_empty() {
+        push_query(&mut query, "prefix", wanted.prefix);
+    }
     push_query(&mut query, "restype", b"container");
     query
 }

@@ -39,6 +39,7 @@ use std::sync::Arc;
 mod change;
 mod listing;
 mod queue;
+mod shared_key;
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::azure::STORE,
@@ -75,6 +76,7 @@ fn open(
     };
     let token = credentials.and_then(Credentials::token);
     let remedy = token.map_or(REMEDY, |_| FEDERATION_REMEDY);
+    let mut shared_key = None;
     let signer = if options.boolean("anonymous") == Some(true) {
         None
     } else if let Some(token) = token {
@@ -90,6 +92,10 @@ fn open(
         let key = variable(&environment, "AZURE_STORAGE_ACCOUNT_KEY");
         Some(if let Some(key) = key {
             let account = account.ok_or_else(no_account)?;
+            shared_key = Some(shared_key::SharedKey {
+                account: account.clone(),
+                key: key.clone(),
+            });
             let key = StaticCredentialProvider::new_shared_key(&account, &key);
             Signer::new(environment, key, RequestSigner::new())
         } else {
@@ -126,6 +132,7 @@ fn open(
         client: Arc::new(Client::new(endpoint, &network)?),
         protocol: Box::new(Azure {
             signer,
+            shared_key,
             remedy,
             properties,
             files,
@@ -144,6 +151,8 @@ fn capitalized(word: &str) -> String {
 struct Azure {
     /// `None`: requests are not signed.
     signer: Option<Signer<Credential>>,
+    /// Signs in its place.
+    shared_key: Option<shared_key::SharedKey>,
     /// What to do if there are no credentials.
     remedy: &'static str,
     properties: Properties,
@@ -167,7 +176,9 @@ impl Protocol for Azure {
             let length = HeaderValue::from(request.body.len());
             request.headers.insert(CONTENT_LENGTH, length);
         }
-        if let Some(signer) = &self.signer {
+        if let Some(key) = &self.shared_key {
+            key.sign(request, jiff::Timestamp::now())?;
+        } else if let Some(signer) = &self.signer {
             sign(signer, endpoint, request, self.remedy).await?;
             change::authorize_source(request);
         }
@@ -259,6 +270,7 @@ mod tests {
         Azure {
             remedy: REMEDY,
             signer: Some(signer),
+            shared_key: None,
             properties: Properties::plain(&change::NAMES),
             files: None,
         }
