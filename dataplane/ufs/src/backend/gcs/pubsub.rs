@@ -23,6 +23,9 @@ pub(super) const OAUTH_SCOPE: &str = "https://www.googleapis.com/auth/pubsub";
 /// Most messages of a request. Their receipts must fit into the 512 KB of an acknowledgement.
 const BATCH: usize = 500;
 
+/// How long the service waits for an acknowledgement. Its default of 10 s ends before the retries of a comparison do.
+const DEADLINE_SECONDS: u32 = 60;
+
 /// Pulls that wait for messages at the same time.
 const PULLS: usize = 4;
 
@@ -155,6 +158,13 @@ impl ChangeSource for PubSub {
                 kind,
                 &mut delivery,
             );
+        }
+        if !delivery.receipts.is_empty() {
+            let longer =
+                json!({"ackIds": delivery.receipts, "ackDeadlineSeconds": DEADLINE_SECONDS});
+            if let Err(error) = self.subscription.call("modifyAckDeadline", longer, 1).await {
+                tracing::debug!(%error, "events may be delivered twice");
+            }
         }
         Ok(delivery)
     }
