@@ -102,7 +102,11 @@ impl MovePolicy {
         let rate = |text: &str| parse_bandwidth(text).ok();
         let policy = MovePolicy {
             to,
-            older_than: value(mount, MOVE_OLDER_THAN, time, duration::parse)?,
+            // Version 0.3 has stored mounts with an empty filter. They open, and move nothing.
+            older_than: match empty_filter(mount) {
+                Some(_) => Some(Duration::MAX),
+                None => value(mount, MOVE_OLDER_THAN, time, duration::parse)?,
+            },
             include: value(
                 mount,
                 MOVE_INCLUDE,
@@ -131,6 +135,15 @@ impl MovePolicy {
         Err(format!("the move needs {lacks}"))
     }
 
+    /// Refuses a filter without a value, as an unset variable of a script leaves it.
+    pub fn check_filters<C>(mount: &MountSpec<C>) -> Result<(), String> {
+        empty_filter(mount).map_or(Ok(()), |key| {
+            Err(format!(
+                "the option {key} is empty: give it a value, or remove it to move all files"
+            ))
+        })
+    }
+
     /// The store from which the policy of a mount deletes objects.
     pub fn deletes_from<C: PartialEq>(mount: &MountSpec<C>) -> Option<Side> {
         let policy = MovePolicy::of(mount).ok()??;
@@ -142,6 +155,12 @@ impl MovePolicy {
         self.older_than.is_none_or(|least| age >= least)
             && (self.include.as_ref()).is_none_or(|globs| globs.is_match(OsStr::from_bytes(key)))
     }
+}
+
+fn empty_filter<C>(mount: &MountSpec<C>) -> Option<&'static str> {
+    let is_empty = |key: &str| mount.options.get(key).map(|text| text.trim().is_empty());
+    let mut filters = [MOVE_OLDER_THAN, MOVE_INCLUDE].into_iter();
+    filters.find(|key| is_empty(MOVE_TO) == Some(false) && is_empty(key) == Some(true))
 }
 
 /// Bytes per second from `200MiB` or `200MiB/s`.
