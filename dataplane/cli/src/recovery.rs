@@ -33,12 +33,7 @@ pub(crate) async fn force_quorum(master: &Master, json: bool) -> Result<(), Fail
     }
     let forced = master.recovery().force_quorum(ForceQuorumRequest {}).await;
     forced.map_err(|status| error_of(&address, "force", &status))?;
-    let patient = master.patient();
-    let loss = match patient.report().await {
-        Ok(report) => report.loss,
-        // The master restarts, and may close the connection under the first call.
-        Err(_) => patient.report().await?.loss,
-    };
+    let loss = master.patient().report().await?.loss;
     if json {
         println!("{}", json!({ "loss": loss }));
     } else {

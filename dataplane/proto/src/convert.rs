@@ -43,6 +43,28 @@ pub fn status(code: Code, message: impl Into<String>) -> Status {
     status
 }
 
+const GENERATION_KEY: &str = "forebay-generation";
+
+/// A request that names the generation of the mount which its sender has used.
+pub fn with_generation<T>(message: T, generation: u64) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request
+        .metadata_mut()
+        .insert(GENERATION_KEY, generation.into());
+    request
+}
+
+/// `None` before version 0.4.
+pub fn generation_of<T>(request: &tonic::Request<T>) -> Option<u64> {
+    request
+        .metadata()
+        .get(GENERATION_KEY)?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+}
+
 /// The code of a status, whoever made it.
 pub fn code_of(status: &Status) -> Code {
     let own = status
@@ -59,6 +81,8 @@ pub fn code_of(status: &Status) -> Code {
         tonic::Code::NotFound => Code::NotFound,
         tonic::Code::DeadlineExceeded | tonic::Code::Cancelled => Code::Timeout,
         tonic::Code::Unavailable | tonic::Code::Unknown => Code::Unavailable,
+        // Only errors of the transport have a source, such as a connection that the server has closed.
+        tonic::Code::Internal if std::error::Error::source(status).is_some() => Code::Unavailable,
         tonic::Code::Unimplemented => Code::Unsupported,
         tonic::Code::InvalidArgument => Code::InvalidArgument,
         tonic::Code::PermissionDenied | tonic::Code::Unauthenticated => Code::PermissionDenied,
