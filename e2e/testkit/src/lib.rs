@@ -4,6 +4,7 @@ pub mod cache_nodes;
 pub mod daemon;
 pub mod disk;
 pub mod hdfs;
+pub mod history;
 pub mod http;
 pub mod interrupt;
 pub mod kubernetes;
