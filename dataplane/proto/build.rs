@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "insight",
         "events",
         "recovery",
+        "leases",
     ]
     .map(|n| format!("proto/forebay/v1/{n}.proto"));
     println!("cargo:rerun-if-changed=proto");

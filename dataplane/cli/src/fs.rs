@@ -52,8 +52,15 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Unmount(a) => mount::unmount(dialer, &args.cluster, a).await,
         FsCommand::Put(a) => put::run(dialer, &editor().await?, a).await,
         FsCommand::Mkdir(a) => mkdir::run(&editor().await?, a).await,
-        FsCommand::Cp(a) => cp::run(&cp::Ends::find(at, a).await?, a, false, json).await,
-        FsCommand::Mv(a) => mv::run(&cp::Ends::find(at, a).await?, a, json).await,
+        FsCommand::Cp(a) => cp::run(&cp::Ends::find(at, a, false).await?, a, false, json).await,
+        FsCommand::Mv(a) => {
+            mv::run(
+                &cp::Ends::find(at, a, master.is_none() && mv::is_link(&a.source)).await?,
+                a,
+                json,
+            )
+            .await
+        }
         FsCommand::Move(a) => moves::run(&at(&a.path)?, a.dry_run, json).await,
         FsCommand::Rm(a) => rm::run(&editor().await?, a).await,
         FsCommand::Load(a) => load::run(&at(&a.path)?, a, json).await,

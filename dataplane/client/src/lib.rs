@@ -10,6 +10,7 @@
 
 pub mod call;
 pub mod calls;
+pub mod commit;
 pub mod draft;
 pub mod error;
 pub mod first_release;

@@ -12,6 +12,13 @@ use std::sync::{
 };
 use tokio::sync::Notify;
 
+/// What a volume says about its operation; see [`v1::Operation`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Author {
+    pub since: u64,
+    pub holder: u64,
+}
+
 /// A session; clones are the same one.
 #[derive(Clone, Debug)]
 pub struct Session {
@@ -93,17 +100,17 @@ impl Session {
     /// Applies an operation once: repeats the call with the same request id while it fails for transient reasons.
     /// Waits for background renames that concern it.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
-        let applied = after_renames(|| self.try_apply(&op, false)).await?;
+        let applied = after_renames(|| self.try_apply(&op, None)).await?;
         Ok(applied.attr.map(Attr::from))
     }
 
     /// The same for a client that caches attributes: the answer may contain those of the changed directory.
-    pub async fn apply_with_directory(&self, op: Op) -> Result<v1::Applied> {
-        after_renames(|| self.try_apply(&op, true)).await
+    pub async fn apply_with_directory(&self, op: Op, author: Author) -> Result<v1::Applied> {
+        after_renames(|| self.try_apply(&op, Some(author))).await
     }
 
     /// Each attempt gets a new id, because an id that waits for a rename would block all later requests.
-    async fn try_apply(&self, op: &Op, with_directory: bool) -> Result<v1::Applied> {
+    async fn try_apply(&self, op: &Op, author: Option<Author>) -> Result<v1::Applied> {
         let mut renewed = false;
         loop {
             let request = self.begin().await;
@@ -115,7 +122,9 @@ impl Session {
                 .retrying(op.kind(), || {
                     let operation = v1::Operation {
                         repeated: sent.fetch_add(1, Ordering::Relaxed) > 0,
-                        with_directory,
+                        with_directory: author.is_some(),
+                        since: author.map_or(0, |it| it.since),
+                        holder: author.map_or(0, |it| it.holder),
                         ..operation_to_wire(id, op.clone())
                     };
                     let calls = self.shared.master.calls();

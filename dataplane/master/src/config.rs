@@ -2,8 +2,9 @@
 
 use crate::raft::node_id;
 use forebay_config::MasterConfig;
+use forebay_namespace::mounts::check_path;
 use forebay_service::config::ConfigError;
-use forebay_types::{ByteSize, Name};
+use forebay_types::ByteSize;
 use std::{collections::BTreeSet, time::Duration};
 
 /// The least memory that a master works with.
@@ -96,21 +97,6 @@ fn validate_peers(config: &MasterConfig) -> Result<(), ConfigError> {
             "id = {}: no master in peers has it: add this one, too",
             config.id
         ));
-    }
-    Ok(())
-}
-
-/// Absolute and normalized: no empty, `.` or `..` segment, no trailing slash but the root's.
-pub(crate) fn check_path(path: &str) -> Result<(), String> {
-    let rest = path.strip_prefix('/').ok_or("it must start with '/'")?;
-    if rest.is_empty() {
-        return Ok(());
-    }
-    if path.ends_with('/') {
-        return Err("it must not end in '/'".to_owned());
-    }
-    for segment in rest.split('/') {
-        Name::new(segment.as_bytes().to_vec()).map_err(|e| e.to_string())?;
     }
     Ok(())
 }

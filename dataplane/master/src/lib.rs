@@ -1,12 +1,11 @@
 //! The master: owns the namespace, keeps it in sync with the under stores, tracks the workers and runs jobs.
 //!
 //! Every change of the namespace is a command in the replicated journal (`forebay-consensus`), applied by
-//! `forebay-meta`. The modules here decide what to propose, and answer reads from the applied state. What workers
+//! `forebay-meta`. The tree and all changes to under stores are in `forebay-namespace`. What workers
 //! report is soft state and never in the journal. No file data passes through the master.
 //!
 //! - `raft`: the quorum, the journal, and the state that it is applied to;
 //! - `leader`: what exists only while this master leads ([`leader::term::LeaderTerm`]), and what answers otherwise;
-//! - `namespace`: mounts, and directories in sync with their under stores;
 //! - `workers`, `jobs`: registered workers; load, free, pin and warm-up;
 //! - `access`: tickets of nodes, and request limits of tenants;
 //! - `locks`: renewal and expiry of lock sessions;
@@ -23,7 +22,6 @@ use crate::{
     backup::checkpoint::Checkpoints,
     leader::{leadership::Leadership, term::MasterContext},
     metrics::Metrics,
-    namespace::mounts::{self, Unreachable},
     raft::{
         bootstrap::{Identity, ask_to_join, bootstrap},
         node_id,
@@ -43,6 +41,7 @@ use anyhow::Context;
 use forebay_config::MasterConfig;
 use forebay_consensus::{Options, Raft, Transport};
 use forebay_kv_rocksdb::RocksKv;
+use forebay_namespace::mounts::{self, Unreachable};
 use forebay_proto::access::may_call;
 use forebay_rpc::{Dialer, Server};
 use forebay_service::{Shutdown, data_dir::DataDir};
@@ -62,21 +61,18 @@ pub mod backup;
 mod chance;
 pub mod config;
 pub mod dump;
-mod error;
-mod event_metrics;
 mod insight;
 mod jobs;
 mod leader;
 mod locks;
 mod metrics;
-mod namespace;
 mod raft;
 pub mod recovery;
 mod rpc;
 mod upgrade;
 mod workers;
 
-pub use namespace::mounts::OpenUnderStore;
+pub use forebay_namespace::mounts::OpenUnderStore;
 pub use raft::watch::HEARTBEAT as WATCH_HEARTBEAT;
 
 /// The journal is truncated when it has grown by this many bytes.

@@ -1,41 +1,24 @@
 //! The metrics of the master.
 
-use crate::{
-    event_metrics::EventMetrics, insight::metrics::DatasetMetrics, raft::proposer::EntryChanges,
-};
+use crate::insight::metrics::DatasetMetrics;
+use forebay_namespace::metrics::AtPath;
 use prometheus_client::{
     encoding::EncodeLabelSet,
-    metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
-use std::time::Duration;
+use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Call {
     pub(crate) method: &'static str,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct AtPath {
-    pub(crate) path: String,
-}
-
 #[derive(Clone)]
 pub(crate) struct Metrics {
     calls: Family<Call, Counter>,
-    pub(crate) events: EventMetrics,
+    pub(crate) namespace: Arc<forebay_namespace::metrics::Metrics>,
     pub(crate) datasets: DatasetMetrics,
-    listings: Counter,
-    listing_seconds: Histogram,
-    pub(crate) listing_failures: Counter,
-    /// Answers that could not be compared with the under store although that was due.
-    pub(crate) stale_answers: Counter,
-    /// Mounts whose under store is unreachable.
-    pub(crate) stores_unreachable: Gauge,
-    entries_added: Counter,
-    entries_changed: Counter,
-    entries_removed: Counter,
-    pub(crate) problem_keys: Counter,
     pub(crate) workers_live: Gauge,
     mount_opens: Family<AtPath, Gauge>,
     mount_hits: Family<AtPath, Gauge>,
@@ -57,17 +40,8 @@ impl Metrics {
     pub(crate) fn new() -> Metrics {
         Metrics {
             calls: Family::default(),
-            events: EventMetrics::default(),
+            namespace: Arc::default(),
             datasets: DatasetMetrics::default(),
-            listings: Counter::default(),
-            listing_seconds: Histogram::new([0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0]),
-            listing_failures: Counter::default(),
-            stale_answers: Counter::default(),
-            stores_unreachable: Gauge::default(),
-            entries_added: Counter::default(),
-            entries_changed: Counter::default(),
-            entries_removed: Counter::default(),
-            problem_keys: Counter::default(),
             workers_live: Gauge::default(),
             mount_opens: Family::default(),
             mount_hits: Family::default(),
@@ -87,37 +61,10 @@ impl Metrics {
 
     /// With the prefix `forebay_master_`.
     pub(crate) fn register(&self, registry: &mut Registry) {
-        self.events.register(registry);
+        self.namespace.register(registry);
         self.datasets.register(registry);
         let r = registry.sub_registry_with_prefix("forebay_master");
         r.register("calls", "gRPC calls by method", self.calls.clone());
-        r.register(
-            "listings",
-            "Directories listed from under stores",
-            self.listings.clone(),
-        );
-        let help = "Time to list a directory and apply what was found, in seconds";
-        r.register("listing_seconds", help, self.listing_seconds.clone());
-        let help = "Listings of directories that failed";
-        r.register("listing_failures", help, self.listing_failures.clone());
-        let help = "Answers that may be outdated, because the under store could not be reached";
-        r.register("stale_answers", help, self.stale_answers.clone());
-        let help = "Mounts whose under store is unreachable: their metadata may be outdated";
-        r.register("stores_unreachable", help, self.stores_unreachable.clone());
-        r.register(
-            "entries_added",
-            "Names added from under stores",
-            self.entries_added.clone(),
-        );
-        let help = "Names whose content changed in under stores";
-        r.register("entries_changed", help, self.entries_changed.clone());
-        r.register(
-            "entries_removed",
-            "Names removed after they disappeared from under stores",
-            self.entries_removed.clone(),
-        );
-        let help = "Keys found that cannot be represented as files";
-        r.register("problem_keys", help, self.problem_keys.clone());
         r.register("workers_live", "Live workers", self.workers_live.clone());
         let help = "Files opened in a mount, since the workers started; only on the leader";
         r.register("mount_opens", help, self.mount_opens.clone());
@@ -175,17 +122,5 @@ impl Metrics {
 
     pub(crate) fn call(&self, method: &'static str) {
         self.calls.get_or_create(&Call { method }).inc();
-    }
-
-    pub(crate) fn listed(&self, changes: &EntryChanges, took: Duration) {
-        self.listings.inc();
-        self.listing_seconds.observe(took.as_secs_f64());
-        self.changed(changes);
-    }
-
-    pub(crate) fn changed(&self, changes: &EntryChanges) {
-        self.entries_added.inc_by(changes.added);
-        self.entries_changed.inc_by(changes.changed);
-        self.entries_removed.inc_by(changes.removed);
     }
 }

@@ -11,6 +11,7 @@ impl DirtyFiles {
     pub fn total(parts: impl IntoIterator<Item = DirtyFiles>) -> Option<DirtyFiles> {
         let total = parts.into_iter().reduce(|a, b| DirtyFiles {
             prefix: a.prefix,
+            is_summary: a.is_summary || b.is_summary,
             files: a.files.saturating_add(b.files),
             bytes: a.bytes.saturating_add(b.bytes),
             oldest_ns: a.oldest_ns.min(b.oldest_ns),

@@ -29,3 +29,5 @@ pub const MAX_BATCH_BYTES: u32 = 1 << 20;
 
 /// Most contents in the lists of a `CollectRequest`, and most garbage that the masters look up for one.
 pub const MAX_COLLECTED: usize = 4_096;
+
+pub use tonic::Status;

@@ -23,6 +23,7 @@ impl Shutdown {
         let task = Box::pin(task);
         self.tasks.spawn(async move {
             tokio::select! {
+                biased;
                 () = token.cancelled() => {}
                 () = task => {}
             }

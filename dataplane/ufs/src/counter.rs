@@ -12,6 +12,7 @@ pub(crate) struct Counter {
     write: AtomicU64,
     retried: AtomicU64,
     bytes: AtomicU64,
+    unanswered: AtomicU64,
 }
 
 impl Counter {
@@ -37,6 +38,14 @@ impl Counter {
 
     pub(crate) fn bytes(&self, count: usize) {
         self.bytes.fetch_add(count as u64, Relaxed);
+    }
+
+    pub(crate) fn missed_answer(&self) {
+        self.unanswered.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn unanswered(&self) -> u64 {
+        self.unanswered.load(Relaxed)
     }
 
     pub(crate) fn get(&self) -> Requests {

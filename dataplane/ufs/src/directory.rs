@@ -2,12 +2,12 @@
 
 use crate::{
     error::{Error, Result},
-    transfer::{has_same_bytes, transfer_within},
+    same_bytes::has_same_bytes,
     under_store::{Depth, Object, UnderStore},
     writer::{Precondition, StoreWriter},
 };
 use forebay_types::{Code, Fingerprint};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use std::{
     cmp::Reverse,
     future::ready,
@@ -22,6 +22,9 @@ pub const MAX_RENAMED: usize = 1_000;
 const LOOK: Duration = Duration::from_secs(2);
 /// Objects that are copied or deleted at the same time.
 const PARALLEL: usize = 32;
+
+/// Deletes a version of an object. [`Code::Stale`]: it has changed, and stays.
+type Delete<'a> = &'a (dyn Fn(Object) -> BoxFuture<'a, Result<()>> + Sync);
 
 /// An object that was copied to another key.
 #[derive(Clone, Debug)]
@@ -40,6 +43,7 @@ pub async fn rename_directory(
     store: &dyn UnderStore,
     from: &[u8],
     to: &[u8],
+    delete: Delete<'_>,
 ) -> Result<Option<Vec<Copied>>> {
     let writer = writer(store)?;
     if writer.rename_directory(from, to).await? {
@@ -59,14 +63,14 @@ pub async fn rename_directory(
     // The marker of the directory itself. Those below are copied as any object.
     objects.retain(|object| object.key != from);
     writer.create_directory(to).await?;
-    let copies = match copy_all(store, &objects, from.len(), to).await {
+    let copies = match copy_all(store, &objects, from.len(), to, delete).await {
         Ok(copies) => copies,
         Err(error) => {
             writer.remove_directory(to).await?;
             return Err(error);
         }
     };
-    if let Err(error) = delete_all(writer, from, &objects).await {
+    if let Err(error) = delete_all(writer, from, &objects, delete).await {
         tracing::warn!(%error, "a directory was renamed, and some of its files have the old names, too");
     }
     Ok(Some(copies))
@@ -78,6 +82,7 @@ async fn copy_all(
     objects: &[Object],
     start: usize,
     to: &[u8],
+    delete: Delete<'_>,
 ) -> Result<Vec<Copied>> {
     let (writer, failed) = (&writer(store)?, &AtomicBool::new(false));
     let copies = stream::iter(0..objects.len()).map(|at| async move {
@@ -86,7 +91,7 @@ async fn copy_all(
             return Ok(None);
         }
         let key = [to, &object.key[start..]].concat();
-        let copied = copy(store, object, &key).await;
+        let copied = copy_object(store, object, &key).await;
         failed.fetch_or(copied.is_err(), Ordering::Relaxed);
         copied.map(|fingerprint| {
             let copy = Object {
@@ -106,85 +111,60 @@ async fn copy_all(
         return Ok(made);
     };
     for Copied { copy, .. } in made {
-        delete_object(*writer, &copy).await?;
+        delete_object(*writer, &copy, delete).await?;
     }
     Err(error)
 }
 
 /// Copies an object to a key that is free, or has a copy from an earlier attempt.
-async fn copy(store: &dyn UnderStore, object: &Object, key: &[u8]) -> Result<Fingerprint> {
-    let writer = writer(store)?;
-    if is_marker(object) {
-        writer.create_directory(key).await?;
-        return Ok(object.fingerprint.clone());
-    }
-    let copied = writer.copy(&object.key, &object.fingerprint, key, &Precondition::Absent);
-    or_earlier(store, object, key, copied.await).await
-}
-
-/// Copies an object of a directory that is renamed, through this process if the store cannot. Can be repeated.
 /// [`Code::Stale`]: the object has changed, or the key has another one.
 pub async fn copy_object(
     store: &dyn UnderStore,
     object: &Object,
     key: &[u8],
 ) -> Result<Fingerprint> {
-    match copy(store, object, key).await {
-        Err(error) if error.code == Code::Unsupported => {
-            let copied = transfer_within(store, writer(store)?, object, key).await;
-            or_earlier(store, object, key, copied).await
+    let writer = writer(store)?;
+    if is_marker(object) {
+        writer.create_directory(key).await?;
+        return Ok(object.fingerprint.clone());
+    }
+    let copied = writer.copy(&object.key, &object.fingerprint, key, &Precondition::Absent);
+    match copied.await {
+        Err(error) if matches!(error.code, Code::Stale | Code::Unsupported) => {
+            earlier_copy(store, object, key).await?.ok_or(error)
         }
         copied => copied,
     }
 }
 
-/// Takes a copy that was refused because the key is taken for success, if the key has the same bytes.
-async fn or_earlier(
+/// The version under a key, if that has the bytes of an object.
+pub async fn earlier_copy(
     store: &dyn UnderStore,
     object: &Object,
     key: &[u8],
-    copied: Result<Fingerprint>,
-) -> Result<Fingerprint> {
-    if copied
-        .as_ref()
-        .is_err_and(|error| error.code == Code::Stale)
-    {
-        match store.stat(key).await {
-            Ok(there) if is_copy(store, &there, object).await? => return Ok(there.fingerprint),
-            Err(error) if error.code != Code::NotFound => return Err(error),
-            _ => {}
-        }
+) -> Result<Option<Fingerprint>> {
+    match store.stat(key).await {
+        Ok(there) if is_copy(store, &there, object).await? => Ok(Some(there.fingerprint)),
+        Err(error) if error.code != Code::NotFound => Err(error),
+        _ => Ok(None),
     }
-    copied
 }
 
 /// Whether an object only says that there is a directory. Not all stores can copy it.
-fn is_marker(object: &Object) -> bool {
+pub fn is_marker(object: &Object) -> bool {
     object.key.ends_with(b"/") && object.fingerprint.size == 0
 }
 
 /// Deletes an object or marker. [`Code::Stale`]: it has changed, and stays.
-pub async fn delete_object(writer: &dyn StoreWriter, object: &Object) -> Result<()> {
+async fn delete_object(
+    writer: &dyn StoreWriter,
+    object: &Object,
+    delete: Delete<'_>,
+) -> Result<()> {
     if is_marker(object) {
         return writer.remove_directory(&object.key).await;
     }
-    writer.delete(&object.key, &object.fingerprint).await
-}
-
-/// Deletes an object if it is a marker, or a copy of the object `original`.
-pub async fn delete_copy(store: &dyn UnderStore, object: &Object, original: &[u8]) -> Result<()> {
-    let is_redundant = is_marker(object)
-        || match store.stat(original).await {
-            Err(error) if error.code == Code::NotFound => false,
-            original => is_copy(store, object, &original?).await?,
-        };
-    if !is_redundant {
-        return Ok(());
-    }
-    match delete_object(writer(store)?, object).await {
-        Err(error) if error.code != Code::Stale => Err(error),
-        _ => Ok(()),
-    }
+    delete(object.clone()).await
 }
 
 /// Whether an object has the content of another.
@@ -200,7 +180,12 @@ async fn is_copy(store: &dyn UnderStore, copy: &Object, of: &Object) -> Result<b
 }
 
 /// Deletes a directory that was copied. What others have stored there since stays.
-async fn delete_all(writer: &dyn StoreWriter, prefix: &[u8], objects: &[Object]) -> Result<()> {
+async fn delete_all(
+    writer: &dyn StoreWriter,
+    prefix: &[u8],
+    objects: &[Object],
+    delete: Delete<'_>,
+) -> Result<()> {
     // A hierarchical namespace removes only empty directories: files first, then markers from the deepest.
     let turn = |object: &Object| {
         is_marker(object).then(|| Reverse(object.key.split(|b| *b == b'/').count()))
@@ -210,7 +195,7 @@ async fn delete_all(writer: &dyn StoreWriter, prefix: &[u8], objects: &[Object])
     let together: Vec<_> = objects.chunk_by(|a, b| turn(a) == turn(b)).collect();
     for objects in together {
         let deletions = stream::iter(0..objects.len()).map(|at| async move {
-            match delete_object(writer, &objects[at]).await {
+            match delete_object(writer, &objects[at], delete).await {
                 Err(error) if error.code != Code::Stale => Err(error),
                 _ => Ok(()),
             }

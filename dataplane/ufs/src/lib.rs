@@ -12,6 +12,7 @@ mod address_filter;
 mod backend;
 pub mod conformance;
 mod counter;
+mod description;
 mod descriptor;
 mod directory;
 mod environment;
@@ -26,23 +27,22 @@ mod object_api;
 mod open;
 mod options;
 mod retry;
-mod transfer;
+mod same_bytes;
 mod under_store;
 mod union;
 mod writer;
 
 pub use backend::local::LocalStore;
-pub use directory::{
-    Copied, MAX_RENAMED, copy_object, delete_copy, delete_object, rename_directory,
-};
+pub use description::Description;
+pub use directory::{Copied, MAX_RENAMED, copy_object, earlier_copy, is_marker, rename_directory};
 pub use error::{Error, Result};
 pub use events::ChangeSource;
 pub use meter::Meter;
 pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId};
-pub use open::{UnderStores, open, settings_digest, sync_timeout};
-pub use transfer::transfer;
-pub use under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore};
-pub use union::{SecondariesInUse, require_distinct, secondary_id};
+pub use open::{UnderStores, generation, open, settings_digest, sync_timeout};
+pub use same_bytes::{has_same_bytes, read_part};
+pub use under_store::{Body, Depth, KeyRange, Link, ListPage, Object, Requests, UnderStore};
+pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{
-    LargePart, Limits, PART_SIZE, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload,
+    LargePart, Limits, PART_SIZE, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload,
 };

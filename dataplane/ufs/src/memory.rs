@@ -406,6 +406,7 @@ impl StoreWriter for MemStore {
         Ok(Upload {
             key: Bytes::copy_from_slice(key),
             mark: id.clone(),
+            original: None,
             id,
         })
     }

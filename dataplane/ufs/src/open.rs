@@ -128,6 +128,11 @@ pub fn settings_digest<C>(spec: &MountSpec<C>, credentials: Option<&SealedId>) -
         .max(1)
 }
 
+/// Changes whenever a mount gets other stores or options.
+pub fn generation<C>(spec: &MountSpec<C>) -> u64 {
+    settings_digest(spec, None)
+}
+
 /// How long a comparison of metadata waits for the under store of a mount with these options.
 pub fn sync_timeout(options: &BTreeMap<String, String>) -> Duration {
     let given = options.get(SYNC_TIMEOUT.key).map(String::as_str);

@@ -55,6 +55,18 @@ impl Options {
         }
     }
 
+    /// Names the service that the options select.
+    pub(crate) fn service(&self, store: &StoreSpec) -> String {
+        let known = ["endpoint", "account", "region"]
+            .into_iter()
+            .filter(|key| store.option(key).is_some());
+        let chosen = known
+            .filter_map(|key| self.text(key))
+            .take(1)
+            .collect::<String>();
+        format!("{} {}", store.scheme, chosen.trim_end_matches('/'))
+    }
+
     pub(crate) fn boolean(&self, key: &str) -> Option<bool> {
         match &self.0[key] {
             Some(Value::Boolean(is_set)) => Some(*is_set),

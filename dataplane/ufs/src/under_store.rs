@@ -1,9 +1,9 @@
 //! The interface of every under store.
 
 use crate::{
+    description::Description,
     error::{Error, Result},
     events::ChangeSource,
-    object_api::Headers,
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -59,6 +59,14 @@ impl KeyRange {
         let is_before = |last: &Bytes| *prefix < **last && !last.starts_with(prefix);
         (self.after.is_empty() || *prefix > *self.after) && self.last.as_ref().is_none_or(is_before)
     }
+}
+
+/// A symbolic link in a directory store. Listings follow it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Link {
+    pub key: Bytes,
+    /// The key of the file or directory that it leads to, if that is in the store.
+    pub target: Option<Bytes>,
 }
 
 /// How far a listing reaches.
@@ -120,9 +128,19 @@ pub trait UnderStore: Send + Sync + 'static {
         }
     }
 
-    /// What a copy of an object in another store keeps. File systems have nothing of the kind.
-    async fn headers(&self, _key: &[u8]) -> Result<Headers> {
-        Ok(Headers::new())
+    /// What a copy of an object keeps. File systems also describe a directory, by its key without the `/`.
+    async fn describe(&self, _key: &[u8]) -> Result<Description> {
+        Ok(Description::default())
+    }
+
+    /// The symbolic links at and below a key, which may be empty, and those on the way to it.
+    async fn links(&self, _key: &[u8]) -> Result<Vec<Link>> {
+        Ok(Vec::new())
+    }
+
+    /// The file system that has a key now, or would get it. `None`: the store cannot be unmounted.
+    async fn file_system_at(&self, _key: &[u8]) -> Result<Option<String>> {
+        Ok(None)
     }
 
     /// One of the stores of a mount that has two.

@@ -1,8 +1,9 @@
 //! The interface for changes to an under store.
 
 use crate::{
+    description::Description,
     error::{Error, Result},
-    object_api::{Headers, ObjectApi},
+    object_api::ObjectApi,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -70,6 +71,13 @@ impl From<Option<Fingerprint>> for Precondition {
     }
 }
 
+/// A request that takes an object away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request {
+    Delete,
+    Rename,
+}
+
 /// An upload in parts that is not complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upload {
@@ -79,6 +87,8 @@ pub struct Upload {
     pub id: String,
     /// What the object will be recognized by.
     pub mark: String,
+    /// The object that it is a copy of.
+    pub original: Option<Box<Description>>,
 }
 
 /// An uploaded part, as the store identifies it.
@@ -123,6 +133,21 @@ pub trait StoreWriter: Send + Sync {
         self.enforces_conditions().await
     }
 
+    /// Whether the request is known to destroy no other version of its object, however late it arrives.
+    fn spares_later_versions(&self, _request: Request) -> bool {
+        false
+    }
+
+    /// Counts the changes that got no answer, and may still take effect.
+    fn unanswered(&self) -> u64 {
+        0
+    }
+
+    /// The properties of an object that its copy in this store would lack.
+    fn drops(&self, original: &Description) -> Vec<&'static str> {
+        original.dropped_by("", false)
+    }
+
     /// Stores an object of at most [`PART_SIZE`] bytes.
     async fn put(
         &self,
@@ -131,12 +156,12 @@ pub trait StoreWriter: Send + Sync {
         condition: &Precondition,
     ) -> Result<Fingerprint>;
 
-    /// The same for a copy from another store, with its headers if this store has such.
+    /// The same for a copy from another store, with its properties.
     async fn put_with(
         &self,
         key: &[u8],
         content: Bytes,
-        _headers: &Headers,
+        _original: &Description,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         self.put(key, content, condition).await
@@ -145,13 +170,8 @@ pub trait StoreWriter: Send + Sync {
     /// Starts the upload of a larger object. It occupies space until it is completed or aborted.
     async fn create_upload(&self, key: &[u8]) -> Result<Upload>;
 
-    /// The same with headers, as [`StoreWriter::put_with`].
-    async fn create_upload_with(&self, key: &[u8], _headers: &Headers) -> Result<Upload> {
-        self.create_upload(key).await
-    }
-
-    /// The same for a copy of the object `from`, whose properties it gets.
-    async fn create_copy(&self, key: &[u8], _from: &[u8]) -> Result<Upload> {
+    /// The same for a copy, as [`StoreWriter::put_with`].
+    async fn create_upload_with(&self, key: &[u8], _original: &Description) -> Result<Upload> {
         self.create_upload(key).await
     }
 
@@ -253,6 +273,16 @@ pub trait StoreWriter: Send + Sync {
 
     /// Creates a directory, which stays although it is empty. `prefix` ends in `/`. Succeeds if it exists.
     async fn create_directory(&self, prefix: &[u8]) -> Result<()>;
+
+    /// Gives a directory of a file system the mode of its original.
+    async fn copy_mode(&self, _key: &[u8], _original: &Description) -> Result<()> {
+        Ok(())
+    }
+
+    /// Removes one of [`UnderStore::links`](crate::UnderStore::links), and nothing of what it leads to.
+    async fn remove_link(&self, _key: &[u8]) -> Result<()> {
+        Ok(())
+    }
 
     /// Removes an empty directory. Succeeds if it does not exist.
     async fn remove_directory(&self, prefix: &[u8]) -> Result<()>;

@@ -299,8 +299,9 @@ impl Engine {
                 }
                 Ok(None) => return Ok(whole.freeze()),
                 Err(error) => {
+                    let generation = fetch.generation;
                     drop(fetch);
-                    file = self.filler.source_failed(&file, error).await?;
+                    file = self.filler.source_failed(&file, generation, error).await?;
                     fetch = from(file.clone(), range.start + whole.len() as u64);
                 }
             }

@@ -120,7 +120,8 @@ impl Worker {
             sources.activity.predict(policy(config.eviction));
             let sources = Arc::new(sources);
             let stale = master.clone();
-            let on_stale: fill::OnStale = Arc::new(move |file| report_stale(stale.clone(), file));
+            let on_stale: fill::OnStale =
+                Arc::new(move |file, generation| report_stale(stale.clone(), file, generation));
             let engine = Engine::new(
                 store.clone(),
                 sources,

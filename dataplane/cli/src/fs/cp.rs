@@ -2,7 +2,7 @@
 
 use super::{
     editor::{Editor, Entry},
-    transfer::{follow, is_running, price, price_line},
+    transfer::{follow, is_running, price, price_line, report_dropped},
 };
 use crate::{
     args::CopyArgs,
@@ -12,6 +12,7 @@ use crate::{
     output,
 };
 use forebay_proto::v1::{CancelJobRequest, CopyRequest, JobProgress, job::State};
+use forebay_types::Name;
 use std::{
     ffi::{OsStr, OsString},
     hash::{BuildHasher as _, RandomState},
@@ -29,11 +30,24 @@ pub(super) struct Ends {
 }
 
 impl Ends {
+    /// `is_link`: the source is a symbolic link, which is meant itself.
     pub(super) async fn find(
         at: impl Fn(&OsStr) -> Result<Target, Failure>,
         args: &CopyArgs,
+        is_link: bool,
     ) -> Result<Ends, Failure> {
-        let (source, to) = (at(&args.source)?, at(&args.target)?);
+        let suffix = OsStr::from_bytes(Name::LINK_SUFFIX);
+        let source = if is_link {
+            [
+                Path::new(&args.source).components().as_path().as_os_str(),
+                suffix,
+            ]
+            .into_iter()
+            .collect()
+        } else {
+            args.source.clone()
+        };
+        let (source, to) = (at(&source)?, at(&args.target)?);
         if source.master.addresses() != to.master.addresses() {
             return Err(Failure::usage(
                 "source and target belong to different clusters: mount both stores in one",
@@ -47,6 +61,12 @@ impl Ends {
         let from = editor
             .entry(Path::new(OsStr::from_bytes(&source.path)))
             .await?;
+        if is_link
+            && !target.as_bytes().ends_with(b"/")
+            && !editor.entry(Path::new(&target)).await?.is_directory()
+        {
+            target.push(suffix);
+        }
         Ok(Ends {
             editor,
             from,
@@ -132,6 +152,7 @@ pub(super) async fn run(
             )));
         }
     }
+    report_dropped(&done, request.dry_run);
     match done.files_failed {
         0 => Ok(()),
         failed => Err(Failure::run(format!("{failed} files have failed; {again}"))),
@@ -158,7 +179,7 @@ fn summary(request: &CopyRequest, done: &JobProgress, seconds: f64, json: bool) 
     if json {
         let line = serde_json::json!({
             "source": source, "target": target, "dry_run": request.dry_run, "files": files, "bytes": bytes,
-            "files_skipped": skipped, "files_failed": done.files_failed, "seconds": seconds, "dollars": price(files, bytes),
+            "files_skipped": skipped, "dropped": done.dropped, "files_failed": done.files_failed, "seconds": seconds, "dollars": price(files, bytes),
         });
         println!("{line}");
     } else if request.dry_run {

@@ -1,6 +1,6 @@
 //! `forebay fs move`.
 
-use super::transfer::{follow, is_running, price, price_line};
+use super::transfer::{follow, is_running, price, price_line, report_dropped};
 use crate::{
     cluster::{Target, shown},
     failure::Failure,
@@ -53,7 +53,7 @@ pub(super) async fn run(target: &Target, dry_run: bool, json: bool) -> Result<()
         let line = serde_json::json!({
             "to": to, "dry_run": dry_run, "files": done.files_done, "bytes": done.bytes_done, "files_failed": done.files_failed,
             "files_left": files_left, "bytes_left": bytes_left, "dollars_left": price(files_left, bytes_left),
-            "sources_kept": sources_kept, "sources_due": sources_due, "files_hidden": files_hidden,
+            "sources_kept": sources_kept, "sources_due": sources_due, "files_hidden": files_hidden, "dropped": done.dropped,
         });
         println!("{line}");
     } else if dry_run {
@@ -68,6 +68,7 @@ pub(super) async fn run(target: &Target, dry_run: bool, json: bool) -> Result<()
             "moved {files} files, {size} to the {to} store; {files_left} left, {sources_kept} sources kept, {files_hidden} hidden"
         );
     }
+    report_dropped(&done, dry_run);
     match done.files_failed {
         0 => Ok(()),
         failed => Err(Failure::run(format!(

@@ -4,7 +4,12 @@ use super::cp::{self, Ends};
 use crate::{args::CopyArgs, cluster::shown, failure::Failure};
 use forebay_client::TopologyCache;
 use forebay_types::{Code, Op, policy::is_within};
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path};
+
+/// Whether a local path names a symbolic link, also with the slash that a shell adds.
+pub(super) fn is_link(path: &OsStr) -> bool {
+    Path::new(path).components().as_path().is_symlink()
+}
 
 pub(super) async fn run(ends: &Ends, args: &CopyArgs, json: bool) -> Result<(), Failure> {
     let Ends {

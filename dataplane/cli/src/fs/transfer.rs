@@ -2,7 +2,7 @@
 
 use crate::{failure::Failure, output, progress::View, signal::StopSignals};
 use forebay_console::Rates;
-use forebay_proto::v1::{Job, Traffic, job::State};
+use forebay_proto::v1::{Job, JobProgress, Traffic, job::State};
 use forebay_ufs::PART_SIZE;
 use std::time::Instant;
 
@@ -52,4 +52,16 @@ pub(super) fn price_line(files: u64, bytes: u64) -> String {
         price(files, bytes),
         output::size(bytes)
     )
+}
+
+/// Says which properties the target cannot keep.
+pub(super) fn report_dropped(done: &JobProgress, is_dry: bool) {
+    let verb = if is_dry {
+        "would not keep"
+    } else {
+        "does not keep"
+    };
+    for (property, files) in &done.dropped {
+        eprintln!("warning: the target {verb} the {property} of {files} files");
+    }
 }

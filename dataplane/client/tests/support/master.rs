@@ -453,6 +453,14 @@ impl Metadata for FakeMaster {
         ))))
     }
 
+    async fn hold(&self, _: Request<v1::HoldRequest>) -> Answer<v1::HoldResponse> {
+        Err(status(Code::Unsupported, "not needed"))
+    }
+
+    async fn await_file(&self, _: Request<v1::AwaitFileRequest>) -> Answer<v1::AwaitFileResponse> {
+        Err(status(Code::Unsupported, "not needed"))
+    }
+
     async fn report_stale(&self, file: Request<v1::FileRef>) -> Answer<v1::ReportStaleResponse> {
         self.is_current(file).await?;
         Ok(Response::new(v1::ReportStaleResponse::default()))

@@ -1,10 +1,11 @@
 //! Replaces the access policy. Only the nodes that have changed go into the journal.
 
-use crate::{
-    error::{Error, Result},
-    raft::proposer::Proposer,
-};
+use crate::raft::proposer::Proposer;
 use forebay_meta::{Command, Meta};
+use forebay_namespace::{
+    error::{Error, Result},
+    ports::Journal as _,
+};
 use forebay_proto::{policy::limits_to_wire, v1};
 use forebay_seal::reference::Signer;
 use forebay_service::audit::Entry;

@@ -10,10 +10,8 @@ pub(crate) mod node;
 mod rate;
 pub(crate) mod watch;
 
-use crate::{
-    error::{Error, Result},
-    raft::state_machine::Machine,
-};
+use crate::raft::state_machine::Machine;
+use forebay_namespace::error::{Error, Result};
 use forebay_rpc::{Transport, caller};
 use forebay_types::{Code, MountSpec, Principal, policy::GATEWAYS};
 use node::{Need, NodeAccess};

@@ -1,11 +1,11 @@
 //! Decides what the tickets of a node permit.
 
 use super::Authorizer;
-use crate::{
-    error::{Error, Result},
-    namespace::tree::unknown,
-};
 use forebay_meta::{Meta, StoredPolicy};
+use forebay_namespace::{
+    error::{Error, Result},
+    tree::{join, unknown},
+};
 use forebay_proto::{
     convert::code_of,
     operation::operation_from_wire,
@@ -150,7 +150,9 @@ impl NodeAccess<'_> {
             What::Resolve(asked) if asked.ino == 0 => (Need::Traverse, asked.path.to_vec()),
             What::Resolve(asked) => (Need::Read, self.path(Ino(asked.ino))?),
             What::Renames(asked) => (Need::Read, self.path(Ino(asked.ino))?),
-            What::OpenFile(asked) if asked.write => (Need::Write, self.path(Ino(asked.ino))?),
+            What::OpenFile(asked) if asked.write || asked.lease.is_some() => {
+                (Need::Write, self.path(Ino(asked.ino))?)
+            }
             What::OpenFile(asked) if asked.new_name.is_empty() => {
                 (Need::Read, self.path(Ino(asked.ino))?)
             }
@@ -262,14 +264,6 @@ impl NodeAccess<'_> {
         let text = format!("too many requests of {kind} {name} are waiting");
         self.authorizer.refuse(Code::Busy, text)
     }
-}
-
-pub(crate) fn join(mut directory: Vec<u8>, name: &[u8]) -> Vec<u8> {
-    if !directory.ends_with(b"/") {
-        directory.push(b'/');
-    }
-    directory.extend_from_slice(name);
-    directory
 }
 
 /// Even a timer of zero length takes a millisecond.

@@ -1,11 +1,9 @@
 //! Consistent copies of the tables, from which backups are made. One exists at a time.
 
 use super::manifest::{Item, Manifest};
-use crate::{
-    error::{Error, Result, blocking},
-    raft::stored::remove_dir,
-};
+use crate::raft::stored::remove_dir;
 use forebay_meta::Meta;
+use forebay_namespace::error::{Error, Result, blocking};
 use forebay_types::Code;
 use std::{
     fs, io,

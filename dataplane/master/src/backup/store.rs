@@ -4,16 +4,14 @@ use super::{
     manifest::{FILES, Item, MANIFEST, Manifest},
     retention::{BackupName, expired},
 };
-use crate::{
-    error::{Error, Result, blocking},
-    namespace::through::writer,
-    raft::stored::remove_dir,
-};
+use crate::raft::stored::remove_dir;
 use forebay_meta::Era;
-use forebay_types::Code;
-use forebay_ufs::{
-    Depth, LocalStore, PART_SIZE, Precondition::Absent, UnderStore, delete_object, transfer,
+use forebay_namespace::{
+    change::BackupWriter,
+    error::{Error, Result, blocking},
 };
+use forebay_types::Code;
+use forebay_ufs::{Depth, LocalStore, PART_SIZE, UnderStore};
 use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use std::{
@@ -76,25 +74,16 @@ impl BackupStore {
     }
 
     async fn upload(&self, name: &BackupName, from: &Path, manifest: &Manifest) -> Result<()> {
-        let (local, writer) = (LocalStore::new(from), writer(&*self.store)?);
+        let (local, writer) = (LocalStore::new(from), BackupWriter(&*self.store));
         for item in &manifest.files {
             let (file, key) = (
                 local.stat(item.name.as_bytes()).await?,
                 self.key(name, &item.key()),
             );
-            transfer(
-                (&local, &file.key),
-                &file.fingerprint,
-                (writer, &key),
-                &Absent,
-            )
-            .await?;
+            writer.upload(&key, &local, &file).await?;
         }
         let text = serde_json::to_vec_pretty(manifest).expect("a manifest is JSON");
-        writer
-            .put(&self.key(name, MANIFEST), text.into(), &Absent)
-            .await?;
-        Ok(())
+        writer.put(&self.key(name, MANIFEST), text.into()).await
     }
 
     async fn prune(&self, new: &BackupName, keep: u32, is_released: bool) -> Result<()> {
@@ -110,24 +99,11 @@ impl BackupStore {
     }
 
     async fn delete(&self, name: &BackupName) -> Result<()> {
-        let (writer, manifest) = (writer(&*self.store)?, self.key(name, MANIFEST));
-        // First, so that the rest is no damaged backup.
-        if let Some(version) = self.store.version(&manifest).await? {
-            writer.delete(&manifest, &version).await?;
-        }
-        let files = self.key(name, &format!("{FILES}/"));
-        let mut pages = self.store.list(&files, Depth::Directory);
-        while let Some(page) = pages.try_next().await? {
-            for object in page
-                .objects
-                .into_iter()
-                .filter(|object| object.key != files)
-            {
-                delete_object(writer, &object).await?;
-            }
-        }
-        writer.remove_directory(&files).await?;
-        Ok(writer.remove_directory(&self.key(name, "")).await?)
+        let [dir, manifest, files] =
+            ["", MANIFEST, &format!("{FILES}/")].map(|file| self.key(name, file));
+        BackupWriter(&*self.store)
+            .delete(&dir, &manifest, &files)
+            .await
     }
 
     /// The oldest first.

@@ -1,6 +1,7 @@
 //! The traffic of some mounts, with what only the workers know.
 
-use crate::{error::Result, leader::term::LeaderTerm};
+use crate::leader::term::LeaderTerm;
+use forebay_namespace::error::Result;
 use forebay_proto::v1::{
     ActivityRequest, ActivityResponse, InspectRequest, InspectResponse, Prediction,
     activity_response::{File, WorkerActivity},

@@ -1,7 +1,8 @@
 //! A page of a directory, with the cached bytes of its files.
 
 use super::activity::WORKER_TIMEOUT;
-use crate::{error::Result, leader::term::LeaderTerm};
+use crate::leader::term::LeaderTerm;
+use forebay_namespace::error::Result;
 use forebay_proto::v1::{
     BrowseRequest, BrowseResponse, FilesRequest, browse_response::Entry, stat_response::File,
 };

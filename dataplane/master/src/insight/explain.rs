@@ -1,12 +1,8 @@
 //! Why a file is cached where it is, and what to do about it.
 
 use super::browse::cached;
-use crate::{
-    error::{Error, Result},
-    jobs::location::homes,
-    leader::term::LeaderTerm,
-    workers::usage::WorkerUsage,
-};
+use crate::{jobs::location::homes, leader::term::LeaderTerm, workers::usage::WorkerUsage};
+use forebay_namespace::error::{Error, Result};
 use forebay_proto::v1::{Explanation, explanation::Place};
 use forebay_types::{ByteSize, Code, FileKind, Medium, caching::CacheSettings, policy::is_within};
 use std::{cmp::Reverse, time::Instant};

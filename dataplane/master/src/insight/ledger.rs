@@ -4,14 +4,13 @@ use super::{
     books::{Books, Reading, day_of},
     metrics::{Exporter, Figures},
 };
-use crate::{
-    error::{Error, Result, blocking},
-    jobs::context::JobContext,
-    leader::leadership::Leadership,
-    namespace::mounts::Mounts,
-    raft::proposer::now_ns,
-};
+use crate::{jobs::context::JobContext, leader::leadership::Leadership, raft::proposer::now_ns};
 use forebay_meta::{Command, DailyUsage};
+use forebay_namespace::{
+    error::{Error, Result, blocking},
+    mounts::Mounts,
+    ports::Journal as _,
+};
 use forebay_proto::v1::{
     DailyUsageRequest, DailyUsageResponse, Traffic, daily_usage_response::Row,
 };

@@ -1,9 +1,7 @@
 //! What jobs work with.
 
-use super::table::Jobs;
-use crate::{
-    metrics::Metrics, namespace::tree::Namespace, raft::proposer::Proposer, workers::fleet::Fleet,
-};
+use crate::{metrics::Metrics, raft::proposer::Proposer, workers::fleet::Fleet};
+use forebay_namespace::{jobs::table::Jobs, tree::Namespace};
 use std::sync::Arc;
 
 /// Cheap to clone.

@@ -2,13 +2,12 @@
 //!
 //! The worker stays in the topology and keeps serving, so a drain needs no undo.
 
-use super::{
-    context::JobContext,
-    hand_over::HandOver,
-    table::{Job, Kind, Spec, Work},
-};
-use crate::error::{Error, Result};
+use super::{context::JobContext, hand_over::HandOver};
 use forebay_client::{Topology, WorkerInfo};
+use forebay_namespace::{
+    error::{Error, Result},
+    jobs::table::{Job, Kind, Spec, Work},
+};
 use forebay_proto::v1;
 use forebay_types::{Code, WorkerId};
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Frees files: drops their cached data on all workers.
 
-use super::walk::{File, Filter, Found, Unlisted, walk};
-use crate::{
+use crate::workers::fleet::{Client, FILES, Fleet};
+use forebay_namespace::{
     error::{Error, Result},
-    namespace::tree::{Namespace, Resolved},
-    workers::fleet::{Client, FILES, Fleet},
+    jobs::walk::{File, Filter, Found, Unlisted, walk},
+    tree::{Namespace, Resolved},
 };
 use forebay_proto::v1;
 use forebay_types::FileId;

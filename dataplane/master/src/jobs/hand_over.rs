@@ -1,14 +1,15 @@
 //! Copies the cached pages of one worker to the homes of their extents. It only copies: nothing is freed, and no under
 //! store is read.
 
-use super::{context::JobContext, table::Job};
-use crate::{
-    error::{Result, blocking},
-    namespace::tree::Namespace,
-};
+use super::context::JobContext;
 use forebay_client::{
     Topology, WorkerInfo,
     placement::{Candidate, EXTENT_SIZE, is_first},
+};
+use forebay_namespace::{
+    error::{Result, blocking},
+    jobs::table::Job,
+    tree::Namespace,
 };
 use forebay_proto::v1::{self, PageRange, list_response::File};
 use forebay_types::{

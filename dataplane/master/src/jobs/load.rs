@@ -7,17 +7,21 @@ use super::{
     context::JobContext,
     dispatch::{Copies, Dispatch, Ended, WINDOW},
     progress::Progress,
-    table::{Job, Kind, Spec, Work},
-    walk::{File, Filter, Found, Unlisted, walk},
 };
 use crate::{
     access::node::{Need, permits},
-    error::{Error, Result},
-    namespace::tree::Resolved,
     workers::fleet::{Client, FILES},
 };
 use bytes::Bytes;
 use forebay_client::{Topology, placement::BROADCAST_SIZE};
+use forebay_namespace::{
+    error::{Error, Result},
+    jobs::{
+        table::{Job, Kind, Spec, Work},
+        walk::{File, Filter, Found, Unlisted, walk},
+    },
+    tree::Resolved,
+};
 use forebay_proto::v1;
 use forebay_types::{Code, FileId, Ino, WorkerId, policy::is_within};
 use parking_lot::Mutex;

@@ -1,11 +1,11 @@
 //! Finds out where a file is cached.
 
-use crate::{
-    error::Result,
-    namespace::tree::{Namespace, Resolved},
-    workers::fleet::{Client, Fleet},
-};
+use crate::workers::fleet::{Client, Fleet};
 use forebay_client::placement::EXTENT_SIZE;
+use forebay_namespace::{
+    error::Result,
+    tree::{Namespace, Resolved},
+};
 use forebay_proto::v1::{self, location_response::Replica};
 use forebay_types::{FileRef, WorkerId};
 use std::collections::BTreeSet;

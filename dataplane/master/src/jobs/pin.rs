@@ -1,14 +1,18 @@
 //! Pins files against eviction. Pins are recorded in the metadata and sent to the workers that cache the files now; loads
 //! pin the files that are cached later.
 
-use super::{context::JobContext, free::in_batches, walk::Filter};
+use super::{context::JobContext, free::in_batches};
 use crate::{
-    error::{Result, blocking},
-    namespace::tree::{Namespace, Resolved},
     raft::proposer::Proposer,
     workers::fleet::{Client, Fleet},
 };
 use forebay_meta::Command;
+use forebay_namespace::{
+    error::{Result, blocking},
+    jobs::walk::Filter,
+    ports::Journal as _,
+    tree::{Namespace, Resolved},
+};
 use forebay_proto::v1;
 use forebay_types::{Code, FileId};
 use std::time::{Duration, Instant};

@@ -1,12 +1,11 @@
 //! Keeps `cache_min_replicas` copies of the cached files of a mount, on their first homes.
 
-use super::{
-    context::JobContext,
-    hand_over::HandOver,
-    table::{Job, Kind, Spec, Work},
-};
-use crate::error::Result;
+use super::{context::JobContext, hand_over::HandOver};
 use forebay_client::Topology;
+use forebay_namespace::{
+    error::Result,
+    jobs::table::{Job, Kind, Spec, Work},
+};
 use forebay_proto::v1;
 use forebay_types::{MountId, WorkerId, caching::min_replicas};
 use futures::{StreamExt as _, stream};

@@ -5,16 +5,16 @@
 
 use super::term::MasterContext;
 use crate::{
-    error::Result,
     metrics::Metrics,
-    namespace::{
-        mounts::{Mounts, OpenUnderStore},
-        sync::Sync,
-        tree::Namespace,
-    },
     raft::{proposer::Proposer, state_machine::Machine},
 };
-use forebay_consensus::ProposeError;
+use forebay_namespace::{
+    error::Result,
+    mounts::{Mounts, OpenUnderStore},
+    ports::Journal as _,
+    sync::Sync,
+    tree::Namespace,
+};
 use forebay_service::Shutdown;
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
@@ -49,11 +49,9 @@ impl Follower {
 
     /// The namespace, showing everything that was acknowledged before the call.
     pub(crate) async fn ready(&self) -> Result<Namespace> {
-        let raft = self.proposer.raft();
-        let leader = || Some(raft.status().leader).filter(|leader| *leader != 0);
-        timeout(MAX_LAG, raft.read_barrier())
+        timeout(MAX_LAG, self.proposer.barrier())
             .await
-            .unwrap_or_else(|_| Err(ProposeError::NotLeader { leader: leader() }))?;
+            .unwrap_or_else(|_| Err(self.proposer.not_leader()))?;
         // Only now: a snapshot may have replaced the state while we waited.
         let meta = self.machine.meta();
         let mut current = self.namespace.lock();
@@ -67,7 +65,7 @@ impl Follower {
             meta.clone(),
             self.proposer.clone(),
             mounts.clone(),
-            self.metrics.clone(),
+            self.metrics.namespace.clone(),
             &self.shutdown,
         );
         let namespace = Namespace::new(meta, mounts, sync, self.proposer.clone());

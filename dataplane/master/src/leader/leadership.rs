@@ -6,11 +6,11 @@ use super::{
     term::{LeaderTerm, MasterContext},
 };
 use crate::{
-    error::{Error, Result},
     metrics::Metrics,
-    raft::{membership, node_id, state_machine::Outcomes, transport::Peers},
+    raft::{membership, node_id, proposer::refused, state_machine::Outcomes, transport::Peers},
 };
 use forebay_consensus::{Member, ProposeError, Raft, Status};
+use forebay_namespace::error::{Error, Result};
 use forebay_service::{Shutdown, data_dir::DataDir};
 use forebay_types::{Address, Code};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -132,7 +132,7 @@ impl Leadership {
             }
         }
         let leader = Some(self.role.borrow().leader).filter(|leader| *leader != 0);
-        Err(ProposeError::NotLeader { leader }.into())
+        Err(refused(ProposeError::NotLeader { leader }))
     }
 
     /// What answers reads here. With `any_voter` this master also answers while another leads.

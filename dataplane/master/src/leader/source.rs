@@ -1,12 +1,14 @@
 //! Who answers reads: this master as the leader, or as a follower from its own replica of the state.
 
 use super::{follower::Follower, term::LeaderTerm};
-use crate::{
+use forebay_namespace::{
+    change::{Origin, WriteThrough},
     error::Result,
-    namespace::{through::WriteThrough, tree::Namespace},
+    tree::Namespace,
 };
+use forebay_proto::v1::OpenFileRequest;
 use forebay_service::Shutdown;
-use forebay_types::Op;
+use forebay_types::{Ino, Op};
 use std::sync::Arc;
 
 #[derive(Clone)]
@@ -36,11 +38,28 @@ impl Source {
     }
 
     /// What applies an operation that has to change an under store; `None` if the journal alone does.
-    pub(crate) fn through(&self, op: &Op) -> Option<WriteThrough> {
+    pub(crate) fn through(&self, op: &Op, origin: Origin) -> Option<WriteThrough> {
         match self {
-            Source::Leader(term) => term.through.concerns(op).then(|| term.through.clone()),
+            Source::Leader(term) => term
+                .stores
+                .through
+                .concerns(op, origin)
+                .then(|| term.stores.through.clone()),
             Source::Follower(_) => None,
         }
+    }
+
+    /// Grants the write lease that comes with the key of a file, if one is asked for.
+    pub(crate) fn grant(&self, asked: &OpenFileRequest) -> Result<()> {
+        let (Source::Leader(term), Some(request), ino) = (self, asked.lease, Ino(asked.ino)) else {
+            return Ok(());
+        };
+        let dir = if asked.write {
+            term.namespace.meta().parent(ino)?.map(|(dir, _)| dir)
+        } else {
+            Some(ino)
+        };
+        dir.map_or(Ok(()), |dir| term.stores.through.leases.grant(request, dir))
     }
 
     /// Begins when another master must be asked.

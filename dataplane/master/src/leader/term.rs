@@ -7,27 +7,26 @@
 use crate::{
     access::{announced::Announced, changes::for_workers},
     chance,
-    error::{Error, Result},
     insight::ledger::Ledger,
-    jobs::{
-        context::JobContext, moves::Moves, pin, quota::QuotaCounter, reap, replicate, table::Jobs,
-        volume, warmup::Warmups,
-    },
+    jobs::{context::JobContext, pin, replicate, warmup::Warmups},
     locks::{Expiry, Renewals},
     metrics::Metrics,
-    namespace::{
-        keys::change::KeyChanges,
-        mounts::{Mounts, OpenUnderStore, Opened},
-        sync::{Sync, events::Events},
-        through::{Deletions, WriteThrough},
-        tree::Namespace,
-    },
     raft::{membership, proposer::Proposer, state_machine::Machine, transport::Peers},
     recovery::report,
     upgrade::Upgrade,
-    workers::{fleet::Fleet, registry::Workers, topology_log::MountRow},
+    workers::{fleet::Fleet, port::Port, registry::Workers, topology_log::MountRow},
 };
 use forebay_meta::Command;
+use forebay_namespace::{
+    error::{Error, Result},
+    jobs::{Context, moves::Moves},
+    keys::change::KeyChanges,
+    mounts::{Mounts, OpenUnderStore, Opened},
+    ports::{Journal as _, Levels as _},
+    sync::events::Events,
+    term::{Start, Term},
+    tree::Namespace,
+};
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, Level};
@@ -35,7 +34,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{sync::Semaphore, time::sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 /// How often the topology is published without a registration: dead workers leave it.
@@ -50,20 +49,21 @@ pub(crate) struct LeaderTerm {
     /// Lower inodes are from earlier terms.
     pub(crate) first_ino: Ino,
     pub(crate) namespace: Namespace,
-    pub(crate) through: WriteThrough,
+    /// For work on the stores, …
+    pub(crate) stores: Context,
+    /// … and on the caches.
+    pub(crate) context: JobContext,
     pub(crate) events: Arc<Events>,
     pub(crate) keys: KeyChanges,
     pub(crate) announced: Announced,
     pub(crate) mounts: Arc<Mounts>,
-    pub(crate) quotas: QuotaCounter,
+
     pub(crate) fleet: Fleet,
     pub(crate) warmups: Warmups,
     pub(crate) moves: Moves,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) renewals: Arc<Renewals>,
-    pub(crate) context: JobContext,
-    /// See [`volume::copy_room`].
-    pub(crate) copy_room: Semaphore,
+
     pub(crate) upgrade: Arc<Upgrade>,
     /// Is cancelled once all mounts of the configuration are mounted.
     pub(crate) configured: CancellationToken,
@@ -124,30 +124,37 @@ impl MasterContext {
         }
         let first_ino = meta.next_ino()?;
         let mounts = Mounts::new(meta.clone(), self.under_stores.clone());
-        let delayed = mounts
-            .reconcile(proposer, &upgrade, self.opened.clone())
-            .await?;
+        let delayed = mounts.reconcile(&**proposer, self.opened.clone()).await?;
         let mounts = Arc::new(mounts);
         let shutdown = self.shutdown.part();
-        let deletions = Deletions::take_over(meta, proposer.clone(), &shutdown)?;
+
         let (replaced, proposer_of) = (mounts.clone(), proposer.clone());
         let configured = CancellationToken::new();
         let (done, upgrade_of) = (configured.clone(), upgrade.clone());
         shutdown.spawn(async move {
             replaced
-                .configure_later(&proposer_of, &upgrade_of, delayed)
+                .configure_later(&*proposer_of, &*upgrade_of, delayed)
                 .await;
             done.cancel();
         });
-        let sync = Sync::new(
-            meta.clone(),
-            proposer.clone(),
-            mounts.clone(),
-            self.metrics.clone(),
-            &shutdown,
-        );
+        let fleet = Fleet::new(workers.clone(), &self.dialer);
+        let Term {
+            context: stores,
+            events,
+            keys,
+            moves,
+        } = Term::start(&Start {
+            meta: meta.clone(),
+            mounts: mounts.clone(),
+            journal: proposer.clone(),
+            levels: upgrade.clone(),
+            workers: Arc::new(Port::new(fleet.clone(), meta.clone())),
+            metrics: self.metrics.namespace.clone(),
+            has_predecessor: !founded,
+            shutdown: shutdown.clone(),
+        })?;
         workers.set_policy(for_workers(meta));
-        shutdown.spawn(reap::run(proposer.clone(), sync.clone()));
+
         shutdown.spawn(membership::promote(proposer.raft().clone()));
         shutdown.spawn(publish_topology(
             workers.clone(),
@@ -163,19 +170,7 @@ impl MasterContext {
             proposer: proposer.clone(),
         };
         shutdown.spawn(expiry.run());
-        let jobs = Jobs::new(&shutdown);
-        let through = WriteThrough::new(
-            meta.clone(),
-            mounts.clone(),
-            sync.clone(),
-            proposer.clone(),
-            (upgrade.clone(), jobs.clone()),
-            deletions,
-            &shutdown,
-        );
-        let events = Events::start(sync.clone(), through.clone(), self.machine.clone());
-        let namespace = Namespace::new(meta.clone(), mounts.clone(), sync, proposer.clone());
-        let fleet = Fleet::new(workers, &self.dialer);
+        let (jobs, namespace) = (stores.jobs.clone(), stores.namespace.clone());
         let context = JobContext {
             jobs,
             namespace: namespace.clone(),
@@ -185,8 +180,7 @@ impl MasterContext {
         };
         shutdown.spawn(replicate::run(context.clone()));
         shutdown.spawn(pin::sweep(context.clone()));
-        let moves = Moves::new(context.clone(), mounts.clone(), through.clone());
-        shutdown.spawn(moves.clone().run());
+
         let ledger = Arc::new(Ledger::new(context.clone(), mounts.clone()));
         shutdown.spawn(ledger.clone().run());
         Ok(LeaderTerm {
@@ -194,23 +188,17 @@ impl MasterContext {
             moves,
             cluster,
             first_ino,
-            copy_room: volume::copy_room(),
+
             warmups: Warmups::new(context.clone(), upgrade.clone())?,
             renewals,
             context,
             upgrade,
             configured,
-            quotas: QuotaCounter::new(namespace.clone(), &shutdown),
-            keys: KeyChanges::new(
-                namespace.clone(),
-                mounts.clone(),
-                through.clone(),
-                proposer.clone(),
-            ),
+            keys,
             events,
             announced: Announced::default(),
             namespace,
-            through,
+            stores,
             mounts,
             fleet,
             shutdown,

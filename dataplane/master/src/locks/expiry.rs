@@ -2,13 +2,11 @@
 //! released when no worker has older dirty files in their directory.
 
 use super::Renewals;
-use crate::{
-    error::Result,
-    namespace::mounts::Mounts,
-    raft::proposer::Proposer,
-    workers::{dirty::reported_below, registry::Workers},
-};
+use crate::{raft::proposer::Proposer, workers::registry::Workers};
 use forebay_meta::{Command, HolderState, LockCommand, LockHolder, Meta};
+use forebay_namespace::{
+    dirty::reported_below, error::Result, mounts::Mounts, ports::Journal as _,
+};
 use forebay_types::Ino;
 use futures::future::{join, try_join_all};
 use std::{
@@ -114,7 +112,13 @@ impl Expiry {
         let mut clean = Vec::new();
         for dir in holder.rows.dirs() {
             let path = self.meta.path(dir)?;
-            let dirty = path.and_then(|path| reported_below(&self.mounts, &self.workers, &path));
+            let dirty = path.and_then(|path| {
+                reported_below(
+                    &self.mounts,
+                    |mount| self.workers.dirty(mount, std::time::Instant::now()),
+                    &path,
+                )
+            });
             if dirty.is_none_or(|dirty| dirty.oldest_ns > expired_ns) {
                 clean.push(dir);
             }

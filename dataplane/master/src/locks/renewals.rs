@@ -1,6 +1,6 @@
 //! When each lock session has last called this leader. Pure: the caller passes the time.
 
-use crate::error::{Error, Result};
+use forebay_namespace::error::{Error, Result};
 use forebay_types::{Code, LockSessionId};
 use parking_lot::Mutex;
 use std::{

@@ -1,12 +1,10 @@
 //! Adds masters to the quorum and removes them; only the leader does.
 
 use super::{hello::hello, node_id, state_machine::Outcomes};
-use crate::{
-    error::{Error, Result},
-    upgrade::survey::too_old,
-};
+use crate::upgrade::survey::too_old;
 use bytes::Bytes;
 use forebay_consensus::{ChangeError, Member, Raft};
+use forebay_namespace::error::{Error, Result};
 use forebay_rpc::Dialer;
 use forebay_types::{Address, Code, Level};
 use std::time::Duration;

@@ -3,7 +3,6 @@
 pub(crate) mod bootstrap;
 pub(crate) mod hello;
 pub(crate) mod membership;
-pub(crate) mod moments;
 pub(crate) mod node_id;
 pub(crate) mod proposer;
 pub(crate) mod state_machine;

@@ -1,17 +1,16 @@
 //! Proposes commands and waits until they are applied.
 
-use super::{
-    moments::{Moment, as_of},
-    state_machine::{Machine, Outcomes},
+use super::state_machine::{Machine, Outcomes};
+use forebay_consensus::{ProposeError, Raft};
+use forebay_meta::{Command, Invalidated, Proposal, Reply};
+use forebay_namespace::{
+    error::{Error, Result},
+    ports::{Clock, Journal, Observer},
 };
-use crate::error::{Error, Result};
-use forebay_consensus::Raft;
-use forebay_meta::{Command, Proposal, Reply};
+use forebay_proto::v1::LeasedDirectory;
 use forebay_types::{Code, Level, RequestId};
-use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
-    sync::Arc,
-    task::Poll,
+    sync::{Arc, Weak},
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -48,24 +47,6 @@ impl Proposer {
         &self.raft
     }
 
-    /// Proposes a command of the master itself; resolves when it is durable and applied here.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Reply> {
-        match self.propose_all([(None, command)]).await?.pop() {
-            Some(Reply::Refused { code, reason }) => Err(Error::new(code, reason)),
-            Some(reply) => Ok(reply),
-            None => Err(Error::new(Code::Internal, "a command without an outcome")),
-        }
-    }
-
-    /// Proposes commands as one entry of the journal; more than one only if all are small. Resolves when they are durable
-    /// and applied here, with a reply to each.
-    pub(crate) async fn propose_all(
-        &self,
-        commands: impl IntoIterator<Item = (Option<RequestId>, Command)>,
-    ) -> Result<Vec<Reply>> {
-        self.propose_within(self.level(), commands).await
-    }
-
     /// Refuses commands above `level`, at which some master could stop.
     async fn propose_within(
         &self,
@@ -88,98 +69,67 @@ impl Proposer {
         }
         let bytes = postcard::to_allocvec(&proposals)
             .map_err(|e| Error::new(Code::Internal, format!("cannot encode a command: {e}")))?;
-        let outcomes = self.raft.propose(bytes.into()).await?;
+        let outcomes = self.raft.propose(bytes.into()).await.map_err(refused)?;
         Ok(outcomes.into_iter().map(|outcome| outcome.reply).collect())
     }
 }
 
-/// How many names commands have added, changed and removed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct EntryChanges {
-    pub(crate) added: u64,
-    pub(crate) changed: u64,
-    pub(crate) removed: u64,
-}
-
-impl std::ops::AddAssign for EntryChanges {
-    fn add_assign(&mut self, other: EntryChanges) {
-        self.added += other.added;
-        self.changed += other.changed;
-        self.removed += other.removed;
+impl Clock for Proposer {
+    fn now_ns(&self) -> i64 {
+        now_ns()
     }
 }
 
-impl From<&Reply> for EntryChanges {
-    fn from(reply: &Reply) -> EntryChanges {
-        match *reply {
-            Reply::Entries {
-                added,
-                changed,
-                removed,
-            } => EntryChanges {
-                added,
-                changed,
-                removed,
-            },
-            _ => EntryChanges::default(),
+#[tonic::async_trait]
+impl Journal for Proposer {
+    async fn propose_all(&self, commands: Vec<(Option<RequestId>, Command)>) -> Result<Vec<Reply>> {
+        self.propose_within(self.level(), commands).await
+    }
+
+    async fn barrier(&self) -> Result<()> {
+        self.raft.read_barrier().await.map_err(refused)
+    }
+
+    async fn confirm_leadership(&self) -> Result<()> {
+        self.barrier().await?;
+        if self.raft.status().is_leader {
+            Ok(())
+        } else {
+            Err(self.not_leader())
         }
+    }
+
+    fn not_leader(&self) -> Error {
+        let leader = Some(self.raft.status().leader).filter(|leader| *leader != 0);
+        refused(ProposeError::NotLeader { leader })
+    }
+
+    fn observe(&self, observer: Weak<dyn Observer>) {
+        self.machine.observe(observer);
+    }
+
+    fn invalidate(&self, invalidated: &Invalidated) {
+        self.machine.hub().invalidate(invalidated);
+    }
+
+    fn announce(&self, leased: LeasedDirectory) {
+        self.machine.hub().announce(&leased);
     }
 }
 
-/// Proposes the results of a comparison in order, with a few in flight.
-pub(crate) struct Pipeline {
-    proposer: Arc<Proposer>,
-    /// When the comparison has begun.
-    moment: Option<Moment>,
-    in_flight: FuturesUnordered<BoxFuture<'static, Result<Reply>>>,
-    changes: EntryChanges,
-}
-
-impl Pipeline {
-    /// Proposals in flight. One fsync serves all of them, so more would only take memory.
-    const DEPTH: usize = 4;
-
-    pub(crate) fn new(proposer: Arc<Proposer>, moment: Option<Moment>) -> Pipeline {
-        Pipeline {
-            proposer,
-            moment,
-            in_flight: FuturesUnordered::new(),
-            changes: EntryChanges::default(),
-        }
-    }
-
-    pub(crate) fn moment(&self) -> Option<&Moment> {
-        self.moment.as_ref()
-    }
-
-    /// Proposes a command after all that were pushed before; waits while too many are in flight. The error may be that of
-    /// an earlier command.
-    pub(crate) async fn push(&mut self, command: Command) -> Result<()> {
-        while self.in_flight.len() >= Pipeline::DEPTH {
-            self.complete_one().await?;
-        }
-        let (proposer, command) = (self.proposer.clone(), as_of(self.moment.as_ref(), command)?);
-        let mut proposal = async move { proposer.propose(command).await }.boxed();
-        // The first poll hands it to the journal, which therefore keeps the order.
-        match futures::poll!(&mut proposal) {
-            Poll::Ready(reply) => self.changes += EntryChanges::from(&reply?),
-            Poll::Pending => self.in_flight.push(proposal),
-        }
-        Ok(())
-    }
-
-    /// Waits for all commands; returns what they did since the last call.
-    pub(crate) async fn drain(&mut self) -> Result<EntryChanges> {
-        while !self.in_flight.is_empty() {
-            self.complete_one().await?;
-        }
-        Ok(std::mem::take(&mut self.changes))
-    }
-
-    async fn complete_one(&mut self) -> Result<()> {
-        if let Some(reply) = self.in_flight.next().await {
-            self.changes += EntryChanges::from(&reply?);
-        }
-        Ok(())
-    }
+#[expect(clippy::needless_pass_by_value, reason = "for map_err")]
+pub(crate) fn refused(error: ProposeError) -> Error {
+    let code = match &error {
+        ProposeError::NotLeader { .. } => Code::NotLeader,
+        ProposeError::Closed(_) => Code::Unavailable,
+        ProposeError::NoSpace => Code::NoSpace,
+    };
+    let hint = match &error {
+        ProposeError::NotLeader {
+            leader: Some(leader),
+        } => format!(": master {leader} is the leader"),
+        ProposeError::NoSpace => ": free space in the master's data directory".to_owned(),
+        _ => String::new(),
+    };
+    Error::new(code, format!("{error}{hint}"))
 }

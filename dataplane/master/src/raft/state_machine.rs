@@ -7,6 +7,7 @@ use super::{
 };
 use forebay_consensus::{ApplyError, Fatal, StateMachine};
 use forebay_meta::{Command, Entry, Invalidated, Meta, Outcome, Proposal};
+use forebay_namespace::ports::Observer;
 use forebay_service::data_dir::DataDir;
 use forebay_types::{Op, error::chain};
 use parking_lot::{Mutex, RwLock};
@@ -17,11 +18,6 @@ use std::{
 
 /// The outcomes of the commands of an entry.
 pub(crate) type Outcomes = Vec<Outcome>;
-
-/// Sees each command after it was applied. Runs on the apply thread, so it must not wait.
-pub(crate) trait Observer: Send + Sync {
-    fn applied(&self, meta: &Meta, command: &Command);
-}
 
 pub(crate) struct Machine {
     /// Replaced when a snapshot is installed.

@@ -15,6 +15,7 @@ use forebay_types::{Level, SessionId};
 use futures::{Stream, stream};
 use parking_lot::Mutex;
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -49,6 +50,8 @@ struct State {
     /// No change that was applied here has a higher index in the journal.
     latest: u64,
     level: Level,
+    /// The directories with write leases.
+    leases: BTreeMap<u64, v1::LeasedDirectory>,
 }
 
 /// What one command has changed.
@@ -123,6 +126,29 @@ impl Hub {
         });
     }
 
+    /// Reports who has write leases on a directory. Directory 0 ends all.
+    pub(crate) fn announce(&self, leased: &v1::LeasedDirectory) {
+        let mut state = self.state.lock();
+        let mut all = std::mem::take(&mut state.leases);
+        match (leased.dir, leased.holders.len()) {
+            (0, _) => all.clear(),
+            (dir, 0) => drop(all.remove(&dir)),
+            (dir, _) => drop(all.insert(dir, leased.clone())),
+        }
+        state.update_all(|_, pending| {
+            let waiting = &mut pending.changes.leases;
+            waiting.push(leased.clone());
+            if waiting.len() > all.len() + PENDING_MAX {
+                *waiting = [v1::LeasedDirectory::default()]
+                    .into_iter()
+                    .chain(all.values().cloned())
+                    .collect();
+            }
+            pending.is_urgent = true;
+        });
+        state.leases = all;
+    }
+
     /// Reports the feature level of the cluster if it has changed.
     pub(crate) fn set_level(&self, level: Level) {
         let mut state = self.state.lock();
@@ -160,6 +186,7 @@ impl Hub {
             let first = v1::Invalidation {
                 reported: state.latest,
                 level: state.level.0,
+                leases: state.leases.values().cloned().collect(),
                 ..v1::Invalidation::default()
             };
             let subscribers = &mut state.subscribers;
@@ -253,6 +280,7 @@ impl Pending {
                 all: true,
                 reported: index,
                 level: pending.level,
+                leases: std::mem::take(&mut pending.leases),
                 ..v1::Invalidation::default()
             };
             self.is_urgent = true;

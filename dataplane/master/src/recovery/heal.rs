@@ -7,12 +7,12 @@ use crate::{
         Manifest,
         store::{BackupStore, Fetched},
     },
-    error::{Error, Result, blocking},
     raft::hello::hello,
 };
 use anyhow::{Context as _, bail, ensure};
 use forebay_config::MasterConfig;
 use forebay_meta::Command;
+use forebay_namespace::error::{Error, Result, blocking};
 use forebay_proto::{
     convert::requested_mount,
     v1::{HealRequest, HelloResponse},

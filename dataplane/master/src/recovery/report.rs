@@ -1,7 +1,7 @@
 //! Says what the masters have lost.
 
-use crate::error::Result;
 use forebay_meta::Meta;
+use forebay_namespace::error::Result;
 use jiff::Timestamp;
 
 /// `None` if they have lost nothing, or a person has released it.

@@ -4,20 +4,22 @@ use super::{Answer, backup};
 use crate::{
     access::{Authorizer, changes},
     backup::checkpoint::Checkpoints,
-    error::{Error, Result, blocking},
     insight::ledger::commit_before_leaving,
-    jobs::{
-        copy, dispatch::Copies, drain, free::free, load::Load, location::location, pin,
-        refresh::refresh, volume, walk::Filter,
-    },
+    jobs::{dispatch::Copies, drain, free::free, load::Load, location::location, pin},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
     recovery::report,
-    workers::{dirty::require_clean, former_stores::using_former_secondary, settings::spreading},
+    workers::{former_stores::using_former_secondary, settings::spreading},
 };
 use forebay_consensus::Member;
 use forebay_meta::{ProblemReason, WarmupSpec};
+use forebay_namespace::{
+    dirty::require_clean,
+    error::{Error, Result, blocking},
+    jobs::{copy, refresh::refresh, volume, walk::Filter},
+    ports::Levels as _,
+};
 use forebay_proto::{
     convert::{mount_to_wire, refusal, requested_mount},
     v1::{self, admin_server::Admin, problems_response::Problem},
@@ -344,8 +346,15 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::Job>, Status> {
         self.metrics.call("Copy");
         let (term, who) = (self.settled_term().await?, caller_name(&request));
+        if !term.workers().can_hand_over(Instant::now()) {
+            return Err(Error::new(
+                Code::UpgradePending,
+                "some workers are too old to copy files: upgrade them",
+            )
+            .into());
+        }
         Ok(Response::new(
-            copy::ensure(&term, who, request.into_inner()).await?,
+            copy::ensure(&term.stores, who, request.into_inner()).await?,
         ))
     }
 
@@ -369,10 +378,10 @@ impl Admin for AdminService {
         let v1::UnmountRequest { path, force } = request.into_inner();
         let term = self.leadership.term().await?;
         if !force {
-            require_clean(&term, &path).await?;
+            require_clean(&term.stores, &path).await?;
         }
         let entry = Entry::new(who, "unmount", &path);
-        let unmounted = term.mounts.unmount(&self.proposer, &path).await;
+        let unmounted = term.mounts.unmount(&*self.proposer, &path).await;
         entry.close(&unmounted);
         unmounted?;
         Ok(Response::new(v1::UnmountResponse {}))
@@ -460,7 +469,7 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::VolumeJobProgress>, Status> {
         self.metrics.call("RunVolumeJob");
         let term = self.leadership.confirmed_term().await?;
-        let done = volume::run(&term, caller_name(&request), request.into_inner()).await?;
+        let done = volume::run(&term.stores, caller_name(&request), request.into_inner()).await?;
         Ok(Response::new(v1::VolumeJobProgress { done }))
     }
 

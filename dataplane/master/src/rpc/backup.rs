@@ -1,12 +1,10 @@
 //! Sends backups: makes a checkpoint, then sends the files that the client asks for. The checkpoint lives as
 //! long as the stream.
 
-use crate::{
-    backup::checkpoint::Checkpoint,
-    error::{Error, Result, blocking},
-};
+use crate::backup::checkpoint::Checkpoint;
 use bytes::Bytes;
 use forebay_meta::Meta;
+use forebay_namespace::error::{Error, Result, blocking};
 use forebay_proto::v1::{BackupRequest, BackupResponse, backup_response::What};
 use forebay_service::Shutdown;
 use forebay_types::Code;

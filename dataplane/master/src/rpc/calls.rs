@@ -7,14 +7,18 @@
 use super::millis;
 use crate::{
     access::Authorizer,
-    error::{Error, Result},
     leader::source::Source,
     metrics::Metrics,
-    namespace::tree::{Namespace, Resolved, SmallDir},
     raft::{proposer::Proposer, watch::Hub},
 };
 use forebay_client::first_release;
 use forebay_meta::{Command, DirEntry, Reply};
+use forebay_namespace::{
+    change::Origin,
+    error::{Error, Result},
+    ports::Journal as _,
+    tree::{Namespace, Resolved, SmallDir},
+};
 use forebay_proto::{
     MAX_BATCH,
     convert::refusal,
@@ -127,16 +131,21 @@ impl Calls {
                     continue;
                 }
             };
-            let (repeated, with_directory) = (operation.repeated, operation.with_directory);
+            let origin = Origin {
+                is_repeated: operation.repeated,
+                since: operation.since,
+                holder: operation.holder,
+            };
+            let with_directory = operation.with_directory;
             match operation_from_wire(operation) {
                 Ok((request, op)) => {
                     self.metrics.call(op.kind());
                     let dir = directory_of(&op).filter(|_| with_directory);
-                    if let Some(through) = self.source.through(&op) {
+                    if let Some(through) = self.source.through(&op, origin) {
                         let (source, hub) = (self.source.clone(), self.hub.clone());
                         let may_rekey = with_directory && matches!(op, Op::Rename { .. });
                         let answer = async move {
-                            let answer = match through.apply(request, op, repeated).await {
+                            let answer = match through.apply(request, op, origin).await {
                                 Ok(Reply::Done) if may_rekey => {
                                     Ok(Response::Applied(Box::new(v1::Applied {
                                         rekeyed: hub.catch_up(request.session),
@@ -205,7 +214,11 @@ impl Calls {
                 answers.push(to_answer(id, Ok(Response::CatchUp(answer))));
                 continue;
             }
-            match at_once(tree, &what) {
+            let granted = match &what {
+                Request::OpenFile(asked) => self.source.grant(asked),
+                _ => Ok(()),
+            };
+            match granted.and_then(|()| at_once(tree, &what)) {
                 Ok(Some(what)) => answers.push(to_answer(id, Ok(what))),
                 Err(error) => answers.push(to_answer(id, Err(error))),
                 Ok(None) => {

@@ -1,12 +1,12 @@
 //! The gRPC service for the console.
 
 use crate::{
-    error::{Error, blocking},
     insight::{activity::activity, browse::browse, explain::explain, search::search},
     leader::leadership::Leadership,
     metrics::Metrics,
     raft::proposer::Proposer,
 };
+use forebay_namespace::error::{Error, blocking};
 use forebay_proto::{
     convert::{to_any_voter, wants_any_voter},
     v1::{self, insight_client::InsightClient, insight_server::Insight},

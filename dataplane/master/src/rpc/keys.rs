@@ -2,10 +2,13 @@
 
 use crate::{
     access::{Authorizer, node::Need, node_of},
-    error::{Error, Result},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
-    namespace::keys::{change::Stored, list::list, uploads::Uploads},
+};
+use forebay_namespace::{
+    error::{Error, Result},
+    keys::{change::Stored, list::list, uploads::Uploads},
+    ports::Levels as _,
 };
 use forebay_proto::v1::{self, gateways_server::Gateways, keys_server::Keys};
 use forebay_types::{Code, Ino, Level, policy::is_within};
@@ -113,6 +116,7 @@ impl Keys for KeyService {
                 content: asked.content.unwrap_or_default().into(),
                 headers: &asked.headers,
                 before: Ino(asked.ino),
+                since: asked.since,
             };
             term.keys.publish(&asked.path, stored).await
         };

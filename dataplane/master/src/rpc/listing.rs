@@ -5,9 +5,9 @@
 //! table.
 
 use super::millis;
-use crate::{
+use forebay_namespace::{
     error::{Error, Result},
-    namespace::tree::{DIR_BATCH, Namespace},
+    tree::{DIR_BATCH, Namespace},
 };
 use forebay_proto::v1;
 use forebay_types::{Attr, Code, Ino, Name};

@@ -3,13 +3,16 @@
 
 use crate::{
     access::{Authorizer, node::Need, node_of},
-    error::{Error, Result},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
-    namespace::tree::unknown,
     raft::proposer::Proposer,
 };
 use forebay_meta::{Command, LockChange, LockCommand, LockPlan, Locks, Meta};
+use forebay_namespace::{
+    error::{Error, Result},
+    ports::Journal as _,
+    tree::unknown,
+};
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
 use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path, sync::Arc, time::Instant};
@@ -135,7 +138,7 @@ impl Call<'_> {
                 // The under store may have a name that the tree lacks.
                 self.term.namespace.lookup(*dir, name).await?;
                 // An operation that is creating the name in the under store has already found it unclaimed.
-                Some(self.term.through.lock(&[(*dir, name)]).await)
+                Some(self.term.stores.through.lock(&[(*dir, name)], &[]).await)
             }
             LockChange::Set(lock) if lock.kind != LockKind::Unlock => {
                 self.require_option(lock.file.dir)?;

@@ -8,26 +8,32 @@ use super::{
 use crate::{
     access::{
         Authorizer,
-        node::{Need, join, session_client},
+        node::{Need, session_client},
         node_of,
         watch::WatchFilter,
         worker_of,
     },
-    error::Error,
     leader::leadership::Leadership,
     metrics::Metrics,
-    namespace::tree::unknown,
     raft::{proposer::Proposer, watch::Hub},
+    workers::settings::spreading,
 };
 use forebay_client::first_release;
 use forebay_meta::{Command, Reply};
+use forebay_namespace::{
+    change::max_file_size,
+    error::Error,
+    ports::Journal as _,
+    tree::{join, unknown},
+};
 use forebay_proto::{
     attr::xattrs_to_wire,
-    convert::{status, wants_any_voter},
+    convert::{generation_of, status, wants_any_voter},
     v1::{self, metadata_server::Metadata},
 };
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, Ino, Level, MountId, Name, SessionId};
+use forebay_ufs::generation;
 use futures::{StreamExt, future, stream};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -193,7 +199,7 @@ impl Metadata for MetadataService {
         let proven = changes.then(move |message| {
             let leadership = leadership.clone();
             async move {
-                if message.index == 0 && !message.all {
+                if message.index == 0 && !message.all && message.leases.is_empty() {
                     leadership.confirmed_term().await?;
                 }
                 Ok(message)
@@ -207,25 +213,68 @@ impl Metadata for MetadataService {
         Ok(Response::new(proven.boxed()))
     }
 
+    async fn hold(
+        &self,
+        request: Request<v1::HoldRequest>,
+    ) -> Result<Response<v1::HoldResponse>, Status> {
+        self.metrics.call("Hold");
+        let (node, mut report) = (node_of(&request), request.into_inner());
+        let term = self.leadership.confirmed_term().await?;
+        if let Some(node) = self.authorizer.restrict(node.as_deref()) {
+            report.dirs.retain(|dir| {
+                node.path(Ino(*dir))
+                    .is_ok_and(|path| node.permits(Need::Write, &path))
+            });
+        }
+        tokio::select! {
+            response = term.stores.through.leases.hold(report) => Ok(Response::new(response)),
+            () = term.shutdown.begun() => Err(self.proposer.not_leader().into()),
+        }
+    }
+
+    async fn await_file(
+        &self,
+        request: Request<v1::AwaitFileRequest>,
+    ) -> Result<Response<v1::AwaitFileResponse>, Status> {
+        self.metrics.call("AwaitFile");
+        let (node, asked) = (node_of(&request), request.into_inner());
+        let (dir, name) = (Ino(asked.dir), Name::new(asked.name).map_err(Error::from)?);
+        let term = self.leadership.confirmed_term().await?;
+        self.admit(node, dir).await?;
+        let exists = term
+            .stores
+            .through
+            .leases
+            .await_file(dir, &name, asked.holder)
+            .await?;
+        Ok(Response::new(v1::AwaitFileResponse { exists }))
+    }
+
     async fn report_stale(
         &self,
         request: Request<v1::FileRef>,
     ) -> Result<Response<v1::ReportStaleResponse>, Status> {
         self.metrics.call("ReportStale");
         let worker = worker_of(&request);
+        let used = generation_of(&request);
         let node = node_of(&request);
         let file = FileRef::try_from(request.into_inner())?;
         let term = self.leadership.confirmed_term().await?;
         self.authorizer.admit_worker(worker.as_deref())?;
         self.admit(node, file.id.ino).await?;
         // The under store has the new key of a renamed file before the tree.
-        term.through.await_changes(&file).await;
+        term.stores.through.await_changes(&file).await;
         let mut moved = term.namespace.moved(&file)?;
         if moved.is_none() {
             // This waits for the rename of a large directory that only the under store has made so far.
             let is_current = term.namespace.is_current(file.id.ino, true).await?;
             moved = term.namespace.moved(&file)?;
-            if moved.is_none() && is_current && term.mounts.is_switching(file.mount) {
+            let is_outdated = || match (used, term.namespace.meta().mount(file.mount)) {
+                (Some(used), Some(mount)) => used != generation(&*mount.spec),
+                // Workers of version 0.3 say it only in their heartbeats.
+                _ => spreading(&term, Instant::now().into_std()).contains(&file.mount),
+            };
+            if moved.is_none() && is_current && is_outdated() {
                 // The worker has looked in one of two stores, and tries again.
                 sleep(SWITCH_PAUSE).await;
                 moved = Some(file);
@@ -332,8 +381,8 @@ impl Metadata for MetadataService {
                 .is_none_or(|node| node.permits(Need::Traverse, &path))
         };
         let store = term.mounts.store(MountId(request.mount)).ok();
-        let max_file_size = store.and_then(|store| Some(store.writer()?.limits().size));
-        let quotas = term.quotas.quotas(request, is_visible).await?;
+        let max_file_size = store.and_then(|store| max_file_size(&*store));
+        let quotas = term.stores.quotas.quotas(request, is_visible).await?;
         Ok(Response::new(v1::QuotasResponse {
             quotas,
             max_file_size,

@@ -1,9 +1,9 @@
 //! Changes a mount on request, unless files would be lost.
 
-use crate::{
+use crate::leader::term::LeaderTerm;
+use forebay_namespace::{
+    dirty::{await_stored, require_clean},
     error::Result,
-    leader::term::LeaderTerm,
-    workers::dirty::{await_stored, require_clean},
 };
 use forebay_service::audit::Entry;
 use forebay_types::{MountId, MountSpec};
@@ -16,12 +16,12 @@ pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Re
             term.settled().await;
         }
         if old.spec.is_writable() && (old.spec.uri != spec.uri || !spec.is_writable()) {
-            require_clean(term, &path).await?;
+            require_clean(&term.stores, &path).await?;
         }
         if old.spec.secondary() != spec.secondary() {
             gains_store = spec.secondary().is_some();
             if old.spec.uri == spec.uri && old.spec.secondary().is_some() && !old.configured {
-                await_stored(term, &path).await?;
+                await_stored(&term.stores, &path).await?;
                 term.moves.require_moved(id, &old.spec).await?;
             }
         }
@@ -29,7 +29,7 @@ pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Re
     let entry = Entry::new(who, "mount", &path);
     let mounted = term
         .mounts
-        .mount(&term.context.proposer, &term.upgrade, spec)
+        .mount(&*term.context.proposer, &*term.upgrade, spec)
         .await;
     // Not the message: it may name the URI, and that a secret.
     entry.close(&mounted.as_ref().map_err(|error| error.code));

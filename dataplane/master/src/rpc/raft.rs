@@ -1,13 +1,13 @@
 //! The gRPC service for the other masters: receives messages for raft, and sends snapshots.
 
 use crate::{
-    error::{Error, Result, blocking},
     leader::leadership::Leadership,
     raft::{node_id, proposer::Proposer},
     upgrade::survey::too_old,
 };
 use forebay_client::first_release;
 use forebay_consensus::ChunkError;
+use forebay_namespace::error::{Error, Result, blocking};
 use forebay_proto::v1::{
     HelloRequest, HelloResponse, RaftMessages, RaftMessagesResponse, RaftPeers,
     SnapshotChunkRequest, SnapshotChunkResponse, raft_server,

@@ -3,13 +3,13 @@
 use crate::{
     OpenUnderStore,
     backup::{checkpoint::Checkpoints, store::BackupStore},
-    error::{self, Error},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::proposer::Proposer,
     recovery::{heal::require_empty, survivor},
 };
 use forebay_meta::Command;
+use forebay_namespace::error::{self, Error};
 use forebay_proto::{
     convert::requested_mount,
     v1::{self, recovery_server::Recovery},

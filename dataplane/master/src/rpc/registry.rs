@@ -3,12 +3,12 @@
 use super::millis;
 use crate::{
     access::{Authorizer, node_of, worker_of},
-    error::Error,
     leader::leadership::Leadership,
     metrics::Metrics,
     raft::proposer::now_ns,
 };
 use forebay_client::first_release;
+use forebay_namespace::error::Error;
 use forebay_proto::v1::{self, registry_server::Registry};
 use forebay_rpc::Dialer;
 use forebay_types::{Code, Level, MountId};

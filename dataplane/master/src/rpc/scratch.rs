@@ -2,12 +2,15 @@
 
 use crate::{
     access::{Authorizer, worker_of},
-    error::{Error, Result, blocking},
     leader::leadership::Leadership,
     metrics::Metrics,
     raft::proposer::Proposer,
 };
 use forebay_meta::{Command, Meta};
+use forebay_namespace::{
+    error::{Error, Result, blocking},
+    ports::Journal as _,
+};
 use forebay_proto::{
     MAX_COLLECTED,
     v1::{self, scratch_server::Scratch},

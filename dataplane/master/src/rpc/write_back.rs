@@ -2,15 +2,18 @@
 
 use crate::{
     access::{Authorizer, node::Need, node_of, worker_of},
-    error::{Error, Result},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
-    namespace::tree::segments,
     raft::proposer::Proposer,
-    workers::dirty::dirty,
 };
 use forebay_client::DraftRecord;
 use forebay_meta::Command;
+use forebay_namespace::{
+    dirty::dirty,
+    error::{Error, Result},
+    ports::Journal as _,
+    tree::segments,
+};
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
 use forebay_types::{Code, Ino, MountId, Op, SetAttr};
 use std::sync::Arc;
@@ -49,6 +52,12 @@ impl WriteBackService {
             .and_then(|state| meta.mount(state.mount?));
         if !mount.is_some_and(|mount| mount.spec.is_writable() && !mount.spec.is_isolated()) {
             return Err(invalid());
+        }
+        if let Some(content) = &record.stored {
+            term.stores
+                .through
+                .confirm_orphan((parent, &name), &record.key, content)
+                .await?;
         }
         term.namespace.sync().compare_name(parent, &name).await?;
         term.namespace.sync().announce(parent, &name);
@@ -104,10 +113,12 @@ impl WriteBack for WriteBackService {
             node.admit(Need::Read, &path).await?;
         }
         // The error may name a file of another volume.
-        let dirty = dirty(&term, &path, fresh).await.map(|dirty| DirtyFiles {
-            error: "see the status of the Dataset".to_owned(),
-            ..dirty
-        });
+        let dirty = dirty(&term.stores, &path, fresh)
+            .await
+            .map(|dirty| DirtyFiles {
+                error: "see the status of the Dataset".to_owned(),
+                ..dirty
+            });
         Ok(Response::new(v1::DirtyResponse { dirty }))
     }
 
@@ -123,15 +134,15 @@ impl WriteBack for WriteBackService {
         if let Some(row) = meta.mount(mount) {
             self.authorizer.admit_to_store(node.as_deref(), &row.spec)?;
         }
-        let _turn = term.through.lock_key(mount, key).await;
-        let row = meta.relocation(mount, key).map_err(Error::from)?;
-        let moved = row.and_then(|row| {
-            let copy = Some(row.twin(&row.source)?.clone().into());
-            Some(v1::MovedResponse {
-                source: Some(row.source.into()),
-                copy,
-            })
-        });
+        let moved = term
+            .stores
+            .through
+            .last_move(mount, key)
+            .await?
+            .map(|[source, copy]| v1::MovedResponse {
+                source: Some(source.into()),
+                copy: Some(copy.into()),
+            });
         Ok(Response::new(moved.unwrap_or_default()))
     }
 

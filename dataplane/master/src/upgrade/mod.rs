@@ -5,13 +5,15 @@ pub(crate) mod hosts;
 pub(crate) mod survey;
 
 use crate::{
-    error::{Error, Result},
     raft::{node_id, proposer::Proposer, transport::Peers},
     workers::registry::Workers,
 };
 use forebay_meta::Command;
-use forebay_types::{Code, Level, MountSpec};
-use forebay_ufs_spec::option_above;
+use forebay_namespace::{
+    error::{Error, Result},
+    ports::{Journal as _, Levels},
+};
+use forebay_types::{Code, Level};
 use futures::future::join_all;
 use hosts::Hosts;
 use std::{sync::Arc, time::Duration};
@@ -84,8 +86,16 @@ impl Upgrade {
         processes
     }
 
-    /// Raises the level to `wanted`, unless it is that high already. `UpgradePending` says which processes prevent it.
-    pub(crate) async fn raise(&self, wanted: Level) -> Result<()> {
+    /// Raises the level as far as a command needs it, and proposes that.
+    pub(crate) async fn propose(&self, command: Command) -> Result<()> {
+        self.raise(command.level()).await?;
+        self.proposer.propose(command).await.map(drop)
+    }
+}
+
+#[tonic::async_trait]
+impl Levels for Upgrade {
+    async fn raise(&self, wanted: Level) -> Result<()> {
         let _turn = self.hold().await;
         if self.level() >= wanted {
             return Ok(());
@@ -101,23 +111,7 @@ impl Upgrade {
         Ok(())
     }
 
-    /// Raises the level as far as a command needs it, and proposes that.
-    pub(crate) async fn propose(&self, command: Command) -> Result<()> {
-        self.raise(command.level()).await?;
-        self.proposer.propose(command).await.map(drop)
-    }
-
-    /// Whether the cluster can have this mount at its present level.
-    pub(crate) fn allows(&self, spec: &MountSpec) -> bool {
-        option_above(spec, self.level()).is_none()
-    }
-
-    /// Raises the level as far as the options of a mount need it.
-    pub(crate) async fn admit(&self, spec: &MountSpec) -> Result<()> {
-        let Some(option) = option_above(spec, self.level()) else {
-            return Ok(());
-        };
-        let raised = self.raise(option.level).await;
-        raised.map_err(|error| error.context(format!("cannot use the option {} yet", option.key)))
+    fn hosts_know(&self, level: Level) -> bool {
+        self.hosts.all_know(level)
     }
 }

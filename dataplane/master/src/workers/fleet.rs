@@ -1,8 +1,8 @@
 //! Connections to the live workers, and calls to all of them.
 
 use super::registry::Workers;
-use crate::error::{Error, Result};
 use forebay_client::{Topology, WorkerInfo, WorkerPool};
+use forebay_namespace::error::{Error, Result};
 use forebay_proto::{
     convert::code_of,
     v1::{

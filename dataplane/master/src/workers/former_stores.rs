@@ -1,6 +1,7 @@
 //! Whether a store that was removed from a mount can be switched off (decision 55).
 
-use crate::{error::Result, leader::term::LeaderTerm};
+use crate::leader::term::LeaderTerm;
+use forebay_namespace::error::Result;
 use forebay_types::MountId;
 use forebay_ufs::secondary_id;
 use std::{collections::BTreeSet, time::Instant};

@@ -6,11 +6,9 @@ use super::{
     topology_log::{MountRow, TopologyLog, to_wire},
     usage::{ReportedUsage, WorkerUsage, add_growth},
 };
-use crate::{
-    error::{Error, Result},
-    upgrade::survey::{Process, Role},
-};
+use crate::upgrade::survey::{Process, Role};
 use forebay_client::{Topology, WorkerInfo};
+use forebay_namespace::error::{Error, Result};
 use forebay_proto::v1;
 use forebay_types::{Address, Code, Level, MountId, WorkerId};
 use parking_lot::{Mutex, RwLock};

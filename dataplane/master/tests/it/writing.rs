@@ -225,7 +225,10 @@ async fn an_old_reference_leads_to_the_renamed_file_and_not_to_a_later_one() {
     let w = Ino(cluster.resolve("/w").await.unwrap().ino);
     for (from, to, below) in [("a", "c", ""), ("d", "e", "/x")] {
         let old = file_at(&cluster, &format!("/w/{from}{below}")).await;
-        let applied = session.apply_with_directory(rename(w, from, to));
+        let applied = session.apply_with_directory(
+            rename(w, from, to),
+            forebay_client::session::Author::default(),
+        );
         let applied = applied.await.unwrap();
         let ino = applied.attr.map(|attr| attr.ino);
         assert_eq!(ino, below.is_empty().then_some(old.ino));

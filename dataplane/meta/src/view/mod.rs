@@ -475,6 +475,15 @@ impl Meta {
         self.usages.get(mount)
     }
 
+    /// The keys that a directory cannot show, as far as they are recorded, and the number of further ones.
+    pub fn problems_in(&self, dir: Ino) -> Result<(Vec<bytes::Bytes>, u64)> {
+        let rows = problem::in_directory(&*self.kv, dir)?.into_iter();
+        Ok((
+            rows.map(|(key, _)| key).collect(),
+            problem::beyond(&*self.kv, dir)?,
+        ))
+    }
+
     /// Up to `limit` recorded problems, and their total number.
     pub fn problems(&self, limit: usize) -> Result<(Vec<(MountId, Problem)>, u64)> {
         problem::list(&*self.kv.snapshot(), limit)

@@ -97,7 +97,7 @@ async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
         let version = writer
             .complete_upload(&upload, &[part], &Precondition::Absent)
             .await?;
-        let bytes = crate::transfer::part(store, b"large-parts", &version, 0).await?;
+        let bytes = crate::read_part(store, b"large-parts", &version, 0).await?;
         writer
             .delete(b"large-parts", &version)
             .await
@@ -559,7 +559,12 @@ async fn directories_are_renamed(store: &dyn UnderStore, writer: &dyn StoreWrite
     }
     made(writer.create_directory(b"written/old/empty/").await);
     made(writer.create_directory(b"written/new/").await);
-    assert!(made(rename_directory(store, b"written/old/", b"written/new/").await).is_some());
+    let delete = |it: crate::Object| {
+        futures::FutureExt::boxed(async move { writer.delete(&it.key, &it.fingerprint).await })
+    };
+    assert!(
+        made(rename_directory(store, b"written/old/", b"written/new/", &delete).await).is_some()
+    );
     let there = async |prefix: &[u8]| made(store.has_directory(prefix).await);
     assert!(!there(b"written/old/").await && there(b"written/new/empty/").await);
     let (listed, _) = listed(store, "written/new/", Depth::Recursive).await;

@@ -35,6 +35,7 @@ impl ObjectStore {
             key: Bytes::copy_from_slice(upload.key),
             id: upload.id.to_owned(),
             mark: mark.unwrap_or_default().to_owned(),
+            original: None,
         }
     }
 

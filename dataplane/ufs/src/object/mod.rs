@@ -9,6 +9,7 @@ mod conditional;
 pub(crate) mod conditions;
 mod copy;
 mod folder;
+mod inheritance;
 mod list;
 pub(crate) mod properties;
 pub(crate) mod protocol;

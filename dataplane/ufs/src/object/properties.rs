@@ -1,6 +1,7 @@
 //! What an object has besides its bytes: the headers that a new one gets, and those that an edit or a copy keeps. Pure.
 
 use crate::{
+    description::{Description, METADATA, OF_BYTES},
     error::{Error, Result},
     object_api::Headers,
     options::Options,
@@ -17,15 +18,7 @@ const CONTENT: [&str; 6] = [
     "content-type",
     "expires",
 ];
-/// What the names of user metadata start with in S3.
-const METADATA: &str = "x-amz-meta-";
-/// Metadata in which rclone, s3fs, s3cmd and gsutil record the time or checksum of the bytes. It would be wrong for others.
-const OF_BYTES: [&str; 4] = [
-    "mtime",
-    "md5chksum",
-    "s3cmd-attrs",
-    "goog-reserved-file-mtime",
-];
+
 /// Storage classes whose objects cannot be read until they are restored.
 const ARCHIVES: [&str; 3] = ["GLACIER", "DEEP_ARCHIVE", "Archive"];
 
@@ -36,8 +29,7 @@ pub(crate) enum Origin<'a> {
     New(&'a [u8]),
     /// It has other bytes than the object with these headers.
     Edit(&'a HeaderMap),
-    /// It has the same bytes, and is uploaded.
-    Transfer(&'a HeaderMap),
+
     /// The store copies it, with content headers and metadata.
     Copy(&'a HeaderMap),
 }
@@ -54,6 +46,14 @@ pub(crate) struct Names {
     /// They belong together: all are kept, or none.
     pub(crate) encryption: &'static [&'static str],
     pub(crate) acl: Option<&'static str>,
+    /// The header of a legal hold, and its value while that is in force.
+    pub(crate) hold: Option<(&'static str, &'static str)>,
+    /// The mode of a retention, and its end.
+    pub(crate) retention: Option<[&'static str; 2]>,
+    /// Most bytes of the names and values of all metadata.
+    pub(crate) max_metadata: usize,
+    /// Names of metadata consist of letters, digits and `_`, and start with no digit.
+    pub(crate) has_identifiers: bool,
 }
 
 /// The properties that a mount gives to objects.
@@ -131,38 +131,132 @@ impl Properties {
                 }
                 return headers;
             }
-            Origin::Edit(old) | Origin::Transfer(old) | Origin::Copy(old) => old,
+            Origin::Edit(old) | Origin::Copy(old) => old,
         };
         headers.remove(self.names.class);
         // Otherwise the file could not be read any more.
         if self.class(old).is_some_and(|class| !is_archive(class)) {
             headers.insert(self.names.class, old[self.names.class].clone());
         }
-        if !self
-            .names
-            .encryption
-            .iter()
-            .any(|name| headers.contains_key(*name))
-        {
-            for name in self.names.encryption {
-                if let Some(value) = old.get(*name) {
-                    headers.insert(*name, without_key_version(value));
-                }
-            }
+        if !self.encrypts() {
+            headers.extend(self.encryption(old));
         }
+        // A new version gets the retention of its bucket, which is longer than what is left of the old one.
+        headers.extend(self.holds(old, matches!(origin, Origin::Copy(_))));
         if matches!(origin, Origin::Copy(_)) {
             return headers;
         }
         for (name, value) in old {
             let metadata = name.as_str().strip_prefix(self.names.metadata);
-            let is_outdated = |key| matches!(origin, Origin::Edit(_)) && OF_BYTES.contains(&key);
-            if metadata.is_some_and(|key| !is_outdated(key)) {
+            if metadata.is_some_and(|key| !OF_BYTES.contains(&key)) {
                 headers.insert(name, value.clone());
             } else if CONTENT.contains(&name.as_str()) {
                 self.set_content(&mut headers, name.as_str(), value.clone());
             }
         }
         headers
+    }
+
+    /// Whether the options of the mount choose the encryption.
+    pub(crate) fn encrypts(&self) -> bool {
+        !self.encryption(&self.given).is_empty()
+    }
+
+    pub(crate) fn encryption(&self, head: &HeaderMap) -> HeaderMap {
+        let found = self.names.encryption.iter().filter_map(|name| {
+            Some((
+                HeaderName::from_static(name),
+                without_key_version(head.get(*name)?),
+            ))
+        });
+        found.collect()
+    }
+
+    /// The holds of an object that are in force.
+    fn holds(&self, head: &HeaderMap, with_retention: bool) -> HeaderMap {
+        let text = |name: &str| head.get(name)?.to_str().ok();
+        let hold = self
+            .names
+            .hold
+            .filter(|(name, on)| text(name) == Some(on))
+            .map(|(name, _)| name);
+        let retention = self.names.retention.filter(|[_, end]| {
+            with_retention
+                && text(end).and_then(|end| end.parse().ok()) > Some(jiff::Timestamp::now())
+        });
+        let names = hold.into_iter().chain(retention.into_iter().flatten());
+        names
+            .filter_map(|name| Some((HeaderName::from_static(name), head.get(name)?.clone())))
+            .collect()
+    }
+
+    /// What the head of an object shows.
+    pub(crate) fn describe(&self, head: &HeaderMap) -> Description {
+        let class = self.class(head).filter(|class| !is_archive(class));
+        Description {
+            headers: self.shown(head),
+            encryption: self.encryption(head),
+            holds: self.holds(head, true),
+            class: class.map(|_| head[self.names.class].clone()),
+            ..Description::default()
+        }
+    }
+
+    /// Gives a copy the class of its original, unless the mount has one.
+    pub(crate) fn keep_class(&self, headers: &mut HeaderMap, original: &Description) {
+        if let Some(class) = &original.class {
+            headers
+                .entry(self.names.class)
+                .or_insert_with(|| class.clone());
+        }
+    }
+
+    /// The name of metadata as the service takes it.
+    fn spelled(&self, key: &str) -> String {
+        if !self.names.has_identifiers {
+            return key.to_owned();
+        }
+        let start = if key.starts_with(|c: char| c.is_ascii_digit()) {
+            "_"
+        } else {
+            ""
+        };
+        format!(
+            "{start}{}",
+            key.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+        )
+    }
+
+    /// What the service cannot take of these headers as they are.
+    pub(crate) fn drops(&self, headers: &Headers) -> impl Iterator<Item = &'static str> {
+        let is_renamed = headers
+            .keys()
+            .filter_map(|name| name.strip_prefix(METADATA))
+            .any(|key| self.spelled(key) != key);
+        let is_unknown = self
+            .names
+            .content
+            .1
+            .iter()
+            .any(|name| headers.contains_key(*name));
+        [
+            is_renamed.then_some("names of metadata"),
+            is_unknown.then_some("content headers"),
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    /// Whether the metadata among these headers leaves room for the mark of an upload.
+    pub(crate) fn has_room_for(&self, mark: &HeaderName, headers: &HeaderMap) -> bool {
+        const MARK_LENGTH: usize = 32;
+        let metadata = headers
+            .iter()
+            .filter(|(name, _)| *name != mark && name.as_str().starts_with(self.names.metadata));
+        let used: usize = metadata
+            .map(|(name, value)| name.as_str().len() + value.len())
+            .sum();
+        used + mark.as_str().len() + MARK_LENGTH <= self.names.max_metadata
     }
 
     /// The headers for an object whose client has chosen its content headers and metadata.
@@ -175,7 +269,8 @@ impl Properties {
             };
             let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| invalid())?;
             if let Some(key) = name.strip_prefix(METADATA) {
-                let name = HeaderName::try_from(format!("{}{key}", self.names.metadata));
+                let name =
+                    HeaderName::try_from(format!("{}{}", self.names.metadata, self.spelled(key)));
                 headers.insert(name.map_err(|_| invalid())?, value);
             } else if CONTENT.contains(&name.as_str()) {
                 self.set_content(&mut headers, name, value);

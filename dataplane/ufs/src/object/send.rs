@@ -16,7 +16,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::Code;
-use futures::{SinkExt as _, TryStreamExt as _, channel::mpsc};
+use futures::{FutureExt as _, SinkExt as _, TryStreamExt as _, channel::mpsc};
 use http::{HeaderMap, StatusCode, header::ETAG};
 use std::future::pending;
 
@@ -125,8 +125,21 @@ impl Bucket {
             // The old mark is among the metadata.
             request.headers.entry(name).or_insert_with(|| value.clone());
         }
+        if !writes
+            .properties()
+            .has_room_for(&writes.mark(), &request.headers)
+        {
+            request.headers.remove(writes.mark());
+        }
         self.counter.write();
-        let send = |request| self.send_by(&*route.protocol, client, request);
+        let send = |request| {
+            self.send_by(&*route.protocol, client, request)
+                .inspect(|sent| {
+                    if is_unanswered(sent) {
+                        self.counter.missed_answer();
+                    }
+                })
+        };
         let response = match change {
             Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
                 stream(request, *content, send).await?
@@ -166,6 +179,16 @@ impl Bucket {
             error: Error::new(Code::Unavailable, message),
             retry: Retry::Backoff,
         })
+    }
+}
+
+/// Whether a request may still reach the store. With these statuses, a proxy says that it got no answer.
+fn is_unanswered(sent: &Result<Response, Failure>) -> bool {
+    match sent {
+        Ok(response) => {
+            [StatusCode::BAD_GATEWAY, StatusCode::GATEWAY_TIMEOUT].contains(&response.head.status)
+        }
+        Err(failure) => failure.retry == Retry::Backoff,
     }
 }
 

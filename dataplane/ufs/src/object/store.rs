@@ -10,11 +10,11 @@ use super::{
     xml::Page,
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
     events::ChangeSource,
     http::client::Body as HttpBody,
     location::Location,
-    object_api::Headers,
     options::Options,
     retry::{Attempts, Failure, Retry},
     under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
@@ -41,6 +41,9 @@ pub(crate) struct ObjectStore {
     pub(super) conditions: Mutex<Conditions>,
     /// It has refused a part without a checksum, as buckets with Object Lock do.
     pub(super) demands_checksums: AtomicBool,
+    /// Within it, the keys that encrypt objects have the same names.
+    pub(super) service: String,
+    pub(super) has_default_key: tokio::sync::OnceCell<bool>,
     queue: Option<Box<dyn ChangeSource>>,
 }
 
@@ -58,6 +61,8 @@ impl ObjectStore {
             list_parallel,
             conditions: Mutex::default(),
             demands_checksums: AtomicBool::new(false),
+            service: options.service(location.store),
+            has_default_key: tokio::sync::OnceCell::new(),
             queue,
         };
         if options.boolean("listing") == Some(false) {
@@ -302,14 +307,8 @@ impl UnderStore for ObjectStore {
         self.queue.as_deref()
     }
 
-    async fn headers(&self, key: &[u8]) -> Result<Headers> {
-        let route = self.bucket.route();
-        let Some(writes) = route.protocol.writes() else {
-            return Ok(Headers::new());
-        };
-        let (_, mut head) = self.bucket.head(&self.bucket.absolute(key)).await?;
-        head.remove(writes.mark());
-        Ok(writes.properties().shown(&head))
+    async fn describe(&self, key: &[u8]) -> Result<Description> {
+        self.description(&self.bucket.absolute(key)).await
     }
 
     async fn probe(&self) -> Result<()> {

@@ -63,6 +63,10 @@ impl UnderStore for UnlistedStore {
     }
 
     /// Notices a missing bucket, but not wrong credentials: the store refuses the listing anyway.
+    async fn describe(&self, key: &[u8]) -> Result<crate::Description> {
+        self.0.describe(key).await
+    }
+
     async fn probe(&self) -> Result<()> {
         accept_refusal(self.0.probe().await)
     }

@@ -5,32 +5,31 @@
 //! has the requests of a service, and says whether versions are compared by the store or here.
 
 use super::{
-    bucket::{MAX_ERROR_DOCUMENT, fingerprint},
+    bucket::fingerprint,
     change::{Change, Expected, Purpose},
     conditional::REFUSALS,
     properties::Origin,
-    refusal::Operation,
-    request::Draft,
     send::{Refused, Written},
     store::ObjectStore,
-    xml::{self, ChangeDocument, change_document},
+    xml::{ChangeDocument, change_document},
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
     location::Location,
-    object_api::{Content, Headers, NewObject, ObjectApi},
-    retry::{Attempts, Failure},
+    object_api::ObjectApi,
     writer::{
-        LargePart, Limits, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload, delete_original,
+        LargePart, Limits, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload,
+        delete_original,
     },
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use http::{HeaderMap, HeaderValue, Method, header::ETAG};
+use http::{HeaderMap, header::ETAG};
 use std::sync::atomic::Ordering::Relaxed;
 
-fn new_mark() -> String {
+pub(super) fn new_mark() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
 
@@ -46,67 +45,30 @@ impl ObjectStore {
         })
     }
 
-    /// The headers that give an object its properties. `key`: that of its origin.
-    pub(super) async fn properties(&self, key: &Bytes, origin: Origin<'_>) -> Result<HeaderMap> {
-        let route = self.bucket.route();
-        let mut headers = route.writes().properties().headers(origin);
-        let (old, tagging) = match (origin, route.writes().tagging()) {
-            (Origin::Edit(old) | Origin::Transfer(old), Some(tagging)) => (old, tagging),
-            (Origin::Copy(old), Some(tagging)) if !tagging.is_copied => (old, tagging),
-            _ => return Ok(headers),
-        };
-        let [count, name] = tagging.headers;
-        if old.get(count).is_some_and(|count| count != "0") {
-            let mut attempts = Attempts::default();
-            let tags = loop {
-                match self.try_tags(key, tagging.query).await {
-                    Ok(tags) => break tags,
-                    Err(failure) => attempts.next(&self.bucket.policy, failure).await?,
-                }
-            };
-            headers.extend(tags.map(|tags| (http::HeaderName::from_static(name), tags)));
-        }
-        Ok(headers)
-    }
-
-    /// The tags of an object, as a header sets them.
-    async fn try_tags(
+    /// `old`: the head of the object, if it was just compared.
+    async fn put_whole(
         &self,
         key: &Bytes,
-        (name, value): (&str, &[u8]),
-    ) -> Result<Option<HeaderValue>, Failure> {
-        let route = self.bucket.route();
-        let request = Draft::object(Method::GET, route.client.endpoint(), key);
-        self.bucket.counter.stat();
-        let response = self
-            .bucket
-            .send(&route, request.with_query(name, value))
-            .await?;
-        if !response.head.status.is_success() {
-            return Err(self
-                .bucket
-                .refused(&route, Operation::Write, key, response)
-                .await);
-        }
-        let tags = xml::tags(&response.body.collect(MAX_ERROR_DOCUMENT).await?);
-        let tags = tags.map_err(|_| {
-            self.bucket
-                .unexpected("write", key, "its tags cannot be read")
-        })?;
-        Ok(HeaderValue::try_from(tags)
-            .ok()
-            .filter(|tags| !tags.is_empty()))
-    }
-
-    /// The properties of an upload in parts, which does not know yet what it will replace.
-    async fn properties_at(&self, key: &Bytes) -> Result<HeaderMap> {
-        match self.bucket.head(key).await {
-            Ok((_, old)) => self.properties(key, Origin::Edit(&old)).await,
-            // Without the permission to list, a missing object is denied.
-            Err(error) if matches!(error.code, Code::NotFound | Code::PermissionDenied) => {
-                self.properties(key, Origin::New(key)).await
+        content: &Bytes,
+        properties: &HeaderMap,
+        (condition, old): (&Precondition, Option<HeaderMap>),
+    ) -> Result<Fingerprint> {
+        let (mark, replaces) = (&new_mark(), &Expected::Unchecked(condition));
+        let put = Change::Put {
+            content,
+            mark,
+            replaces,
+            properties,
+        };
+        match self
+            .change(Purpose::Replace, key, condition, put, old)
+            .await
+        {
+            Ok(Some(written)) if written.headers.contains_key(ETAG) => {
+                Ok(fingerprint(&written.headers, content.len() as u64))
             }
-            Err(error) => Err(error),
+            Ok(_) => Err(self.incomplete(key, "the response has no etag")),
+            Err(refused) => self.made_before(key, mark, refused).await,
         }
     }
 
@@ -123,7 +85,12 @@ impl ObjectStore {
         };
         let id = id.unwrap_or_else(|| self.bucket.route().writes().upload_id(&mark, properties));
         let key = Bytes::copy_from_slice(key);
-        Ok(Upload { key, id, mark })
+        Ok(Upload {
+            key,
+            id,
+            mark,
+            original: None,
+        })
     }
 
     pub(super) async fn send_part(
@@ -163,12 +130,21 @@ impl ObjectStore {
         }
     }
 
-    /// The fingerprint of an object, if this upload has made it.
-    async fn made_by(&self, key: &Bytes, mark: &str) -> Result<Option<Fingerprint>> {
+    /// The fingerprint of an object, if this upload has made it. One without room for the mark is known by its `etag`.
+    async fn made_by(
+        &self,
+        key: &Bytes,
+        mark: &str,
+        etag: Option<&str>,
+    ) -> Result<Option<Fingerprint>> {
         let header = self.bucket.route().writes().mark();
         let present = self.bucket.present(key).await?;
-        let marked =
-            present.filter(|(_, headers)| headers.get(header).is_some_and(|found| found == mark));
+        let marked = present.filter(|(object, headers)| match headers.get(header) {
+            Some(found) => found == mark,
+            None => etag.is_some_and(|etag| {
+                etag.trim_matches('"') == object.fingerprint.etag.trim_matches('"')
+            }),
+        });
         Ok(marked.map(|(object, _)| object.fingerprint))
     }
 
@@ -182,7 +158,7 @@ impl ObjectStore {
         let Refused { error, retried } = refused;
         if retried
             && matches!(error.code, Code::Stale | Code::NotFound)
-            && let Some(made) = self.made_by(key, mark).await?
+            && let Some(made) = self.made_by(key, mark, None).await?
         {
             return Ok(made);
         }
@@ -209,6 +185,31 @@ impl StoreWriter for ObjectStore {
                 format!("cannot create {}: {why}", self.bucket.uri(&key)),
             ))
         })
+    }
+
+    fn spares_later_versions(&self, _: Request) -> bool {
+        let (route, any) = (
+            self.bucket.route(),
+            Precondition::Version(Fingerprint::default()),
+        );
+        // Google compares the generation that was looked up before.
+        route.writes().compares(Purpose::Delete, &any) || !route.writes().may_compare()
+    }
+
+    fn unanswered(&self) -> u64 {
+        self.bucket.counter.unanswered()
+    }
+
+    fn drops(&self, original: &Description) -> Vec<&'static str> {
+        let mut dropped = original.dropped_by(&self.service, true);
+        dropped.extend(
+            self.bucket
+                .route()
+                .writes()
+                .properties()
+                .drops(&original.headers),
+        );
+        dropped
     }
 
     async fn enforces_conditions(&self) -> Result<bool> {
@@ -256,28 +257,15 @@ impl StoreWriter for ObjectStore {
         content: Bytes,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let (key, mark) = (self.bucket.absolute(key), new_mark());
+        let key = self.bucket.absolute(key);
         let old = match condition {
             Precondition::Absent => None,
             Precondition::Version(_) => self.bucket.compare(&key, condition).await?,
         };
         let origin = old.as_ref().map_or(Origin::New(&key), Origin::Edit);
-        let put = Change::Put {
-            content: &content,
-            mark: &mark,
-            replaces: &Expected::Unchecked(condition),
-            properties: &self.properties(&key, origin).await?,
-        };
-        match self
-            .change(Purpose::Replace, &key, condition, put, old)
+        let properties = self.properties(&key, origin).await?;
+        self.put_whole(&key, &content, &properties, (condition, old))
             .await
-        {
-            Ok(Some(written)) if written.headers.contains_key(ETAG) => {
-                Ok(fingerprint(&written.headers, content.len() as u64))
-            }
-            Ok(_) => Err(self.incomplete(&key, "the response has no etag")),
-            Err(refused) => self.made_before(&key, &mark, refused).await,
-        }
     }
 
     async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
@@ -289,35 +277,27 @@ impl StoreWriter for ObjectStore {
         &self,
         key: &[u8],
         content: Bytes,
-        headers: &Headers,
+        original: &Description,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        if headers.is_empty() {
+        if self.takes_nothing_of(original) {
             return self.put(key, content, condition).await;
         }
-        let object = NewObject {
-            key,
-            content: Content::Whole(&content),
-            headers,
-            condition: Some(condition),
-            mark: &new_mark(),
-        };
-        self.put_object(object).await
+        let key = self.bucket.absolute(key);
+        let properties = self.properties_of_copy(&key, original).await?;
+        self.put_whole(&key, &content, &properties, (condition, None))
+            .await
     }
 
-    async fn create_upload_with(&self, key: &[u8], headers: &Headers) -> Result<Upload> {
-        if headers.is_empty() {
-            return self.create_upload(key).await;
-        }
-        let properties = self.bucket.route().writes().properties().chosen(headers)?;
-        self.start_upload(key, &properties).await
-    }
-
-    async fn create_copy(&self, key: &[u8], from: &[u8]) -> Result<Upload> {
-        let from = self.bucket.absolute(from);
-        let (_, original) = self.bucket.head(&from).await?;
-        let properties = self.properties(&from, Origin::Transfer(&original)).await?;
-        self.start_upload(key, &properties).await
+    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
+        let properties = self
+            .properties_of_copy(&self.bucket.absolute(key), original)
+            .await?;
+        let upload = self.start_upload(key, &properties).await?;
+        Ok(Upload {
+            original: Some(Box::new(original.clone())),
+            ..upload
+        })
     }
 
     async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
@@ -381,7 +361,10 @@ impl StoreWriter for ObjectStore {
         let key = self.bucket.absolute(&upload.key);
         let mut properties = HeaderMap::new();
         if !self.bucket.route().writes().has_uploads() {
-            properties = self.properties_at(&key).await?;
+            properties = match &upload.original {
+                Some(original) => self.properties_of_copy(&key, original).await?,
+                None => self.properties_at(&key).await?,
+            };
         }
         let complete = Change::CompleteUpload {
             properties: &properties,
@@ -394,8 +377,14 @@ impl StoreWriter for ObjectStore {
             .await
         {
             // The response has no size, and the etag in another form at some stores.
-            Ok(_) => {
-                let made = self.made_by(&key, &upload.mark).await?;
+            Ok(written) => {
+                let etag = written.and_then(|it| {
+                    self.document(&key, &it)
+                        .ok()?
+                        .etag
+                        .or_else(|| Some(it.headers.get(ETAG)?.to_str().ok()?.to_owned()))
+                });
+                let made = self.made_by(&key, &upload.mark, etag.as_deref()).await?;
                 made.ok_or_else(|| {
                     let uri = self.bucket.uri(&key);
                     let text = format!("{uri} was replaced right after it was written");

@@ -12,7 +12,7 @@ use forebay_types::Code;
 use futures::TryStreamExt as _;
 
 /// Creates the directory that a key or prefix is in, unless the store has it.
-pub(super) async fn create_parent(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
+pub async fn create_parent(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
     let parent = parent(key);
     if parent.is_empty() || store.has_directory(parent).await? {
         return Ok(());

@@ -13,10 +13,11 @@ use xxhash_rust::xxh3::xxh3_128;
 type Pages = BoxStream<'static, Result<ListPage>>;
 
 /// The names of the first store, then the others of the second. Keeps a hash of each name, like every comparison.
+/// The first one is listed again, because another cluster may have moved files there in the meantime.
 pub(super) fn directory(stores: [Arc<dyn UnderStore>; 2], prefix: &[u8]) -> Pages {
     let (prefix, mut seen) = (prefix.to_vec(), HashSet::new());
-    let pages =
-        stream::iter(0..2).flat_map(move |at: usize| stores[at].list(&prefix, Depth::Directory));
+    let pages = stream::iter([0, 1, 0])
+        .flat_map(move |at: usize| stores[at].list(&prefix, Depth::Directory));
     let unseen = pages.map_ok(move |mut page| {
         page.objects
             .retain(|object| seen.insert(xxh3_128(&object.key)));

@@ -13,39 +13,37 @@ mod reading;
 mod tests;
 mod writer;
 
+pub use directories::create_parent;
 pub use in_use::{SecondariesInUse, secondary_id};
 pub(crate) use overlap::require_apart;
-pub use overlap::require_distinct;
 
 use crate::{
+    description::Description,
     error::{Error, Result},
-    object_api::Headers,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint, MountSpec, MovePolicy, Side};
+use forebay_types::{Code, Fingerprint, MountSpec, Side};
 use futures::{TryFutureExt as _, future::try_join, stream::BoxStream};
 use reading::Reader;
 use std::{ops::Range, sync::Arc};
 
-/// See the [module](self).
-pub(crate) struct Union {
+/// Two stores as one. The primary store gets all writes, and wins if both have a key.
+pub struct Union {
     primary: Arc<dyn UnderStore>,
     secondary: Arc<dyn UnderStore>,
     reader: Arc<Reader>,
     is_secondary_writable: bool,
-    /// The secondary store is being emptied, so a version that is replaced there is deleted instead of hidden.
-    deletes_replaced: bool,
 }
 
 impl Union {
     /// The union of the two stores of a mount.
-    pub(crate) fn new(mount: &MountSpec, [primary, secondary]: [Arc<dyn UnderStore>; 2]) -> Union {
+    pub fn new(mount: &MountSpec, [primary, secondary]: [Arc<dyn UnderStore>; 2]) -> Union {
         Union {
             reader: Arc::new(Reader::new([primary.clone(), secondary.clone()])),
             is_secondary_writable: mount.is_secondary_writable(),
-            deletes_replaced: MovePolicy::deletes_from(mount) == Some(Side::Secondary),
+
             primary,
             secondary,
         }
@@ -108,10 +106,10 @@ impl UnderStore for Union {
         self.primary.stat(key).await
     }
 
-    async fn headers(&self, key: &[u8]) -> Result<Headers> {
+    async fn describe(&self, key: &[u8]) -> Result<Description> {
         match self.primary.version(key).await? {
-            Some(_) => self.primary.headers(key).await,
-            None => self.secondary.headers(key).await,
+            Some(_) => self.primary.describe(key).await,
+            None => self.secondary.describe(key).await,
         }
     }
 
@@ -121,13 +119,19 @@ impl UnderStore for Union {
 
     async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {
         Ok(self.primary.has_directory(prefix).await?
-            || self.secondary.has_directory(prefix).await?)
+            || self.secondary.has_directory(prefix).await?
+// Its last file may have moved between the two requests.
+|| self.primary.has_directory(prefix).await?)
     }
 
     fn file_system(&self) -> Option<String> {
         let ids = Side::BOTH.map(|side| self.store(side).file_system());
         let is_known = ids.iter().any(Option::is_some);
         is_known.then(|| ids.map(Option::unwrap_or_default).join("\n"))
+    }
+
+    async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
+        self.primary.file_system_at(key).await
     }
 
     fn expect_file_system(&self, ids: &str) {

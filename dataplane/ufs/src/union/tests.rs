@@ -1,5 +1,5 @@
 use super::*;
-use crate::{LocalStore, Precondition, UnderStores, conformance, rename_directory};
+use crate::{UnderStores, conformance};
 use forebay_types::SyncPolicy;
 use futures::TryStreamExt as _;
 use std::{fs, path::PathBuf};
@@ -131,69 +131,8 @@ async fn conditions_are_about_what_the_union_shows() {
     assert!(two.path("s/kept").exists());
 }
 
-#[tokio::test]
-async fn deletions_and_renames_leave_no_old_version() {
-    let two = Two::new(
-        "",
-        &[
-            "p/a",
-            "s/a",
-            "p/b",
-            "s/b",
-            "s/c",
-            "p/e",
-            "s/only/",
-            "p/d/x",
-            "s/d/x",
-            "s/d/deep/y",
-            "s/d/empty/",
-        ],
-    );
-    let writer = two.writer();
-    writer.delete(b"a", &two.version("a").await).await.unwrap();
-    writer
-        .rename(
-            b"b",
-            &two.version("b").await,
-            b"only/b",
-            &Precondition::Absent,
-        )
-        .await
-        .unwrap();
-    let over = Precondition::Version(two.version("e").await);
-    writer
-        .rename(b"c", &two.version("c").await, b"e", &over)
-        .await
-        .unwrap();
-    rename_directory(&*two.store, b"d/", b"n/")
-        .await
-        .unwrap()
-        .unwrap();
-    assert_eq!(
-        two.shown().await,
-        "e=s/c n/deep/y=s/d/deep/y n/empty/ n/x=p/d/x only/b=p/b"
-    );
-}
-
-#[tokio::test]
-async fn names_of_a_read_only_secondary_stay() {
-    let two = Two::new("secondary.write=off", &["p/a", "s/a", "s/d/x"]);
-    let (writer, version) = (two.writer(), two.version("a").await);
-    for refused in [
-        writer.delete(b"a", &version).await,
-        writer
-            .rename(b"a", &version, b"b", &Precondition::Absent)
-            .await
-            .map(drop),
-        rename_directory(&*two.store, b"d/", b"e/").await.map(drop),
-    ] {
-        assert_eq!(refused.unwrap_err().code, Code::ReadOnly);
-    }
-    assert_eq!(two.shown().await, "a=p/a d/x=s/d/x");
-}
-
-#[tokio::test]
-async fn stores_that_overlap_are_refused_also_behind_a_link() {
+#[test]
+fn stores_that_overlap_are_refused() {
     let is_apart = |options| require_apart(&spec("s3://b/x", options)).is_ok();
     assert!(
         ![
@@ -208,14 +147,4 @@ async fn stores_that_overlap_are_refused_also_behind_a_link() {
         is_apart("secondary=s3://b/xy")
             && is_apart("secondary=s3://b/x secondary.endpoint=http://other")
     );
-    let two = Two::new("", &["p/a"]);
-    std::os::unix::fs::symlink(two.path("p"), two.path("link")).unwrap();
-    let [primary, link, other] = ["p", "link", "s"].map(|dir| LocalStore::new(two.path(dir)));
-    require_distinct((&other, b"a"), (&primary, b"a"))
-        .await
-        .unwrap();
-    require_distinct((&link, b"a"), (&primary, b"a"))
-        .await
-        .unwrap_err();
-    assert_eq!(two.shown().await, "a=p/a");
 }

@@ -1,21 +1,17 @@
-//! Changes to a union. A name leaves the secondary store first, so that no older version appears after a crash.
+//! Changes to a union. No object leaves the secondary store here: the leader plans that for each store.
 
 use super::{Union, changed, directories};
 use crate::{
+    description::Description,
     error::{Error, Result},
-    object_api::{Headers, ObjectApi},
-    transfer::{has_same_bytes, transfer},
-    writer::{
-        LargePart, Limits, PART_SIZE, Part, Precondition, StoreWriter, Upload, delete_original,
-    },
+    object_api::ObjectApi,
+    same_bytes::has_same_bytes,
+    writer::{LargePart, Limits, Part, Precondition, Request, StoreWriter, Upload},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint, Side};
 use futures::future::try_join;
-
-/// Largest object that a rename takes from one store to the other. The program waits for that.
-const MAX_TRANSFERRED: u64 = 4 * PART_SIZE;
 
 /// What the stores have under a key.
 pub(super) struct Present {
@@ -49,6 +45,14 @@ impl Union {
     async fn present(&self, key: &[u8]) -> Result<Present> {
         let (primary, secondary) =
             try_join(self.primary.version(key), self.secondary.version(key)).await?;
+        // It may have moved between the two answers.
+        if primary.is_none() && secondary.is_none() {
+            let secondary = self.secondary.version(key).await?;
+            return Ok(Present {
+                primary: self.primary.version(key).await?,
+                secondary,
+            });
+        }
         Ok(Present { primary, secondary })
     }
 
@@ -86,73 +90,15 @@ impl Union {
         Ok(present)
     }
 
-    /// To be called when the primary store has new content in place of what was `present`.
-    async fn replaced(&self, key: &[u8], present: &Present, condition: &Precondition) {
-        if self.deletes_replaced
-            && present.condition(Side::Secondary) == *condition
-            && let Err(error) = self.delete_secondary(key, present).await
-        {
-            tracing::warn!(%error, key = %key.escape_ascii(), "a replaced version stays in the secondary store");
+    /// What an edit keeps of a file that only the secondary store has.
+    async fn inherited(&self, key: &[u8], present: &Present) -> Result<Option<Description>> {
+        if !matches!(present.shown(), Some((Side::Secondary, _))) {
+            return Ok(None);
         }
-    }
-
-    async fn delete_secondary(&self, key: &[u8], present: &Present) -> Result<()> {
-        match &present.secondary {
-            Some(version) => self.writer_of(Side::Secondary)?.delete(key, version).await,
-            None => Ok(()),
+        match self.secondary.describe(key).await {
+            Err(error) if error.code == Code::NotFound => Err(changed(key)),
+            described => Ok(Some(described?.edited())),
         }
-    }
-
-    /// Copies or renames an object. It stays in its store, unless the primary one would hide it there.
-    async fn place(
-        &self,
-        (from, expected): (&[u8], &Fingerprint),
-        (to, condition): (&[u8], &Precondition),
-        is_rename: bool,
-    ) -> Result<Fingerprint> {
-        let (source, target) = try_join(self.present(from), self.present(to)).await?;
-        self.check(from, &source, expected).await?;
-        match condition {
-            Precondition::Version(expected) => self.check(to, &target, expected).await?,
-            Precondition::Absent if target.shown().is_some() => return Err(changed(to)),
-            Precondition::Absent => {}
-        }
-        if is_rename && source.secondary.is_some() {
-            self.writer_of(Side::Secondary)?;
-        }
-        let (side, version) = source.shown().ok_or_else(|| changed(from))?;
-        if side == Side::Secondary && (target.primary.is_some() || !self.is_secondary_writable) {
-            if version.size > MAX_TRANSFERRED {
-                let text =
-                    "the file is too large to take it from the secondary store to the primary one";
-                return Err(Error::new(Code::Unsupported, text));
-            }
-            let (primary, there) = (
-                self.writer_of(Side::Primary)?,
-                target.condition(Side::Primary),
-            );
-            let copy = transfer((&*self.secondary, from), version, (primary, to), &there).await?;
-            if is_rename {
-                delete_original(self.writer_of(side)?, from, version).await?;
-            }
-            return Ok(copy);
-        }
-        let (writer, there) = (self.writer_of(side)?, target.condition(side));
-        let placed = if is_rename {
-            if side == Side::Primary {
-                self.delete_secondary(from, &source).await?;
-            }
-            if super::parent(from) != super::parent(to) {
-                directories::create_parent(&**self.store(side), to).await?;
-            }
-            writer.rename(from, version, to, &there).await?
-        } else {
-            writer.copy(from, version, to, &there).await?
-        };
-        if side == Side::Primary {
-            self.replaced(to, &target, condition).await;
-        }
-        Ok(placed)
     }
 
     /// The stores that have a directory, the secondary one first. Fails if one of them is read-only.
@@ -183,6 +129,33 @@ impl StoreWriter for Union {
             .map(|_| self as &dyn ObjectApi)
     }
 
+    fn spares_later_versions(&self, _: Request) -> bool {
+        Side::BOTH
+            .iter()
+            .filter_map(|side| self.writer_of(*side).ok())
+            .all(|writer| writer.spares_later_versions(Request::Delete))
+    }
+
+    fn unanswered(&self) -> u64 {
+        Side::BOTH
+            .iter()
+            .filter_map(|side| self.writer_of(*side).ok())
+            .map(StoreWriter::unanswered)
+            .sum()
+    }
+
+    fn drops(&self, original: &Description) -> Vec<&'static str> {
+        self.primary
+            .writer()
+            .map_or_else(Vec::new, |writer| writer.drops(original))
+    }
+
+    async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
+        self.writer_of(Side::Primary)?
+            .copy_mode(key, original)
+            .await
+    }
+
     fn check_key(&self, key: &[u8]) -> Result<()> {
         self.writer_of(Side::Primary)?.check_key(key)
     }
@@ -197,46 +170,44 @@ impl StoreWriter for Union {
         content: Bytes,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        self.put_with(key, content, &Headers::new(), condition)
-            .await
+        let (present, writer) = (
+            self.expect(key, condition).await?,
+            self.writer_of(Side::Primary)?,
+        );
+        let there = present.condition(Side::Primary);
+        match self.inherited(key, &present).await? {
+            Some(original) => writer.put_with(key, content, &original, &there).await,
+            None => writer.put(key, content, &there).await,
+        }
     }
 
     async fn put_with(
         &self,
         key: &[u8],
         content: Bytes,
-        headers: &Headers,
+        original: &Description,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let (present, writer) = (
             self.expect(key, condition).await?,
             self.writer_of(Side::Primary)?,
         );
-        let stored = writer
-            .put_with(key, content, headers, &present.condition(Side::Primary))
-            .await?;
-        self.replaced(key, &present, condition).await;
-        Ok(stored)
-    }
-
-    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        self.writer_of(Side::Primary)?.create_upload(key).await
-    }
-
-    async fn create_upload_with(&self, key: &[u8], headers: &Headers) -> Result<Upload> {
-        self.writer_of(Side::Primary)?
-            .create_upload_with(key, headers)
+        writer
+            .put_with(key, content, original, &present.condition(Side::Primary))
             .await
     }
 
-    async fn create_copy(&self, key: &[u8], from: &[u8]) -> Result<Upload> {
-        match self.primary.version(from).await? {
-            Some(_) => self.writer_of(Side::Primary)?.create_copy(key, from).await,
-            None => {
-                self.create_upload_with(key, &self.secondary.headers(from).await?)
-                    .await
-            }
+    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
+        match self.inherited(key, &self.present(key).await?).await? {
+            Some(original) => self.create_upload_with(key, &original).await,
+            None => self.writer_of(Side::Primary)?.create_upload(key).await,
         }
+    }
+
+    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
+        self.writer_of(Side::Primary)?
+            .create_upload_with(key, original)
+            .await
     }
 
     async fn upload_large_part(
@@ -266,17 +237,16 @@ impl StoreWriter for Union {
             self.expect(&upload.key, condition).await?,
             self.writer_of(Side::Primary)?,
         );
-        let stored = writer
+        writer
             .complete_upload(upload, parts, &present.condition(Side::Primary))
-            .await?;
-        self.replaced(&upload.key, &present, condition).await;
-        Ok(stored)
+            .await
     }
 
     async fn abort_upload(&self, upload: &Upload) -> Result<()> {
         self.writer_of(Side::Primary)?.abort_upload(upload).await
     }
 
+    /// The copy is in the store of its original.
     async fn copy(
         &self,
         from: &[u8],
@@ -284,7 +254,20 @@ impl StoreWriter for Union {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        self.place((from, expected), (to, condition), false).await
+        let (source, target) = try_join(self.present(from), self.expect(to, condition)).await?;
+        self.check(from, &source, expected).await?;
+        let (side, version) = source.shown().ok_or_else(|| changed(from))?;
+        if side == Side::Secondary
+            && (!self.is_secondary_writable || self.primary.version(to).await?.is_some())
+        {
+            return Err(Error::new(
+                Code::Unsupported,
+                "the copy has to go to the other store",
+            ));
+        }
+        self.writer_of(side)?
+            .copy(from, version, to, &target.condition(side))
+            .await
     }
 
     async fn rename(
@@ -294,19 +277,14 @@ impl StoreWriter for Union {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        self.place((from, expected), (to, condition), true).await
+        let there = self.expect(to, condition).await?.condition(Side::Primary);
+        self.writer_of(Side::Primary)?
+            .rename(from, expected, to, &there)
+            .await
     }
 
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        let present = self.present(key).await?;
-        if present.shown().is_some() {
-            self.check(key, &present, expected).await?;
-        }
-        self.delete_secondary(key, &present).await?;
-        match &present.primary {
-            Some(version) => self.writer_of(Side::Primary)?.delete(key, version).await,
-            None => Ok(()),
-        }
+        self.writer_of(Side::Primary)?.delete(key, expected).await
     }
 
     async fn check_copyable(&self, prefix: &[u8]) -> Result<()> {

@@ -172,6 +172,7 @@ async fn an_upload_is_complete_only_if_the_store_says_so() {
     let server = Server::start().await;
     let store = server.open("s3://b", "anonymous=true");
     let upload = Upload {
+        original: None,
         key: "k".into(),
         id: "u".to_owned(),
         mark: "m".to_owned(),
@@ -306,6 +307,7 @@ fn a_directory_bucket_is_refused_with_the_reason() {
 
 fn upload() -> Upload {
     Upload {
+        original: None,
         key: "k".into(),
         id: "u".to_owned(),
         mark: String::new(),

@@ -3,7 +3,7 @@
 use super::{
     context::{Claim, Context, DraftId, Place},
     disk::{self, EDITED_FOLIO, FOLIO, failed, now_ns, write_at},
-    file::{Content, Draft, NameState, State},
+    file::{Content, Draft, State},
     progress::{Custody, Event, Progress},
     room::Room,
 };
@@ -72,7 +72,7 @@ impl Draft {
         let mut draft = Draft::new(context, id, record, Arc::new(content), progress);
         if let Some(claim) = claim {
             claim.keep();
-            draft.state.get_mut().name = NameState::Claimed;
+            draft.state.get_mut().is_claimed = true;
         }
         Ok(draft)
     }

@@ -21,6 +21,7 @@ pub enum Durability {
 impl Draft {
     /// Makes the changes dirty, if the mount has `write=back`. `false`: they have to be persisted now.
     pub(crate) async fn save_dirty(&self, durability: Durability) -> Result<bool> {
+        self.state.lock().is_flushed = durability == Durability::Crash;
         if self.is_changed() && self.report(durability).await {
             return self.check().map(|()| true);
         }

@@ -11,11 +11,16 @@ use crate::vfs::OpenFile;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result};
 use forebay_types::{Attr, Code, ContentId, Ino, MountId, Name, Xattrs};
-use std::{fs::File, sync::Arc};
+use std::{
+    fs::File,
+    sync::{Arc, atomic::AtomicBool},
+};
 use tokio::sync::{Mutex, OnceCell, OwnedRwLockWriteGuard, RwLock};
 
 pub(crate) struct Draft {
     pub(crate) id: DraftId,
+    /// The last commit of its dirty copy has failed.
+    pub(crate) is_stuck: AtomicBool,
     pub(super) context: Arc<Context>,
     /// Held while it is persisted or copied, and while its name changes.
     pub(super) turn: Mutex<()>,
@@ -31,21 +36,16 @@ pub(super) struct State {
     pub(super) dirty: Option<DirtyCopy>,
     /// The content of an upload whose answer is not known.
     pub(super) unanswered: Option<Arc<File>>,
-    pub(super) name: NameState,
+    /// The masters keep other nodes from taking its name until it is published or given up.
+    pub(super) is_claimed: bool,
+    /// The rename of a directory may have changed its key.
+    pub(super) may_have_moved: bool,
     /// The first inode of the era in which its directory was found. `None`: a predecessor of this process found it.
     pub(super) placed_in: Option<Ino>,
+    /// It was last saved by a `close`.
+    pub(super) is_flushed: bool,
     /// How many have it open for writing.
     pub(super) writers: u32,
-}
-
-/// What remains to be done about the name of a draft.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NameState {
-    Settled,
-    /// The masters keep other nodes from taking it until it is published or given up.
-    Claimed,
-    /// The rename of a directory may have changed its key.
-    MayHaveMoved,
 }
 
 /// The local file of a draft, with everything that ends when another one takes its place.
@@ -168,6 +168,7 @@ impl Draft {
             id,
             context: context.clone(),
             turn: Mutex::default(),
+            is_stuck: AtomicBool::new(false),
             reporting: Mutex::default(),
             state: parking_lot::Mutex::new(State {
                 record,
@@ -175,9 +176,11 @@ impl Draft {
                 content: Content::new(file),
                 dirty: None,
                 unanswered: None,
-                name: NameState::Settled,
+                is_claimed: false,
+                may_have_moved: false,
                 placed_in: Some(context.vfs.namespace().lost_below()),
                 writers: 0,
+                is_flushed: false,
             }),
         }
     }
@@ -209,9 +212,7 @@ impl Draft {
         state.placed_in = None;
         // What was announced may have changed.
         state.content.streaming = Streaming::Off;
-        if snapshot.is_claimed {
-            state.name = NameState::Claimed;
-        }
+        state.is_claimed = snapshot.is_claimed;
         if let Some(dirty) = dirty {
             state.unanswered = record.maybe_stored.then(|| dirty.content.clone());
             state.dirty = Some(DirtyCopy {
@@ -238,7 +239,7 @@ impl Draft {
                 since_ns: dirty.since_ns,
             }),
             is_changed: state.progress.is_changed(),
-            is_claimed: state.name == NameState::Claimed,
+            is_claimed: state.is_claimed,
             is_shared: custody == Custody::Shared,
         }
     }
@@ -348,6 +349,14 @@ impl Draft {
     pub(crate) fn dirty_copy(&self) -> Option<(ContentId, i64)> {
         let state = self.state.lock();
         state.dirty.as_ref().map(|dirty| (dirty.id, dirty.since_ns))
+    }
+
+    /// Whether it is dirty since an `fsync`, and was not changed afterwards. The kernel reports its `close` a moment later.
+    pub(crate) fn is_synced_and_closed(&self) -> bool {
+        let state = self.state.lock();
+        state.progress.stage == Stage::Dirty
+            && state.dirty.as_ref().is_some_and(|dirty| dirty.is_durable)
+            && (state.writers == 0 || state.is_flushed)
     }
 
     pub(crate) fn writers(&self) -> u32 {

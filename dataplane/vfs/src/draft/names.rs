@@ -4,7 +4,7 @@ use super::{
     context::Place,
     dirty::Durability,
     disk::now_ns,
-    file::{Content, Draft, NameState},
+    file::{Content, Draft},
     progress::Custody,
 };
 use forebay_client::{DraftRecord, Error, Result, Upload};
@@ -83,7 +83,7 @@ impl Draft {
         state.record.attr.ctime_ns = now_ns();
         if let Some(claim) = claim {
             claim.keep();
-            state.name = NameState::Claimed;
+            state.is_claimed = true;
         }
         Ok(())
     }
@@ -139,7 +139,7 @@ impl Draft {
         }
         let is_claimed = claim.map(super::context::Claim::keep).is_some();
         if is_claimed || replaced.is_some_and(Draft::end_claim) {
-            self.state.lock().name = NameState::Claimed;
+            self.state.lock().is_claimed = true;
         }
         if let Some(replaced) = replaced {
             replaced.set_removed().await;
@@ -199,14 +199,12 @@ impl Draft {
     /// Makes the next upload check the key, which the rename of a directory may have changed.
     pub(crate) fn suspect_move(&self) {
         let mut state = self.state.lock();
-        if !state.record.is_scratch() && state.name == NameState::Settled {
-            state.name = NameState::MayHaveMoved;
-        }
+        state.may_have_moved = !state.record.is_scratch();
     }
 
     /// Takes the key that it has when the under store has followed such a rename.
     pub(crate) async fn follow_move(&self) -> Result<()> {
-        if self.state.lock().name != NameState::MayHaveMoved {
+        if !self.state.lock().may_have_moved {
             return Ok(());
         }
         let (vfs, record) = (&self.context.vfs, self.record());
@@ -219,13 +217,17 @@ impl Draft {
                     Ino(0) => vfs.lookup(dir, &name).await?.value.map(|attr| attr.ino),
                     ino => Some(ino),
                 };
-                match ino {
-                    Some(ino) => self.settle((dir, name), ino).await?,
-                    None => self.state.lock().record.key = key.into(),
+                if let Some(ino) = ino {
+                    self.settle((dir, name), ino).await?;
+                } else {
+                    self.state.lock().record.key = key.into();
+                    if self.is_dirty() {
+                        self.report(Durability::Crash).await;
+                    }
                 }
             }
         }
-        self.state.lock().name = NameState::Settled;
+        self.state.lock().may_have_moved = false;
         Ok(())
     }
 

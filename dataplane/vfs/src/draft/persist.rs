@@ -4,12 +4,16 @@ use super::{
     attributes::changed_between,
     dirty::Durability,
     disk::{now_ns, stopping},
-    file::{Draft, NameState},
+    file::Draft,
     progress::{Custody, Event, Revision},
     streaming::Streaming,
 };
 use bytes::Bytes;
-use forebay_client::{DraftRecord, Error, Result, StreamEvent, Upload};
+use forebay_client::{
+    DraftRecord, Error, Result, StreamEvent, Upload,
+    commit::{Uploads, is_erased},
+    session::Author,
+};
 use forebay_types::{Access, Code, Fingerprint, Ino, Op, SetAttr};
 use std::{fs::File, sync::Arc};
 
@@ -171,13 +175,7 @@ impl Draft {
             {
                 return Err(error);
             }
-            let content = self.upload(&mut record, file).await?;
-            {
-                let mut state = self.state.lock();
-                state.record.stored = Some(content.clone());
-                state.apply(Event::Uploaded(revision));
-            }
-            self.publish(&record, content, None).await?
+            self.store(&mut record, &file, revision).await?
         };
         self.announce(ino);
         let was_claimed = self.end_claim();
@@ -190,14 +188,41 @@ impl Draft {
         self.check()
     }
 
+    /// Uploads and publishes a content. Returns the new inode.
+    async fn store(
+        &self,
+        record: &mut DraftRecord,
+        file: &Arc<File>,
+        revision: Revision,
+    ) -> Result<Ino> {
+        let mut uploads = Uploads::default();
+        loop {
+            let since = self.context.vfs.namespace().index();
+            let content = self.upload(record, file.clone()).await?;
+            {
+                let mut state = self.state.lock();
+                state.record.stored = Some(content.clone());
+                state.apply(Event::Uploaded(revision));
+            }
+            let refusal = match self
+                .publish(record, content, record.stored.clone(), since)
+                .await
+            {
+                Err(error) if is_erased(error.code) => error,
+                published => return published,
+            };
+            let mut state = self.state.lock();
+            state.record.stored.clone_from(&record.stored);
+            state.apply(Event::Erased);
+            if !uploads.repeats(refusal.code) {
+                return Err(refusal);
+            }
+        }
+    }
+
     /// Returns whether the name was claimed.
     pub(super) fn end_claim(&self) -> bool {
-        let name = &mut self.state.lock().name;
-        let was_claimed = *name == NameState::Claimed;
-        if was_claimed {
-            *name = NameState::Settled;
-        }
-        was_claimed
+        std::mem::take(&mut self.state.lock().is_claimed)
     }
 
     /// Attributes that were set during an upload follow before it counts as published, so that later ones cannot overtake them.
@@ -304,6 +329,7 @@ impl Draft {
         record: &DraftRecord,
         content: Fingerprint,
         replaces: Option<Fingerprint>,
+        since: u64,
     ) -> Result<Ino> {
         let (namespace, times) = (self.context.vfs.namespace(), &self.context.times);
         let publish = publication(record, content, replaces)?;
@@ -312,7 +338,9 @@ impl Draft {
         if let Some(before) = &before {
             times.publishing(&before.value);
         }
-        let published = namespace.apply(publish).await;
+        let published = namespace
+            .apply_as(publish, Author { since, holder: 0 })
+            .await;
         if record.attr.links > 1 {
             // Its other names lead to the new inode, too.
             namespace.distrust(record.attr.ino);

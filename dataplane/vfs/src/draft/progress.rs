@@ -45,6 +45,8 @@ pub(super) enum Event {
     /// The workers have this revision.
     Accepted(Revision),
     Uploaded(Revision),
+    /// The under store has lost the last upload.
+    Erased,
     Published(Revision),
     /// The cache is about to get the local file.
     Froze,
@@ -106,6 +108,7 @@ impl Progress {
             Event::Uploaded(revision) if is_latest(revision) && self.is_changed() => {
                 self.stage = Stage::Uploaded;
             }
+            Event::Erased if self.stage == Stage::Uploaded => self.stage = Stage::Written,
             Event::Published(revision) => {
                 if is_latest(revision) {
                     self.stage = Stage::Published;

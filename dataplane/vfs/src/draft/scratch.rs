@@ -52,13 +52,13 @@ impl Draft {
             };
             self.context.worker()?.upload(written.clone(), to).await?
         };
-        let mut published = self.publish(record, content.clone(), replaces).await;
+        let mut published = self.publish(record, content.clone(), replaces, 0).await;
         if published
             .as_ref()
             .is_err_and(|error| error.code == Code::AlreadyExists)
             && let Some(beside) = record.beside()
         {
-            published = self.publish(&beside, content.clone(), None).await;
+            published = self.publish(&beside, content.clone(), None, 0).await;
             if published.is_ok() {
                 self.set_conflict(record, beside);
             }

@@ -5,7 +5,7 @@ use super::{
     view::{View, compact},
 };
 use bytes::{Bytes, BytesMut};
-use forebay_client::{Error, Result, Voter, call::after_renames};
+use forebay_client::{Error, Result, Voter};
 use forebay_proto::v1;
 use forebay_types::{Attr, Code, FileRef, Ino, Name};
 use std::{
@@ -181,7 +181,7 @@ impl View {
         Ok(self.put_file(file, None, mark, now))
     }
 
-    /// Where a file may be written.
+    /// Where a file may be written. `Renaming`: that is about to change.
     pub(super) async fn fetch_key(
         &self,
         what: &str,
@@ -191,7 +191,7 @@ impl View {
             let (calls, request) = (self.master.calls(), request.clone());
             async move { calls.open_file(request).await }
         };
-        let answer = after_renames(|| self.master.retrying(what, ask)).await?;
+        let answer = self.master.retrying(what, ask).await?;
         FileRef::try_from(answer).map_err(|_| self.incomplete(what))
     }
 

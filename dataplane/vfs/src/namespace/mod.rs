@@ -14,11 +14,13 @@ mod cache;
 mod change_log;
 mod entries;
 mod fetch;
+mod leased;
 mod listing;
 mod progress;
 mod reachability;
 mod view;
 mod watch;
+mod writing;
 
 pub use entries::Entries;
 pub use listing::{Leased, Listing};
@@ -29,15 +31,12 @@ use bytes::Bytes;
 use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::FirstLookup;
-use forebay_client::{
-    Error, Master, Result, Session, Watch,
-    call::{after_renames, error_of},
-};
+use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
 use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
 };
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Op, Xattrs};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Xattrs};
 use std::{
     future::pending,
     sync::Arc,
@@ -351,90 +350,6 @@ impl Namespace {
         };
         view.known_or(|trust| view.cache.file(ino, trust), ask)
             .await
-    }
-
-    /// Where the under store gets a new file of a directory. `AlreadyExists`: the name is taken.
-    pub async fn new_file(&self, dir: Ino, name: &Name) -> Result<FileRef> {
-        let request = v1::OpenFileRequest {
-            ino: dir.0,
-            new_name: name.clone().into_bytes(),
-            ..v1::OpenFileRequest::default()
-        };
-        let file = self.view.fetch_key("create", request).await;
-        if file
-            .as_ref()
-            .is_err_and(|error| error.code == Code::AlreadyExists)
-        {
-            // The caller looks it up next, and the master's message may be slower.
-            self.view
-                .cache
-                .invalidate(&[MetadataChange::Entry(dir, name.clone())]);
-        }
-        file
-    }
-
-    /// Where the under store has a file that the caller will overwrite. Never from the cache, because the rename of
-    /// a directory changes keys. `Stale`: it was replaced.
-    pub async fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
-        let request = v1::OpenFileRequest {
-            ino: ino.0,
-            write: true,
-            ..v1::OpenFileRequest::default()
-        };
-        self.view.fetch_key("open for writing", request).await
-    }
-
-    /// Waits until the under store has followed the renames of a directory, and of those above and below it.
-    pub async fn await_renames(&self, dir: Ino) -> Result<()> {
-        let master = &self.view.master;
-        let ask = || {
-            let calls = master.calls();
-            async move { calls.renames(v1::RenamesRequest { ino: dir.0 }).await }
-        };
-        after_renames(|| master.retrying("renames", ask)).await
-    }
-
-    /// Applies an operation; returns the attributes of what it has created or changed.
-    pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
-        let none = || Error::new(Code::Unsupported, "operations need a session");
-        let session = self.session.as_ref().ok_or_else(none)?;
-        let (changes, is_publish) = (MetadataChange::by(&op), matches!(op, Op::Publish { .. }));
-        let is_rename = matches!(op, Op::Rename { .. });
-        let cache = &self.view.cache;
-        let (mark, asked) = (cache.mark(), Instant::now());
-        let applied = session.apply_with_directory(op).await;
-        if let Ok(v1::Applied {
-            directory: Some(directory),
-            index,
-            ..
-        }) = applied
-            && let Some(attr) = directory.attr
-            && directory.lease_ms > 0
-        {
-            cache.invalidate_up_to(&changes, index);
-            let until = asked + Duration::from_millis(directory.lease_ms);
-            cache.put_directory(mark, attr.into(), index, until);
-        } else {
-            // Also after an error, because it may have taken effect.
-            cache.invalidate(&changes);
-        }
-        if is_publish {
-            // The master delays its report of a new file to the session that has published it.
-            for change in changes {
-                self.view.pass_on(change, applied.is_ok());
-            }
-        }
-        let applied = applied?;
-        let attr = applied.attr.map(Attr::from);
-        if let Some(attr) = attr.filter(|_| is_rename) {
-            // It has another key now.
-            self.distrust(attr.ino);
-        }
-        if applied.rekeyed > 0 {
-            // Only the master knows which files are below a renamed directory.
-            self.view.reach(applied.rekeyed).await;
-        }
-        Ok(attr)
     }
 
     /// The last known attributes of an inode, once no master can be reached; never resolves if there

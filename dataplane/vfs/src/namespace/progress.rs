@@ -51,6 +51,10 @@ impl Progress {
         Ino(self.lost_below.load(Ordering::Acquire))
     }
 
+    pub(super) fn reported(&self) -> u64 {
+        self.reported.borrow().unwrap_or(0)
+    }
+
     pub(super) fn is_broken(&self) -> bool {
         self.reported.borrow().is_none()
     }

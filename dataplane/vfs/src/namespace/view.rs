@@ -3,6 +3,7 @@
 use super::{
     cache::{MetaCache, Trust},
     change_log::{MetadataChange, UNKNOWN_INDEX},
+    leased::LeasedDirectories,
     progress::Progress,
     reachability::Reachability,
 };
@@ -36,6 +37,7 @@ pub(super) struct View {
     pub(super) cache: MetaCache,
     pub(super) reachability: Reachability,
     pub(super) progress: Progress,
+    pub(super) leased: LeasedDirectories,
     invalidations: broadcast::Sender<Invalidation>,
 }
 
@@ -47,6 +49,7 @@ impl View {
             cache: MetaCache::new(cache_bytes),
             reachability: Reachability::default(),
             progress: Progress::new(),
+            leased: LeasedDirectories::default(),
             invalidations: broadcast::Sender::new(BACKLOG),
         }
     }
@@ -89,14 +92,16 @@ impl View {
     }
 
     /// Applies changes that the master reports: first here, then at the receivers of invalidations.
-    pub(super) fn apply(&self, message: v1::Invalidation) {
-        let reported = message.reported;
+    pub(super) fn apply(&self, mut message: v1::Invalidation) {
+        let (reported, leases) = (message.reported, std::mem::take(&mut message.leases));
         self.progress.raise_level(Level(message.level));
         if message.all {
             self.distrust_all();
         } else {
             self.apply_changes(message);
         }
+        // Last, because a lease ends after its files were published.
+        self.leased.apply(leases);
         self.progress.advance(reported);
     }
 

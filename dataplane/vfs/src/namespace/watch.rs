@@ -6,6 +6,7 @@ use forebay_client::{
     Session, Watch,
     call::{backoff, share},
 };
+use forebay_proto::v1::LeasedDirectory;
 use forebay_types::{Ino, Level};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -35,7 +36,7 @@ pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
 /// `left_at`: the index that the previous stream has reached, if there was one.
 async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> String {
     loop {
-        let message = match stream.next(view.reachability.suspected()).await {
+        let mut message = match stream.next(view.reachability.suspected()).await {
             Ok(message) => message,
             Err(why) => return why,
         };
@@ -45,6 +46,7 @@ async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> St
                 // The receivers have missed the changes between the two streams.
                 view.invalidate_all();
             }
+            message.leases.insert(0, LeasedDirectory::default());
             view.progress.restart(Level(message.level));
         }
         view.apply(message);

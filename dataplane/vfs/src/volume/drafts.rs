@@ -138,6 +138,16 @@ impl Drafts {
         named.collect()
     }
 
+    /// The drafts to which their names lead.
+    pub(super) fn shown(&self) -> Vec<Arc<Draft>> {
+        self.table
+            .lock()
+            .values()
+            .filter(|row| row.is_shown())
+            .map(|row| row.draft.clone())
+            .collect()
+    }
+
     pub(super) fn all(&self) -> Vec<Arc<Draft>> {
         let table = self.table.lock();
         table.values().map(|row| row.draft.clone()).collect()

@@ -1,8 +1,8 @@
 //! Opens files for writing.
 
-use super::{drafts::Role, remote::RemoteDraft, shared::Volume, writer::Writer};
+use super::{drafts::Role, holder::Asking, remote::RemoteDraft, shared::Volume, writer::Writer};
 use crate::draft::{Draft, DraftId, Place, now_ns};
-use forebay_client::{DraftRecord, Error, Result};
+use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Special, Xattrs};
 use std::sync::{Arc, atomic::Ordering};
 
@@ -47,14 +47,16 @@ impl Volume {
                 None => Ok(None),
             }
         };
-        let (file, claim) = tokio::join!(self.namespace().new_file(new.dir, &name), claim);
-        let (file, claim, is_named) = (file?, claim?, place.is_some());
+        let (file, claim) = tokio::join!(self.leased_key(new.dir, &name), claim);
+        let ((file, asking), claim, is_named) = (file?, claim?, place.is_some());
         let kind = (new.access, new.special);
         let draft = Draft::create(&self.context, id, (file, place), kind, claim).await?;
         if is_named {
             self.context.times.touch(new.dir, now_ns());
         }
-        Ok(Writer::local(self, self.add(draft, moves)))
+        let draft = self.add(draft, moves);
+        asking.end_in(new.dir);
+        Ok(Writer::local(self, draft))
     }
 
     /// Adds a draft with its first writer. `moves`: the count before its key was asked for.
@@ -83,7 +85,8 @@ impl Volume {
             let writer = Writer::local(self, draft.clone());
             let is_idle = draft.writers() == 1 && !draft.is_changed() && !draft.is_dirty();
             if is_idle && draft.place().is_some() {
-                let record = self.locate(draft.ino()).await?;
+                let (record, asking) = self.locate_with(draft.ino(), true).await?;
+                drop(asking);
                 if record.attr.ino != draft.ino() || !is_meant(&record) {
                     self.namespace().distrust(draft.ino());
                     return Err(gone());
@@ -94,7 +97,7 @@ impl Volume {
         } else {
             // A draft that is abandoned keeps its id while it is read.
             let ino = find().filter(|_| self.drafts.get(id).is_none());
-            let record = self.locate(ino.ok_or_else(gone)?).await?;
+            let (record, asking) = self.locate_with(ino.ok_or_else(gone)?, true).await?;
             let (attr, place) = (record.attr, record.place.clone().ok_or_else(gone)?);
             let ino = attr.ino;
             self.gather_strays(place.0, Some(&place.1)).await?;
@@ -103,6 +106,9 @@ impl Volume {
                 return Err(gone());
             }
             let draft = self.add(Draft::edit(&self.context, id, record).await?, moves);
+            if let Some(asking) = asking {
+                asking.end_in(place.0);
+            }
             let writer = Writer::local(self, draft.clone());
             // A rename or removal in this volume may have missed the draft.
             let found = self.vfs().lookup(place.0, &place.1).await?.value;
@@ -130,12 +136,21 @@ impl Volume {
     /// The present state of a published file, or of the one that has replaced it. What was changed in the under store
     /// before this moment is no conflict.
     pub(super) async fn locate(&self, ino: Ino) -> Result<DraftRecord> {
+        Ok(self.locate_with(ino, false).await?.0)
+    }
+
+    /// The same, and with `is_leased` a lease on its directory.
+    async fn locate_with(
+        &self,
+        ino: Ino,
+        is_leased: bool,
+    ) -> Result<(DraftRecord, Option<Asking<'_>>)> {
         /// For a file that others replace at the same time.
         const ATTEMPTS: usize = 4;
         let mut attempts = 0;
         loop {
             attempts += 1;
-            match self.try_locate(ino).await {
+            match after_renames(|| self.try_locate(ino, is_leased)).await {
                 Err(error) if error.code == Code::Stale && attempts < ATTEMPTS => {
                     self.namespace().distrust(ino);
                 }
@@ -144,17 +159,25 @@ impl Volume {
         }
     }
 
-    async fn try_locate(&self, ino: Ino) -> Result<DraftRecord> {
+    async fn try_locate(
+        &self,
+        ino: Ino,
+        is_leased: bool,
+    ) -> Result<(DraftRecord, Option<Asking<'_>>)> {
+        let asking = is_leased.then(|| self.holder.ask());
         let (vfs, namespace) = (self.vfs(), self.namespace());
         let ino = vfs.attr(ino).await?.value.ino;
-        let found = tokio::try_join!(namespace.file_to_write(ino), namespace.resolve_inode(ino));
+        let found = tokio::try_join!(
+            namespace.try_file_to_write(ino, asking.as_ref().map(Asking::request)),
+            namespace.resolve_inode(ino)
+        );
         let (file, found) = found.map_err(|error| vfs.vanished(ino, error))?;
         if !namespace.is_current(&file).await? {
             return Err(vfs.stale(&file));
         }
         let place = found.name.map(|name| (found.parent, name));
         let xattrs = namespace.xattrs(&found.attr).await?;
-        Ok(DraftRecord::new(file, found.attr, xattrs, place))
+        Ok((DraftRecord::new(file, found.attr, xattrs, place), asking))
     }
 
     /// Creates or replaces a file where this node has no worker. It has to be written from start to end, and only

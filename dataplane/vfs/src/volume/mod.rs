@@ -23,7 +23,7 @@
 //!
 //! 1. The worker uploads the file, on condition that the store still has the version from which the draft started.
 //!    Otherwise the file gets a name beside that.
-//! 2. The masters publish it as a new inode.
+//! 2. The masters publish it as a new inode. If a deletion has hit the upload, they have it repeated.
 //! 3. The cache adopts the local file, if the last writer has closed it.
 //! 4. The worker deletes the dirty copy and its replicas.
 //!
@@ -51,12 +51,14 @@
 mod attributes;
 mod drafts;
 mod files;
+mod holder;
 mod locks;
 mod names;
 pub mod objects;
 mod queue;
 mod quota;
 mod reader;
+mod recalls;
 mod recovery;
 mod remote;
 mod rename;

@@ -1,13 +1,17 @@
 //! Looks up, lists, creates and removes names.
 
-use super::{attributes::Target, shared::Volume};
+use super::{attributes::Target, recalls::UPLOADS, shared::Volume};
 use crate::{
     draft::{Draft, DraftId, Durability, Place, now_ns, turns},
     namespace::{Leased, Listing},
 };
-use forebay_client::{Error, Result};
+use forebay_client::{Error, Result, session::Author};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX};
-use std::{sync::Arc, time::Duration};
+use futures::{StreamExt as _, stream};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 /// What a name leads to.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +55,17 @@ impl Volume {
         if let Some(draft) = self.shown_at(dir, name) {
             return Ok(written(draft));
         }
-        let found = self.vfs().lookup(dir, name).await?;
+        // First, because a lease ends when its files are published.
+        let (namespace, holder) = (self.namespace(), self.holder.id);
+        let is_shared =
+            self.holder.is_running.load(Relaxed) && namespace.has_other_writers(dir, holder);
+        let mut found = self.vfs().lookup(dir, name).await?;
+        if is_shared
+            && found.value.is_none()
+            && Box::pin(namespace.await_file(dir, name, holder)).await
+        {
+            found = self.vfs().lookup(dir, name).await?;
+        }
         let linked = found.value.filter(is_linked);
         let is_it = |draft: &Draft| {
             draft.is_at(dir, name) || linked.is_some_and(|file| draft.has_serial(file.serial))
@@ -130,7 +144,16 @@ impl Volume {
     /// Applies an operation that a program has asked for, which changes the times of `dirs`.
     pub(super) async fn apply_in(&self, dirs: &[Ino], op: Op) -> Result<Option<Attr>> {
         let started_ns = now_ns();
-        let applied = self.namespace().apply(op).await?;
+        let applied = self
+            .namespace()
+            .apply_as(
+                op,
+                Author {
+                    since: 0,
+                    holder: self.holder.id,
+                },
+            )
+            .await?;
         for dir in dirs {
             self.context.times.touch(*dir, started_ns);
         }
@@ -179,6 +202,28 @@ impl Volume {
         }
     }
 
+    /// Commits the files that were synced and closed, before the store loses another: that may be the previous checkpoint.
+    async fn await_synced(&self, removed: &Named) {
+        let mut synced = self.drafts.shown();
+        let is_removed = |draft: &Draft| removed.draft.as_ref().is_some_and(|it| it.id == draft.id);
+        synced.retain(|draft| {
+            draft.is_synced_and_closed() && !is_removed(draft) && !draft.is_stuck.load(Relaxed)
+        });
+        let mut commits = stream::iter(synced)
+            .map(|draft| self.commit_dirty(vec![draft]))
+            .buffer_unordered(UPLOADS)
+            .boxed();
+        while let Some(committed) = commits.next().await {
+            if let Err(error) = committed {
+                tracing::warn!(%error, "a file is removed although one that was synced before cannot be uploaded: see 'forebay fs problems'");
+                // The others would fail as slowly.
+                if error.code.is_transient() {
+                    return;
+                }
+            }
+        }
+    }
+
     /// Removes a file. Those who have it open keep it.
     pub async fn remove(&self, (parent, name): Place) -> Result<()> {
         self.context.check_locks(parent)?;
@@ -191,6 +236,9 @@ impl Volume {
             return self
                 .change_links(&[parent], || remove, &[], Some(&file))
                 .await;
+        }
+        if file.attr.is_some() {
+            self.await_synced(&file).await;
         }
         self.retain(&file).await;
         let alone = turns(&file.draft).await;
@@ -277,6 +325,7 @@ impl Volume {
         let key = [&prefix, place.1.as_bytes()].concat().into();
         self.quotas.admit((mount, &key), size, size).await?;
         {
+            let _asking = self.lease(dir).await?;
             let _alone = turns([draft]).await;
             draft.set_name(place).await?;
         }

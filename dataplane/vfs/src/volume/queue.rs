@@ -49,14 +49,14 @@ impl Queue {
         }
     }
 
-    pub(super) async fn run(&self) {
+    pub(super) async fn run(self: &Arc<Self>) {
         loop {
             self.commit_all(false).await;
             self.grown.notified().await;
         }
     }
 
-    pub(super) async fn flush(&self) {
+    pub(super) async fn flush(self: &Arc<Self>) {
         self.commit_all(true).await;
     }
 
@@ -72,7 +72,7 @@ impl Queue {
     }
 
     /// Returns when no draft is dirty; with `is_last`, when each was tried once.
-    async fn commit_all(&self, is_last: bool) {
+    async fn commit_all(self: &Arc<Self>, is_last: bool) {
         let (mut running, mut taken) = (JoinSet::new(), HashSet::new());
         let mut failures = HashMap::new();
         loop {
@@ -88,13 +88,8 @@ impl Queue {
             let failed = std::mem::take(&mut failures);
             for draft in self.due(waiting, &taken, failed, ask).await {
                 taken.insert(draft.id);
-                let (context, drafts) = (self.context.clone(), self.drafts.clone());
-                running.spawn(async move {
-                    let committed = commit(&context, &draft).await;
-                    drafts.end_if_unused(draft.id);
-                    context.changed(draft.id).await;
-                    (draft.id, committed)
-                });
+                let queue = self.clone();
+                running.spawn(async move { (draft.id, queue.commit(&draft).await) });
             }
             if is_last && running.is_empty() {
                 return;
@@ -118,6 +113,15 @@ impl Queue {
                 }
             }
         }
+    }
+
+    /// Commits a draft as it was when it last became dirty.
+    pub(super) async fn commit(&self, draft: &Arc<Draft>) -> Result<()> {
+        let committed = commit(&self.context, draft).await;
+        draft.is_stuck.store(committed.is_err(), Ordering::Relaxed);
+        self.drafts.end_if_unused(draft.id);
+        self.context.changed(draft.id).await;
+        committed
     }
 
     /// Asks the worker which of the drafts are due that are not `taken`, and reports `failures`.

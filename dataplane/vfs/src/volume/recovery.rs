@@ -20,6 +20,7 @@ impl Volume {
         self.drafts
             .insert(Draft::resume(&self.context, id, snapshot)?, None);
         self.queue.grown.notify_one();
+        self.holder.asked.notify_one();
         let joined = (0..writers).filter_map(|_| self.drafts.join(id, Role::Writer));
         Ok(joined.map(|draft| Writer::local(self, draft)).collect())
     }
@@ -70,6 +71,7 @@ impl Volume {
             }
         }
         self.queue.grown.notify_one();
+        self.holder.asked.notify_one();
         Ok(count)
     }
 

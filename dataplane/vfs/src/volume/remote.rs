@@ -3,7 +3,7 @@
 use super::shared::Volume;
 use crate::draft::{now_ns, publication};
 use bytes::Bytes;
-use forebay_client::{DraftRecord, Error, Result};
+use forebay_client::{DraftRecord, Error, Result, session::Author};
 use forebay_proto::v1::{LocalUpload, PutRequest};
 use forebay_types::{Code, FileId, Fingerprint};
 use tokio::sync::mpsc;
@@ -19,6 +19,8 @@ pub(super) struct RemoteDraft {
     /// Its size is what was sent so far.
     record: DraftRecord,
     pieces: mpsc::Sender<PutRequest>,
+    /// An index that the journal had reached at its start.
+    since: u64,
     /// `None` once it has ended.
     call: Option<AbortOnDropHandle<Result<Fingerprint>>>,
 }
@@ -45,6 +47,7 @@ impl RemoteDraft {
         let mut draft = RemoteDraft {
             record,
             pieces,
+            since: volume.namespace().index(),
             call,
         };
         let first = PutRequest {
@@ -85,7 +88,17 @@ impl RemoteDraft {
         let (attr, now) = (&mut self.record.attr, now_ns());
         (attr.mtime_ns, attr.ctime_ns, attr.atime_ns) = (now, now, now);
         let publish = publication(&self.record, content, self.record.stored.clone())?;
-        volume.namespace().apply(publish).await.map(drop)
+        volume
+            .namespace()
+            .apply_as(
+                publish,
+                Author {
+                    since: self.since,
+                    holder: 0,
+                },
+            )
+            .await
+            .map(drop)
     }
 
     /// Whether it was committed, or has failed.

@@ -1,14 +1,11 @@
 //! Renames files and directories while drafts are open.
 
-use super::{names::Named, shared::Volume};
+use super::{names::Named, recalls::UPLOADS, shared::Volume};
 use crate::draft::{Draft, DraftId, Place, now_ns, turns};
 use forebay_client::Result;
 use forebay_types::{Attr, FileKind, Ino, Level, Op};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
 use std::sync::{Arc, atomic::Ordering};
-
-/// Files that are committed at the same time before their directory is renamed.
-const UPLOADS: usize = 16;
 
 impl Volume {
     /// The draft with a name, even if it is only read.
@@ -44,6 +41,14 @@ impl Volume {
             self.retain(&moved).await;
         }
         self.retain(&replaced).await;
+        let changes_directory = from.0 != to.0
+            && moved
+                .draft
+                .as_ref()
+                .is_some_and(|draft| !draft.is_scratch());
+        let _asking = OptionFuture::from(changes_directory.then(|| self.lease(to.0)))
+            .await
+            .transpose()?;
         if let Some(draft) = &moved.draft {
             let is_local = async || self.rename_dirty(draft, to, no_replace, &replaced).await;
             // The under store can rename only what it has. Its refusal settles an upload that had no answer.
@@ -133,7 +138,16 @@ impl Volume {
             .buffer_unordered(UPLOADS);
         committed.try_collect::<()>().await?;
         let _alone = turns(&below).await;
+        let _parked = self
+            .holder
+            .park(below.iter().map(|draft| draft.id).collect());
         let renamed = self.apply_in(dirs, rename).await;
+        if renamed.is_err() {
+            // Another node may have been faster.
+            for draft in &below {
+                draft.suspect_move();
+            }
+        }
         self.moves.fetch_add(1, Ordering::Relaxed);
         match renamed? {
             Some(new) if new.ino != dir => {
@@ -154,7 +168,7 @@ impl Volume {
     }
 
     /// Gives drafts the keys that they have when the under store has followed a rename. If that fails, their next uploads do.
-    async fn follow_moves(&self, drafts: &[Arc<Draft>]) {
+    pub(super) async fn follow_moves(&self, drafts: &[Arc<Draft>]) {
         for draft in drafts {
             if let Err(error) = draft.follow_move().await {
                 return tracing::warn!(%error, "files of a renamed directory cannot be uploaded before the under store has followed");

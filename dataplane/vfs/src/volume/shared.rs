@@ -1,6 +1,6 @@
 //! What the parts of a volume share.
 
-use super::{drafts::Drafts, queue::Queue, quota::Quotas, turns::Turns};
+use super::{drafts::Drafts, holder::Holder, queue::Queue, quota::Quotas, turns::Turns};
 use crate::{
     draft::{Context, DirectoryTimes, Held, Observer},
     namespace::Namespace,
@@ -22,6 +22,7 @@ pub struct Volume {
     pub(super) drafts: Arc<Drafts>,
     pub(super) quotas: Quotas,
     pub(super) queue: Arc<Queue>,
+    pub(super) holder: Arc<Holder>,
     /// Counts the starts and ends of renames of directories, which change keys.
     pub(super) moves: Arc<AtomicU64>,
     /// Held while a request of a lock owner is handled.
@@ -52,6 +53,7 @@ impl Volume {
             drafts,
             quotas,
             moves: Arc::default(),
+            holder: Arc::new(Holder::new()),
             owners: Arc::default(),
             cluster_locks: Arc::new(Cache::new(MOUNTS)),
         }
@@ -65,9 +67,9 @@ impl Volume {
         self.vfs().namespace()
     }
 
-    /// Commits dirty files whenever the worker says that it is their turn. Never ends.
+    /// Commits dirty files whenever the worker says that it is their turn, or another node needs them. Never ends.
     pub async fn run(&self) {
-        self.queue.run().await;
+        tokio::join!(self.queue.run(), self.hold_leases());
     }
 
     /// Commits all dirty files, also open ones, and tries each once. [`Volume::run`] must have ended.

@@ -187,7 +187,7 @@ impl ReadStream {
                     self.file_ref = self
                         .engine
                         .filler
-                        .source_failed(&self.file_ref, error)
+                        .source_failed(&self.file_ref, fetch.generation, error)
                         .await?;
                     self.origin = past_the_cache(
                         &self.engine,

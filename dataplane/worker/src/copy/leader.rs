@@ -25,7 +25,7 @@ impl Leader {
         let event = CopyEvent {
             kind: kind.into(),
             bytes,
-            copy: None,
+            ..CopyEvent::default()
         };
         if self.events.send(event).await.is_ok() && matches!(permits.message().await, Ok(Some(_))) {
             return Ok(());

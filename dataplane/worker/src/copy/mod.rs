@@ -40,11 +40,7 @@ impl Copies for CopyService {
         // Part of the response, so that the copy ends when the leader does.
         let last = stream::once(async move {
             let copied = task::run(&engine, task, &Leader::new(events, messages)).await;
-            let copy = copied.map_err(|error| status(error.code, error.message))?;
-            Ok(CopyEvent {
-                copy: copy.map(Into::into),
-                ..CopyEvent::default()
-            })
+            copied.map_err(|error| status(error.code, error.message))
         });
         let others = stream::poll_fn(move |context| sent.poll_recv(context)).map(Ok);
         Ok(Response::new(stream::select(others, last).boxed()))

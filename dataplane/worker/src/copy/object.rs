@@ -4,7 +4,7 @@ use crate::{engine::Engine, source::from_ufs};
 use bytes::Bytes;
 use forebay_client::{Error, Result};
 use forebay_types::{Code, FileRef};
-use forebay_ufs::{Headers, LargePart, PART_SIZE, UnderStore};
+use forebay_ufs::{Description, LargePart, PART_SIZE, UnderStore};
 use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use std::{ops::Range, sync::Arc};
 
@@ -24,12 +24,12 @@ pub(super) fn steps(range: Range<u64>, size: u64) -> impl Iterator<Item = Range<
 }
 
 impl Object<'_> {
-    pub(super) async fn headers(&self) -> Result<Headers> {
+    pub(super) async fn describe(&self) -> Result<Description> {
         let Some(store) = &self.store else {
-            return Ok(Headers::new());
+            return Ok(Description::default());
         };
         store
-            .headers(&self.file.key)
+            .describe(&self.file.key)
             .await
             .map_err(|error| match error.code {
                 Code::NotFound => Error::new(Code::Stale, error.message),

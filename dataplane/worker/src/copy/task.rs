@@ -10,25 +10,30 @@ use crate::{
     upload::{PARTS, writer_of},
 };
 use forebay_client::{Error, Result, Upload};
-use forebay_proto::v1::{CopyTask, copy_event::Kind, copy_task::Store};
+use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
 use forebay_types::{Code, FileRef, Fingerprint, MountId, SCRATCH_PREFIX, ShownMount, Side};
-use forebay_ufs::{PART_SIZE, Part, StoreWriter, UnderStore};
+use forebay_ufs::{Description, PART_SIZE, Part, StoreWriter, UnderStore};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::try_join, stream};
 use std::{io::Write as _, ops::Range, sync::Arc};
+use tokio::sync::OnceCell;
 
 /// Ranges of the source with their CRC32C.
 type Sums = Vec<(Range<u64>, u32)>;
 
-/// Returns the version that has the bytes of the source; `None` if a comparison has found others.
+/// Returns the last event.
 pub(super) async fn run(
     engine: &Arc<Engine>,
     task: CopyTask,
     leader: &Leader,
-) -> Result<Option<Fingerprint>> {
+) -> Result<CopyEvent> {
     let (from, side) = (side_of(task.source_store()), side_of(task.store()));
     let invalid = || Error::new(Code::InvalidArgument, "the task is incomplete");
     let file = FileRef::try_from(task.source.ok_or_else(invalid)?).map_err(|_| invalid())?;
-    let (mount, store) = (MountId(task.mount), open(engine, file.mount, from).await?);
+    let generation = |at| task.generations.get(at).copied();
+    let (mount, store) = (
+        MountId(task.mount),
+        open(engine, file.mount, from, generation(0)).await?,
+    );
     let mounted = engine.sources.mounted(mount).await?;
     let copy = Task {
         engine,
@@ -38,8 +43,9 @@ pub(super) async fn run(
             store,
             file,
         },
-        store: open(engine, mount, side).await?,
+        store: open(engine, mount, side, generation(1)).await?,
         spec: mounted.spec(),
+        original: OnceCell::new(),
         side,
         to: Upload {
             mount,
@@ -48,12 +54,22 @@ pub(super) async fn run(
             is_streamed: false,
         },
     };
-    if task.only_compare {
-        return copy
-            .compare(copy.to.replaces.clone().ok_or_else(invalid)?)
-            .await;
-    }
-    copy.store().await.map(Some)
+    let version = if task.only_compare {
+        copy.compare(copy.to.replaces.clone().ok_or_else(invalid)?)
+            .await?
+    } else {
+        Some(copy.store().await?)
+    };
+    let writer = copy.store.as_ref().and_then(|store| store.writer());
+    let dropped = writer
+        .zip(copy.original.get())
+        .into_iter()
+        .flat_map(|(writer, original)| writer.drops(original));
+    Ok(CopyEvent {
+        copy: version.map(Into::into),
+        dropped: dropped.map(str::to_owned).collect(),
+        ..CopyEvent::default()
+    })
 }
 
 fn side_of(store: Store) -> Option<Side> {
@@ -69,18 +85,21 @@ async fn open(
     engine: &Engine,
     mount: MountId,
     side: Option<Side>,
+    generation: Option<u64>,
 ) -> Result<Option<Arc<dyn UnderStore>>> {
-    if engine.sources.mounted(mount).await?.spec().is_scratch() {
+    let mut mounted = engine.sources.mounted(mount).await?;
+    if mounted.spec().is_scratch() {
         return Ok(None);
     }
-    let store = engine.sources.store_of(mount).await?;
+    let store = engine.sources.open(&mut mounted).await?;
     let chosen = side
         .map_or(Some(&store), |side| store.side(side))
+        .filter(|_| generation.is_none_or(|wanted| wanted == mounted.generation))
         .ok_or_else(|| {
             engine.sources.suspect();
             Error::new(
                 Code::Unavailable,
-                "the worker does not know the secondary store yet",
+                "the worker does not know the present stores of the mount yet",
             )
         })?;
     Ok(Some(chosen.clone()))
@@ -90,6 +109,7 @@ struct Task<'a> {
     engine: &'a Arc<Engine>,
     leader: &'a Leader,
     source: Object<'a>,
+    original: OnceCell<Description>,
     to: Upload,
     /// These three are about the target.
     store: Option<Arc<dyn UnderStore>>,
@@ -98,6 +118,12 @@ struct Task<'a> {
 }
 
 impl Task<'_> {
+    async fn original(&self) -> Result<&Description> {
+        self.original
+            .get_or_try_init(|| self.source.describe())
+            .await
+    }
+
     fn all(&self) -> Range<u64> {
         0..self.source.file.size()
     }
@@ -169,12 +195,7 @@ impl Task<'_> {
             Some(writer) => self.store_parts(writer).await?,
         };
         self.ask(Kind::Stored, &self.all()).await?;
-        if let (Some(store), None) = (&self.store, self.side) {
-            self.engine
-                .moves
-                .confirm((self.to.mount, self.spec), &**store, &self.to.key, &stored)
-                .await?;
-        }
+
         if self.matches(&stored, sums).await? {
             return Ok(stored);
         }
@@ -190,13 +211,13 @@ impl Task<'_> {
 
     async fn store_whole(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
         let _room = self.engine.upload_room(self.all().end).await;
-        let ((bytes, sum), headers) =
-            try_join(self.source.read(self.all()), self.source.headers()).await?;
+        let ((bytes, sum), original) =
+            try_join(self.source.read(self.all()), self.original()).await?;
         let stored = writer
             .put_with(
                 &self.to.key,
                 bytes,
-                &headers,
+                original,
                 &self.to.replaces.clone().into(),
             )
             .await;
@@ -212,7 +233,7 @@ impl Task<'_> {
             .part_size(self.all().end)
             .map_err(|error| from_ufs(&error))?;
         let created = writer
-            .create_upload_with(&self.to.key, &self.source.headers().await?)
+            .create_upload_with(&self.to.key, self.original().await?)
             .await;
         let (created, side) = (
             created.map_err(|error| from_ufs(&error))?,

@@ -50,8 +50,9 @@ const SHARDS: usize = 64;
 const MOVED: usize = 4096;
 
 /// Called when the file has changed in the under store, before any reader gets the error. Returns another reference
-/// if the same bytes have moved to another key.
-pub type OnStale = Arc<dyn Fn(Arc<FileRef>) -> BoxFuture<'static, Option<FileRef>> + Send + Sync>;
+/// if the same bytes have moved to another key. It also gets the generation of the mount in which they were missed.
+pub type OnStale =
+    Arc<dyn Fn(Arc<FileRef>, u64) -> BoxFuture<'static, Option<FileRef>> + Send + Sync>;
 
 /// How the caller of [`FillHandle::ensure`] reads the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -246,10 +247,12 @@ impl Filler {
                     tracing::debug!(file = %file_fill.file.id(), %error, "cannot cache a file");
                     return FillOutcome::NotCached;
                 }
-                Err(FillError::Source(error)) => match self.source_failed(&file_ref, error).await {
-                    Ok(moved) => file_ref = moved,
-                    Err(error) => return FillOutcome::Failed(error),
-                },
+                Err(FillError::Source(error)) => {
+                    match self.source_failed(&file_ref, fetch.generation, error).await {
+                        Ok(moved) => file_ref = moved,
+                        Err(error) => return FillOutcome::Failed(error),
+                    }
+                }
             }
         }
     }
@@ -288,12 +291,16 @@ impl Filler {
     pub(crate) async fn source_failed(
         &self,
         file: &Arc<FileRef>,
+        generation: u64,
         error: Error,
     ) -> Result<Arc<FileRef>> {
         if error.code != Code::Stale {
             return Err(error);
         }
-        let Some(moved) = (self.on_stale)(file.clone()).await.map(Arc::new) else {
+        let Some(moved) = (self.on_stale)(file.clone(), generation)
+            .await
+            .map(Arc::new)
+        else {
             self.metrics.stale_fills.inc();
             return Err(error);
         };

@@ -2,7 +2,7 @@
 
 use super::{id_of, is_owned, table::Entry, turns::now};
 use crate::engine::Engine;
-use forebay_client::{DraftRecord, Error, Master, Result, Upload};
+use forebay_client::{DraftRecord, Error, Master, Result, Upload, commit::is_erased};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow, LostRequest};
 use forebay_service::Shutdown;
 use forebay_types::{Code, ContentId, MountId};
@@ -226,7 +226,11 @@ impl Recovery {
             },
             stored => DraftRecord { stored, ..record },
         };
-        publish(&self.master, &stored).await?;
+        publish(&self.master, &stored).await.inspect_err(|error| {
+            if is_erased(error.code) {
+                engine.note_upload(&content, &Err(error.clone()));
+            }
+        })?;
         engine.pending.lock().note_recovered(row.id);
         engine.forget_draft(content).await
     }
@@ -313,7 +317,7 @@ pub(super) async fn publish(master: &Master, stored: &DraftRecord) -> Result<()>
         async move { client.publish(file).await }
     };
     match master.retrying("publish", publish).await {
-        Err(error) if error.code.is_transient() => return Err(error),
+        Err(error) if error.code.is_transient() || is_erased(error.code) => return Err(error),
         Err(error) => {
             tracing::warn!(%error, key = %stored.key.escape_ascii(), "a stored file appears with the next sync");
         }

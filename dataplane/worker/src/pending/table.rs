@@ -81,6 +81,7 @@ impl Entry {
         let counts = !self.row.is_replica || self.is_orphan || self.silent_since.is_some();
         DirtyFiles {
             prefix: Bytes::new(),
+            is_summary: false,
             files: counts.into(),
             bytes: if counts { self.size } else { 0 },
             oldest_ns: self.row.since_ns,
@@ -183,6 +184,9 @@ fn by_directory(mut entries: Vec<&Entry>) -> Vec<DirtyFiles> {
     let sum = |group: &[&Entry]| {
         Some(DirtyFiles {
             prefix: Bytes::copy_from_slice(group[0].directory(depth)),
+            is_summary: group
+                .iter()
+                .any(|entry| entry.directory(usize::MAX) != entry.directory(depth)),
             ..DirtyFiles::total(group.iter().map(|entry| entry.dirty()))?
         })
     };

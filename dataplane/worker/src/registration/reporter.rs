@@ -13,6 +13,7 @@ use crate::{
 use forebay_cache::TenantConfig;
 use forebay_client::{Master, Topology};
 use forebay_proto::{
+    convert::with_generation,
     policy::limits_from_wire,
     v1::{MountCounters, Tier, Worker, WorkerCounters},
 };
@@ -37,13 +38,14 @@ const STALE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn report_stale(
     master: Master,
     file: Arc<FileRef>,
+    generation: u64,
 ) -> BoxFuture<'static, Option<FileRef>> {
     async move {
         let report = master.retrying("report stale", || {
             let (mut metadata, file) = (master.metadata(), (*file).clone());
             async move {
                 metadata
-                    .report_stale(forebay_proto::v1::FileRef::from(file))
+                    .report_stale(with_generation(forebay_proto::v1::FileRef::from(file), generation))
                     .await
             }
         });

@@ -32,6 +32,8 @@ type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes>> + Send>>;
 
 /// A range of a file, being fetched.
 pub struct Fetch {
+    /// Of the mount, when it began.
+    pub(crate) generation: u64,
     sources: Arc<Sources>,
     file: Arc<FileRef>,
     /// The bytes not received yet.
@@ -58,6 +60,7 @@ impl Fetch {
         urgency: Arc<Urgency>,
     ) -> Fetch {
         Fetch {
+            generation: sources.generation(file.mount),
             steps: sources.steps(&file, range.start, reach),
             is_continued: range.start > 0,
             sources,

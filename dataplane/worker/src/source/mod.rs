@@ -265,6 +265,15 @@ impl Sources {
         }
     }
 
+    /// The generation of a mount as this worker knows it; 0: not at all.
+    pub(crate) fn generation(&self, mount: MountId) -> u64 {
+        self.view
+            .borrow()
+            .mounts
+            .get(&mount)
+            .map_or(0, |mounted| mounted.generation)
+    }
+
     pub(crate) async fn store_of(&self, mount: MountId) -> Result<Arc<dyn UnderStore>> {
         self.open(&mut self.mounted(mount).await?).await
     }

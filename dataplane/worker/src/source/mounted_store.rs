@@ -31,6 +31,7 @@ type Attempt = (Instant, Shared<BoxFuture<'static, Opened>>);
 /// A mount and its under store.
 pub struct MountedStore {
     pub(super) id: MountId,
+    pub(crate) generation: u64,
     spec: ShownMount,
     open: OpenStore,
     attempt: Mutex<Option<Attempt>>,
@@ -49,6 +50,7 @@ impl MountedStore {
     pub fn new(id: MountId, spec: ShownMount, open: OpenStore) -> MountedStore {
         MountedStore {
             id,
+            generation: forebay_ufs::generation(&spec),
             spec,
             open,
             attempt: Mutex::default(),

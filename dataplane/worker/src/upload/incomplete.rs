@@ -142,6 +142,7 @@ impl Engine {
                     key: record.key,
                     id: record.id,
                     mark: String::new(),
+                    original: None,
                 };
                 let abort = async {
                     let mut mounted = self.written(mount).await?;

@@ -148,24 +148,14 @@ impl Engine {
             let stored = self
                 .store_content(spec, &*store, content, to.clone())
                 .await?;
-            let confirmed = match to.replaces {
-                Some(_) => {
-                    self.moves
-                        .confirm((to.mount, spec), &*store, &to.key, &stored)
-                        .await
-                }
-                None => Ok(()),
-            };
+
             let now = self.sources.view().mounts.get(&to.mount).cloned();
             // If its store has become the secondary one, a copy of the old version may hide the new one.
             let switched = now.filter(|now| now.spec().uri != spec.uri);
-            let is_erased = confirmed
-                .as_ref()
-                .is_err_and(|error| error.code == Code::Busy);
-            if attempts == UPLOADS || !(is_erased || switched.is_some()) {
-                return confirmed.map(|()| stored);
+            match switched.filter(|_| attempts < UPLOADS) {
+                Some(switched) => (mounted, to.is_streamed) = (switched, false),
+                None => return Ok(stored),
             }
-            (mounted, to.is_streamed) = (switched.unwrap_or(mounted), false);
         }
     }
 

@@ -2,9 +2,9 @@
 
 use crate::source::from_ufs;
 use bytes::Bytes;
-use forebay_client::{Error, Master, Result, Upload};
+use forebay_client::{Master, Result, Upload, commit::after_move};
 use forebay_proto::v1::MovedRequest;
-use forebay_types::{Code, Fingerprint, MountId, ShownMount};
+use forebay_types::{Fingerprint, MountId, ShownMount};
 use forebay_ufs::UnderStore;
 use std::{sync::OnceLock, time::Duration};
 use tokio::time::timeout;
@@ -72,38 +72,6 @@ impl Moves {
         let Some(now) = now.filter(|now| now.size == replaces.size) else {
             return Ok(None);
         };
-        let is_copy = last
-            .await?
-            .is_some_and(|both| both.contains(replaces) && both.contains(&now));
-        // If the copy has arrived during the upload and is not recorded yet, the union compares the two.
-        Ok(Some(if is_copy { now } else { replaces.clone() }))
-    }
-
-    /// Fails with `Busy` if the deletion of a moved source has hit the content that was just `stored` in its place. Most stores
-    /// cannot compare and delete in one step.
-    pub(crate) async fn confirm(
-        &self,
-        (mount, spec): (MountId, &ShownMount),
-        store: &dyn UnderStore,
-        key: &[u8],
-        stored: &Fingerprint,
-    ) -> Result<()> {
-        // The policy is not checked here: a deletion can arrive after its policy was removed.
-        if spec.secondary().is_none() {
-            return Ok(());
-        }
-        let Some([_, copy]) = self
-            .last(mount, key)
-            .await?
-            .filter(|both| !both.contains(stored))
-        else {
-            return Ok(());
-        };
-        if store.version(key).await.map_err(|error| from_ufs(&error))? == Some(copy) {
-            let text =
-                "the file was moved to the secondary store while it was written: write it again";
-            return Err(Error::new(Code::Busy, text));
-        }
-        Ok(())
+        Ok(Some(after_move(replaces, now, last.await?)))
     }
 }

@@ -50,12 +50,7 @@ impl Engine {
                     condition: condition.as_ref(),
                     mark: &object.mark,
                 };
-                let stored = api.put_object(object).await;
-                if let Ok(stored) = &stored {
-                    let mount = (MountId(to.mount), mounted.spec());
-                    self.moves.confirm(mount, &*store, key, stored).await?;
-                }
-                stored
+                api.put_object(object).await
             }
             Some(What::Part(part)) => {
                 let id = &part.upload;

@@ -82,7 +82,7 @@ impl Rig {
         });
         let stale: Arc<Mutex<Vec<FileId>>> = Arc::default();
         let told = stale.clone();
-        let on_stale: OnStale = Arc::new(move |file| {
+        let on_stale: OnStale = Arc::new(move |file, _| {
             told.lock().unwrap().push(file.id);
             async { None }.boxed()
         });

@@ -248,7 +248,7 @@ fn writers_follow_a_large_directory_that_a_killed_fuse_host_has_renamed() {
 }
 
 #[test]
-fn a_writer_on_another_node_learns_that_its_directory_was_renamed() {
+fn a_writer_on_another_node_follows_its_renamed_directory() {
     let node = Node::start();
     let at = writable_volume(&node, "through");
     for number in 0..1_100 {
@@ -274,8 +274,10 @@ fn a_writer_on_another_node_learns_that_its_directory_was_renamed() {
         at.join("new").exists()
     });
     program.run("os.fsync(os.open('new', os.O_RDONLY))");
-    program.send("file.close()");
-    assert_eq!(program.answer().as_deref(), Some("EIO"));
-    assert_eq!(node.object("old/late"), Some(b"late".into()));
+    program.run("file.close()");
+    assert_eq!(
+        ["old/late", "new/late"].map(|key| node.object(key)),
+        [None, Some(b"late".into())]
+    );
     program.end();
 }

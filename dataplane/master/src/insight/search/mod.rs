@@ -8,8 +8,11 @@ mod pattern;
 #[cfg(test)]
 mod tests;
 
-use crate::{access::node::join, error::Result, namespace::tree::segments};
 use forebay_meta::{Meta, Sieve};
+use forebay_namespace::{
+    error::Result,
+    tree::{join, segments},
+};
 use forebay_proto::v1::{
     SearchRequest, SearchResponse, search_request::Kind, search_response::Found,
 };

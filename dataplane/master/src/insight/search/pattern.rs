@@ -1,6 +1,6 @@
 //! A glob that rejects most names quickly. Pure.
 
-use crate::error::{Error, Result};
+use forebay_namespace::error::{Error, Result};
 use forebay_types::Code;
 use globset::{Glob, GlobMatcher};
 use memchr::memmem::Finder;

@@ -4,13 +4,13 @@
 //! changed files have higher inode numbers than any before, so only those are sent to workers.
 
 use super::{Subject, cutoff, selection};
-use crate::{
+use crate::raft::proposer::now_ns;
+use forebay_namespace::{
     error::Result,
     jobs::{
         table::{Job, Work},
         walk::Filter,
     },
-    raft::proposer::now_ns,
 };
 use forebay_types::Ino;
 use std::{collections::BTreeSet, time::Duration};

@@ -4,16 +4,18 @@ mod follow;
 mod pins;
 mod run;
 
-use super::{
-    context::JobContext,
-    dispatch::Copies,
-    load::Load,
-    table::{Kind, Spec},
-    walk::Filter,
-};
-use crate::{error::Result, upgrade::Upgrade};
+use super::{context::JobContext, dispatch::Copies, load::Load};
+use crate::upgrade::Upgrade;
 use follow::Follow;
 use forebay_meta::{Command, Following, Warmup, WarmupEnd, WarmupSpec};
+use forebay_namespace::{
+    error::Result,
+    jobs::{
+        table::{Kind, Spec},
+        walk::Filter,
+    },
+    ports::{Journal as _, Levels as _},
+};
 use forebay_proto::v1::{self, warmups_response};
 use forebay_types::Level;
 use parking_lot::Mutex;
@@ -214,6 +216,7 @@ fn selection(spec: &WarmupSpec, at_ns: i64) -> Result<Filter> {
 fn ended(end: WarmupEnd) -> v1::JobProgress {
     let failures = end.failures.into_iter();
     v1::JobProgress {
+        dropped: std::collections::BTreeMap::new(),
         files_total: end.files_total,
         bytes_total: end.bytes_total,
         listed: true,

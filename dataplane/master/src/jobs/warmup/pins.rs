@@ -2,19 +2,19 @@
 
 use super::{Subject, selection};
 use crate::{
-    error::{Error, Result, blocking},
-    jobs::{
-        context::JobContext,
-        free::in_batches,
-        pin,
-        table::{Job, Work},
-        walk::Filter,
-    },
+    jobs::{context::JobContext, free::in_batches, pin},
     raft::proposer::now_ns,
     workers::fleet::Client,
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Meta};
+use forebay_namespace::{
+    error::{Error, Result, blocking},
+    jobs::{
+        table::{Job, Work},
+        walk::Filter,
+    },
+};
 use forebay_types::{Code, FileId, policy::is_within};
 
 /// The job that ends a removed warm-up.

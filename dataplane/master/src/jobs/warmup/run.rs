@@ -2,19 +2,18 @@
 
 use super::{Subject, cutoff, selection};
 use crate::{
-    error::{Error, Result},
-    jobs::{
-        context::JobContext,
-        free::in_batches,
-        load::Load,
-        pin::release_gone,
-        table::{Job, Work},
-        walk::{File, Filter},
-    },
+    jobs::{context::JobContext, free::in_batches, load::Load, pin::release_gone},
     raft::proposer::now_ns,
     workers::fleet::Client,
 };
 use forebay_meta::{Command, WarmupEnd};
+use forebay_namespace::{
+    error::{Error, Result},
+    jobs::{
+        table::{Job, Work},
+        walk::{File, Filter},
+    },
+};
 use forebay_proto::v1;
 use forebay_types::FileId;
 use parking_lot::Mutex;

@@ -40,6 +40,10 @@ pub(super) static NAMES: Names = Names {
     is_default_class: Some("x-ms-access-tier-inferred"),
     encryption: &[SCOPE],
     acl: None,
+    hold: Some(("x-ms-legal-hold", "true")),
+    retention: None,
+    max_metadata: 8 << 10,
+    has_identifiers: true,
 };
 
 impl WriteProtocol for Azure {

@@ -31,6 +31,13 @@ pub(super) static NAMES: Names = Names {
     is_default_class: None,
     encryption: &["x-goog-encryption-kms-key-name"],
     acl: Some("x-goog-acl"),
+    hold: None,
+    retention: Some([
+        "x-goog-object-lock-mode",
+        "x-goog-object-lock-retain-until-date",
+    ]),
+    max_metadata: 8 << 10,
+    has_identifiers: false,
 };
 const GENERATION: HeaderName = HeaderName::from_static("x-goog-generation");
 const IF_GENERATION: HeaderName = HeaderName::from_static("x-goog-if-generation-match");

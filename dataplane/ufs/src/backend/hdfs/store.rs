@@ -6,6 +6,7 @@ use super::{
     tree::{Tree, object},
     uploads::Uploads,
 };
+use crate::description::Description;
 use crate::{
     error::{Error, Result},
     location::Location,
@@ -59,6 +60,22 @@ impl UnderStore for HdfsStore {
         let root = self.tree.check_root().await;
         root.map_err(Error::into_unavailable)?;
         Err(HdfsStore::missing(key))
+    }
+
+    async fn describe(&self, key: &[u8]) -> Result<Description> {
+        self.tree.counter.stat();
+        let place = self.tree.path(key).ok_or_else(|| HdfsStore::missing(key))?;
+        let status = self
+            .tree
+            .status(&place)
+            .await?
+            .ok_or_else(|| HdfsStore::missing(key))?;
+        Ok(Description {
+            service: self.tree.host.clone(),
+            place,
+            mode: Some(u32::from(status.permission) & 0o1777),
+            ..Description::default()
+        })
     }
 
     async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {

@@ -23,7 +23,7 @@ pub(super) const STAGED_PREFIX: &str = ".forebay-upload-";
 pub(super) struct Tree {
     pub(super) namenodes: NameNodes,
     /// `hdfs://HOST`, for messages.
-    host: String,
+    pub(super) host: String,
     /// Path of the directory, without a `/` at its end.
     root: String,
     /// Whether the mount allows changes.

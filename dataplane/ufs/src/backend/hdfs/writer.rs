@@ -10,9 +10,10 @@ use super::{
     uploads::append,
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
     retry::{Attempts, Failure, Retry},
-    writer::{Part, Precondition, StoreWriter, Upload},
+    writer::{Part, Precondition, Request, StoreWriter, Upload},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -34,8 +35,8 @@ impl HdfsStore {
         })
     }
 
-    async fn start_upload(&self, key: &[u8], model: &[u8]) -> Result<Upload> {
-        let model = self.tree.file(&self.target(model)?).await?.map(Arc::new);
+    async fn start_upload(&self, key: &[u8], model: &str) -> Result<Upload> {
+        let model = self.tree.file(model).await?.map(Arc::new);
         let id = self
             .uploads
             .start(&self.tree, self.target(key)?, model)
@@ -44,6 +45,7 @@ impl HdfsStore {
             key: Bytes::copy_from_slice(key),
             id,
             mark: String::new(),
+            original: None,
         })
     }
 
@@ -84,6 +86,27 @@ impl StoreWriter for HdfsStore {
         Ok(false)
     }
 
+    fn spares_later_versions(&self, request: Request) -> bool {
+        request == Request::Rename
+    }
+
+    fn unanswered(&self) -> u64 {
+        self.tree.counter.get().retried
+    }
+
+    fn drops(&self, original: &Description) -> Vec<&'static str> {
+        original.dropped_by(&self.tree.host, false)
+    }
+
+    async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
+        let Some(mode) = original.mode.filter(|_| original.service == self.tree.host) else {
+            return Ok(());
+        };
+        let path = &self.target(key)?;
+        let set = |client: Client| async move { client.set_permission(path, mode | 0o700).await };
+        self.tree.change("write", path, set).await
+    }
+
     async fn creates_exclusively(&self) -> Result<bool> {
         Ok(true)
     }
@@ -118,11 +141,35 @@ impl StoreWriter for HdfsStore {
     }
 
     async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        self.start_upload(key, key).await
+        self.start_upload(key, &self.target(key)?).await
     }
 
-    async fn create_copy(&self, key: &[u8], from: &[u8]) -> Result<Upload> {
-        self.start_upload(key, from).await
+    async fn put_with(
+        &self,
+        key: &[u8],
+        content: Bytes,
+        original: &Description,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        if original.service != self.tree.host {
+            return self.put(key, content, condition).await;
+        }
+        let model = self.tree.file(&original.place).await?.map(Arc::new);
+        let staged = Staged::create(&self.tree, &self.target(key)?, model).await?;
+        staged
+            .write(content)
+            .await?
+            .close()
+            .await?
+            .publish(condition)
+            .await
+    }
+
+    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
+        if original.service != self.tree.host {
+            return self.create_upload(key).await;
+        }
+        self.start_upload(key, &original.place).await
     }
 
     async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {

@@ -55,6 +55,11 @@ pub(crate) fn fingerprint(stat: &Stat) -> Fingerprint {
     }
 }
 
+/// Whether two fingerprints differ at most by the time of a rename.
+pub(crate) fn is_same_file(one: &Fingerprint, other: &Fingerprint) -> bool {
+    (one.size, one.mtime_ns) == (other.size, other.mtime_ns)
+}
+
 fn mtime_ns(stat: &Stat) -> i64 {
     stat.st_mtime
         .saturating_mul(1_000_000_000)

@@ -18,6 +18,8 @@ use std::sync::Arc;
 mod api;
 mod file;
 mod inotify;
+mod links;
+mod modes;
 mod reading;
 mod store;
 mod threads;

@@ -3,16 +3,18 @@
 use super::{
     file::{failed, file_system, has_entries, is_absent, object, open_directory, usable},
     inotify::Inotify,
+    links, modes,
     reading::Reading,
     threads::{Threads, ended_early},
     walk::Walk,
-    writer::is_upload,
+    writer::{at, is_upload},
 };
 use crate::{
     counter::Counter,
+    description::Description,
     error::{Error, Result},
     events::ChangeSource,
-    under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, Link, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -124,6 +126,25 @@ impl LocalStore {
         Ok(page)
     }
 
+    /// Refuses to write into the bare mount point of a disk or share.
+    pub(super) fn require_mounted(&self) -> Result<()> {
+        let root = self.open_root()?;
+        let now = file_system(&root).ok();
+        if now == *self.file_system.lock() {
+            return Ok(());
+        }
+        self.prove(&root)
+    }
+
+    /// As [`LocalStore::path`], with the root for the empty key.
+    fn path_or_root(&self, key: &[u8]) -> Result<PathBuf> {
+        if key.is_empty() {
+            Ok(self.root.to_path_buf())
+        } else {
+            self.path(key)
+        }
+    }
+
     /// Whether what was not found below `root` is deleted, not unmounted.
     fn prove(&self, root: &OwnedFd) -> Result<()> {
         let failed = |errno| failed("list", &self.root, errno).into_unavailable();
@@ -233,6 +254,42 @@ impl UnderStore for LocalStore {
             }
         });
         looking.await
+    }
+
+    async fn describe(&self, key: &[u8]) -> Result<Description> {
+        let path = self.path_or_root(key)?;
+        self.threads
+            .run(move || modes::describe(&path).map_err(|error| at("stat", &path, &error)))
+            .await
+    }
+
+    async fn links(&self, key: &[u8]) -> Result<Vec<Link>> {
+        let (root, start, permit) = (
+            self.root.clone(),
+            self.path_or_root(key)?,
+            self.threads.permit().await?,
+        );
+        // It takes as long as a listing of everything.
+        spawn_blocking(move || {
+            let _permit = permit;
+            links::find(&root, &start)
+        })
+        .await
+        .map_err(ended_early)?
+    }
+
+    async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
+        let path = self.path_or_root(key)?;
+        self.threads
+            .run(move || {
+                let nearest = path
+                    .ancestors()
+                    .find_map(|dir| open_directory(CWD, dir).ok());
+                nearest
+                    .map(|dir| file_system(&dir).map_err(|errno| failed("stat", &path, errno)))
+                    .transpose()
+            })
+            .await
     }
 
     fn file_system(&self) -> Option<String> {

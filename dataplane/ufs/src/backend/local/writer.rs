@@ -2,13 +2,15 @@
 //! it is on the disk.
 
 use super::{
-    file::{failed, fingerprint, is_absent},
+    file::{failed, fingerprint, is_absent, is_same_file},
+    modes,
     store::LocalStore,
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
     object_api::ObjectApi,
-    writer::{PART_SIZE, PROBE_PREFIX, Part, Precondition, StoreWriter, Upload},
+    writer::{PART_SIZE, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -135,6 +137,7 @@ impl LocalStore {
             key: Bytes::copy_from_slice(key),
             id: format!("{TEMPORARY_PREFIX}{mark}"),
             mark,
+            original: None,
         };
         let path = self.draft(&upload)?;
         let directory = path.parent().expect("it is below the root");
@@ -143,6 +146,39 @@ impl LocalStore {
         let created = create().or_else(|_| create());
         let file = created.map_err(|error| at("write", &path, &error))?;
         Ok((upload, path, file))
+    }
+
+    /// The same with the mode of `original` if that is a file, else of the file that it will replace.
+    fn start_like(&self, key: &[u8], original: Description) -> Result<(Upload, PathBuf, File)> {
+        let original = match original.owner {
+            Some(_) => Some(original),
+            None => modes::describe(&self.target(key)?)
+                .ok()
+                .map(Description::edited),
+        };
+        let (upload, path, file) = self.start(key)?;
+        if let Some(original) = &original {
+            modes::apply(&file, original, 0o600).map_err(|error| at("write", &path, &error))?;
+        }
+        Ok((
+            Upload {
+                original: original.map(Box::new),
+                ..upload
+            },
+            path,
+            file,
+        ))
+    }
+
+    /// Ends what [`LocalStore::start_like`] has begun.
+    fn publish_like(&self, upload: &Upload, condition: &Precondition) -> Result<Fingerprint> {
+        let path = self.draft(upload)?;
+        if let Some(original) = &upload.original {
+            File::open(&path)
+                .and_then(|file| modes::apply(&file, original, 0))
+                .map_err(|error| at("write", &path, &error))?;
+        }
+        self.publish(&path, &upload.key, Some(condition))
     }
 
     /// Gives a written file its place; removes it if that fails.
@@ -211,7 +247,9 @@ impl LocalStore {
     ) -> Result<T> {
         self.counter.write();
         let store = self.clone();
-        self.threads.run(move || change(&store)).await
+        self.threads
+            .run(move || store.require_mounted().and_then(|()| change(&store)))
+            .await
     }
 }
 
@@ -221,17 +259,59 @@ impl StoreWriter for LocalStore {
         Some(self)
     }
 
+    fn spares_later_versions(&self, request: Request) -> bool {
+        request == Request::Rename
+    }
+
+    fn drops(&self, original: &Description) -> Vec<&'static str> {
+        original.dropped_by(modes::SERVICE, false)
+    }
+
+    async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
+        let (path, original) = (self.target(key)?, original.clone());
+        // Its files have yet to be written.
+        self.change(move |_| {
+            File::open(&path)
+                .and_then(|dir| modes::apply(&dir, &original, 0o700))
+                .map_err(|error| at("write", &path, &error))
+        })
+        .await
+    }
+
+    async fn remove_link(&self, key: &[u8]) -> Result<()> {
+        let path = self.target(key)?;
+        self.change(move |store| {
+            if !path.is_symlink() {
+                return Err(changed(&path));
+            }
+            store.require_inside(&path)?;
+            fs::remove_file(&path).map_err(|error| at("delete", &path, &error))
+        })
+        .await
+    }
+
     async fn put(
         &self,
         key: &[u8],
         content: Bytes,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let (key, condition) = (key.to_vec(), condition.clone());
+        self.put_with(key, content, &Description::default(), condition)
+            .await
+    }
+
+    async fn put_with(
+        &self,
+        key: &[u8],
+        content: Bytes,
+        original: &Description,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let (key, original, condition) = (key.to_vec(), original.clone(), condition.clone());
         let put = move |store: &LocalStore| {
-            let (_, path, file) = store.start(&key)?;
+            let (upload, path, file) = store.start_like(&key, original)?;
             match file.write_all_at(&content, 0) {
-                Ok(()) => store.publish(&path, &key, Some(&condition)),
+                Ok(()) => store.publish_like(&upload, &condition),
                 Err(error) => {
                     let _ = fs::remove_file(&path);
                     Err(at("write", &path, &error))
@@ -242,8 +322,13 @@ impl StoreWriter for LocalStore {
     }
 
     async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        let key = key.to_vec();
-        self.change(move |store| Ok(store.start(&key)?.0)).await
+        self.create_upload_with(key, &Description::default()).await
+    }
+
+    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
+        let (key, original) = (key.to_vec(), original.clone());
+        self.change(move |store| Ok(store.start_like(&key, original)?.0))
+            .await
     }
 
     async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
@@ -268,8 +353,8 @@ impl StoreWriter for LocalStore {
         _parts: &[Part],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let (path, key, condition) = (self.draft(upload)?, upload.key.clone(), condition.clone());
-        let finish = move |store: &LocalStore| store.publish(&path, &key, Some(&condition));
+        let (upload, condition) = (upload.clone(), condition.clone());
+        let finish = move |store: &LocalStore| store.publish_like(&upload, &condition);
         self.change(finish).await
     }
 
@@ -292,7 +377,9 @@ impl StoreWriter for LocalStore {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let (source, expected) = (self.target(from)?, expected.clone());
-        let upload = self.create_upload(to).await?;
+        let upload = self
+            .create_upload_with(to, &crate::UnderStore::describe(self, from).await?)
+            .await?;
         let copied = self.copy_content(&source, &expected, &upload).await;
         if copied.is_err() {
             let _ = self.abort_upload(&upload).await;
@@ -326,13 +413,16 @@ impl StoreWriter for LocalStore {
         let (expected, condition) = (expected.clone(), condition.clone());
         let rename = move |store: &LocalStore| {
             let _alone = store.publishing.lock();
-            if present(&source)? != Some(expected) {
+            if present(&source)?.as_ref() != Some(&expected) {
                 return Err(changed(&source));
             }
             take_place(&source, &target, Some(&condition))?;
             sync_directory_of(&target)?;
             sync_directory_of(&source)?;
-            present(&target)?.ok_or_else(|| changed(&target))
+            // Another process may have replaced either name in between.
+            present(&target)?
+                .filter(|moved| is_same_file(moved, &expected))
+                .ok_or_else(|| changed(&target))
         };
         self.change(rename).await
     }

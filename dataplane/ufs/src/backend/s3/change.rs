@@ -35,6 +35,13 @@ pub(super) static NAMES: Names = Names {
         "x-amz-server-side-encryption-bucket-key-enabled",
     ],
     acl: Some("x-amz-acl"),
+    hold: Some(("x-amz-object-lock-legal-hold", "ON")),
+    retention: Some([
+        "x-amz-object-lock-mode",
+        "x-amz-object-lock-retain-until-date",
+    ]),
+    max_metadata: 2 << 10,
+    has_identifiers: false,
 };
 const COPY_IF_MATCH: HeaderName = HeaderName::from_static("x-amz-copy-source-if-match");
 
@@ -91,7 +98,9 @@ impl WriteProtocol for S3 {
     fn is_archived(&self, headers: &HeaderMap) -> bool {
         let restore = headers.get("x-amz-restore").and_then(|it| it.to_str().ok());
         let is_restored = restore.is_some_and(|text| text.contains(r#"ongoing-request="false""#));
-        self.properties().class(headers).is_some_and(is_archive) && !is_restored
+        // Intelligent-Tiering keeps its class in its archives.
+        headers.contains_key("x-amz-archive-status")
+            || self.properties().class(headers).is_some_and(is_archive) && !is_restored
     }
 
     fn request(

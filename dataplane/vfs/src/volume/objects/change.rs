@@ -5,6 +5,7 @@ use crate::draft::Spool;
 use bytes::Bytes;
 use forebay_client::{
     Error, Result,
+    commit::Uploads,
     object::{self, Headers, precondition},
 };
 use forebay_proto::v1::{
@@ -254,13 +255,27 @@ impl ObjectDraft {
     }
 
     async fn store(self) -> Result<KeyEntry> {
-        let (volume, file) = (&self.objects.volume, self.spool.file);
+        let mut uploads = Uploads::default();
+        loop {
+            match self.try_store().await {
+                Err(error) if uploads.repeats(error.code) => {}
+                stored => return stored,
+            }
+        }
+    }
+
+    async fn try_store(&self) -> Result<KeyEntry> {
+        let (volume, file) = (&self.objects.volume, self.spool.file.clone());
         let (
             worker,
             PrepareResponse {
-                mount, key, ino, ..
+                mount,
+                key,
+                ino,
+                since,
+                ..
             },
-        ) = (volume.context.worker()?, self.prepared);
+        ) = (volume.context.worker()?, self.prepared.clone());
         let to = LocalPut {
             mount,
             key: key.clone(),
@@ -268,7 +283,7 @@ impl ObjectDraft {
         };
         let content = worker.put(file.clone(), to).await;
         let content = self.objects.after_condition(&self.path, content).await?;
-        let local_put::What::Object(object) = self.what else {
+        let local_put::What::Object(object) = self.what.clone() else {
             return Ok(KeyEntry {
                 size: content.size,
                 mtime_ns: crate::now_ns(),
@@ -277,7 +292,8 @@ impl ObjectDraft {
             });
         };
         let request = v1::PublishKeyRequest {
-            path: self.path.into(),
+            path: bytes(&self.path),
+            since,
             key,
             ino,
             content: Some(content.into()),

@@ -1,0 +1,82 @@
+//! What an operation of a client means for an under store: the names that it concerns, and whether it was made before.
+
+use crate::error::Result;
+use forebay_meta::{Meta, Reply};
+use forebay_types::{Ino, Name, Op};
+
+/// What a client says about an operation.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin {
+    /// It was sent before, possibly to an earlier leader.
+    pub is_repeated: bool,
+    /// Of a publication: an index that the journal had reached before the upload began.
+    pub since: u64,
+    /// A holder of write leases that has seen to its own files.
+    pub holder: u64,
+}
+
+/// The name that an operation creates, moves or removes in the under store.
+pub(super) fn subject(op: &Op) -> Option<(Ino, &Name)> {
+    match op {
+        Op::Mkdir { parent, name, .. }
+        | Op::Rename { parent, name, .. }
+        | Op::Remove { parent, name }
+        | Op::RemoveDir { parent, name } => Some((*parent, name)),
+        Op::Create { .. }
+        | Op::SetAttr { .. }
+        | Op::SetXattr { .. }
+        | Op::Link { .. }
+        | Op::Exchange { .. }
+        | Op::FormerPublish(..)
+        | Op::Publish { .. } => None,
+    }
+}
+
+/// The name that a rename gives, or that has got new content.
+pub(super) fn target(op: &Op) -> Option<(Ino, &Name)> {
+    match op {
+        Op::Rename {
+            new_parent: parent,
+            new_name: name,
+            ..
+        }
+        | Op::Publish { parent, name, .. } => Some((*parent, name)),
+        _ => None,
+    }
+}
+
+/// The names that an operation locks.
+pub(super) fn names(op: &Op) -> Vec<(Ino, &Name)> {
+    subject(op).into_iter().chain(target(op)).collect()
+}
+
+/// The answer to a repeated operation that seems to have taken effect: the last leader has changed the under store, and
+/// ended before the change was replicated. A comparison has found it since.
+pub(super) fn made_before(meta: &Meta, op: &Op) -> Result<Option<Reply>> {
+    let find = |parent, name| meta.lookup(parent, name);
+    Ok(match op {
+        Op::Remove { parent, name } | Op::RemoveDir { parent, name } => {
+            let found = find(*parent, name)?;
+            found.is_none().then_some(Reply::Done)
+        }
+        Op::Rename {
+            parent,
+            name,
+            new_parent,
+            new_name,
+            ..
+        } => match find(*parent, name)? {
+            Some(_) => None,
+            None => find(*new_parent, new_name)?.map(Reply::Attr),
+        },
+        // Programs use directories as locks: only one of them may be told that it has created it.
+        Op::Mkdir { .. }
+        | Op::Create { .. }
+        | Op::SetAttr { .. }
+        | Op::SetXattr { .. }
+        | Op::Link { .. }
+        | Op::Exchange { .. }
+        | Op::FormerPublish(..)
+        | Op::Publish { .. } => None,
+    })
+}

@@ -1,0 +1,413 @@
+//! Write leases: which volumes have unpublished files in a directory (decision 66).
+//!
+//! A volume gets a lease with the key of a file, and reports once a second what it still needs. Leases are not in the
+//! journal. For dirty files whose holder is silent, or unknown to a new leader, the heartbeats of the workers stand in.
+
+mod table;
+
+use super::key_locks::{KeyGuard, KeyLocks, Subtree};
+use crate::{
+    error::{Error, Result},
+    ports::{Journal, Workers},
+    term::Start,
+};
+use forebay_meta::Meta;
+use forebay_proto::v1::{
+    DirtyFiles, HoldRequest, HoldResponse, LeaseRequest, LeasedDirectory, RecallState,
+};
+use forebay_service::Shutdown;
+use forebay_types::{Code, Ino, MountId, Name};
+use parking_lot::Mutex;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use table::Table;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+
+/// How long a report waits for recalls.
+const POLL: Duration = Duration::from_secs(1);
+/// A holder is lost after this time without a call.
+const SILENCE: Duration = Duration::from_secs(3);
+/// How long a call waits for uploads before its client has to repeat it.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// How long the workers may take to upload the files of a lost holder. After that, renames fail at once.
+const TAKEOVER: Duration = Duration::from_mins(1);
+const TICK: Duration = Duration::from_millis(250);
+/// Most directories with leases, and most holders.
+const MAX_LEASES: usize = 100_000;
+
+pub struct Leases {
+    meta: Arc<Meta>,
+    journal: Arc<dyn Journal>,
+    workers: Arc<dyn Workers>,
+    table: Mutex<Table>,
+    /// A holder has answered, or was lost.
+    answered: Notify,
+    /// Directories in which no lease is granted.
+    closed: Arc<KeyLocks>,
+    /// A holder cannot answer a recall while an overlapping one keeps its files waiting.
+    order: Arc<KeyLocks>,
+    /// By mount, when a holder was last lost, and whether the workers have reported since.
+    lost_ns: Mutex<BTreeMap<MountId, (i64, bool)>>,
+    /// The start of a term that has a predecessor.
+    unknown_ns: Option<i64>,
+    /// Holders need [`SILENCE`] from then on to find this leader.
+    started: Instant,
+    shutdown: Shutdown,
+}
+
+/// A recall, which ends when this is dropped.
+struct Asked {
+    leases: Arc<Leases>,
+    id: u64,
+    holders: BTreeSet<u64>,
+}
+
+/// Nobody uploads to the directories while this lives.
+pub(crate) struct Recalled {
+    _asked: Vec<Asked>,
+    _closed: KeyGuard,
+    _order: KeyGuard,
+}
+
+/// The directories that an operation takes away.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Taken {
+    pub(crate) moved: Option<Ino>,
+    pub(crate) removed: Option<Ino>,
+}
+
+fn waiting() -> Error {
+    Error::new(
+        Code::Renaming,
+        "other nodes are still uploading files of the directory",
+    )
+}
+
+impl Leases {
+    pub(super) fn start(start: &Start) -> Arc<Leases> {
+        let now_ns = start.journal.now_ns();
+        // So that no answer to a recall of an earlier leader counts.
+        let table = Table {
+            last_recall: now_ns as u64,
+            ..Table::default()
+        };
+        let leases = Arc::new(Leases {
+            meta: start.meta.clone(),
+            journal: start.journal.clone(),
+            workers: start.workers.clone(),
+            table: Mutex::new(table),
+            answered: Notify::new(),
+            closed: Arc::default(),
+            order: Arc::default(),
+            lost_ns: Mutex::default(),
+            started: Instant::now(),
+            unknown_ns: start.has_predecessor.then_some(now_ns),
+            shutdown: start.shutdown.clone(),
+        });
+        start.journal.announce(LeasedDirectory::default());
+        let swept = leases.clone();
+        start.shutdown.spawn(async move {
+            loop {
+                sleep(TICK).await;
+                swept.update(|table| swept.expire(table));
+            }
+        });
+        leases
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut Table) -> T) -> T {
+        let mut table = self.table.lock();
+        let result = change(&mut table);
+        for leased in table.news.drain(..) {
+            self.journal.announce(leased);
+        }
+        result
+    }
+
+    fn expire(&self, table: &mut Table) {
+        let silent = table
+            .holders
+            .iter()
+            .filter(|(_, holder)| holder.seen.elapsed() > SILENCE);
+        for id in silent.map(|(id, _)| *id).collect::<Vec<_>>() {
+            for (mount, _) in table
+                .release(id, |_, _| true)
+                .into_iter()
+                .filter_map(|dir| self.subtree(dir))
+            {
+                self.lost_ns
+                    .lock()
+                    .insert(mount, (self.journal.now_ns(), false));
+            }
+            table.holders.remove(&id);
+            self.answered.notify_waiters();
+        }
+    }
+
+    /// `None`: it is no directory of a writable store.
+    fn subtree(&self, dir: Ino) -> Option<Subtree> {
+        let state = self.meta.dir_state(dir).ok()??;
+        self.meta
+            .mount(state.mount?)?
+            .spec
+            .is_writable()
+            .then_some((state.mount?, state.prefix.to_vec()))
+    }
+
+    fn writes_back(&self, mount: MountId) -> bool {
+        self.meta
+            .mount(mount)
+            .is_some_and(|mount| mount.spec.writes_back())
+    }
+
+    /// Returns whether the directory needs a lease.
+    fn try_grant(&self, table: &mut Table, request: LeaseRequest, dir: Ino) -> Result<bool> {
+        let Some((mount, prefix)) = self.subtree(dir) else {
+            return Ok(false);
+        };
+        // No directory below has this prefix.
+        if self
+            .closed
+            .is_locked(&[(mount, [&prefix[..], b"/"].concat())])
+        {
+            return Err(waiting());
+        }
+        if table.dirs.len().max(table.holders.len()) >= MAX_LEASES
+            && !table
+                .dirs
+                .get(&dir)
+                .is_some_and(|all| all.contains(&request.holder))
+        {
+            return Err(Error::new(
+                Code::Busy,
+                format!(
+                    "files are being written in {MAX_LEASES} directories: wait for their uploads"
+                ),
+            ));
+        }
+        table.grant(request.holder, dir, request.serial, Instant::now());
+        Ok(true)
+    }
+
+    /// To be called before the key of a file in the directory is read. `Renaming`: that is about to change.
+    pub fn grant(&self, request: LeaseRequest, dir: Ino) -> Result<()> {
+        self.update(|table| self.try_grant(table, request, dir))?;
+        // The call may have waited for its removal.
+        self.meta
+            .path(dir)?
+            .map(drop)
+            .ok_or_else(|| Error::new(Code::NotFound, "the directory was removed"))
+    }
+
+    pub(crate) fn is_held(&self, dir: Ino) -> bool {
+        self.table.lock().dirs.contains_key(&dir)
+    }
+
+    /// Takes the report of a holder.
+    pub async fn hold(&self, report: HoldRequest) -> HoldResponse {
+        let HoldRequest { holder, serial, .. } = report;
+        let (dirs, mut has_lapsed): (BTreeSet<_>, _) =
+            (report.dirs.into_iter().map(Ino).collect(), false);
+        let known: BTreeSet<_> = report.recalls.iter().map(|state| state.id).collect();
+        let recalled = self.update(|table| {
+            table.release(holder, |dir, last| last <= serial && !dirs.contains(&dir));
+            for dir in dirs {
+                if !table
+                    .dirs
+                    .get(&dir)
+                    .is_some_and(|all| all.contains(&holder))
+                {
+                    has_lapsed |=
+                        self.try_grant(table, LeaseRequest { holder, serial }, dir) == Ok(true);
+                }
+            }
+            let holder = table.meet(holder, Instant::now());
+            for answer in report.recalls.into_iter().filter(|state| state.is_answered) {
+                if let Some((_, state)) = holder.recalls.get_mut(&answer.id) {
+                    *state = answer;
+                    self.answered.notify_waiters();
+                }
+            }
+            holder
+                .recalls
+                .keys()
+                .eq(&known)
+                .then(|| holder.recalled.clone().notified_owned())
+        });
+        if let Some(recalled) = recalled.filter(|_| !has_lapsed) {
+            let _ = timeout(POLL, recalled).await;
+        }
+        let table = self.table.lock();
+        let recalls = table
+            .holders
+            .get(&holder)
+            .into_iter()
+            .flat_map(|holder| holder.recalls.values());
+        HoldResponse {
+            recalls: recalls.map(|(recall, _)| recall.clone()).collect(),
+            has_lapsed,
+        }
+    }
+
+    fn ask(self: &Arc<Self>, dirs: &[Ino], name: &[u8], except: u64) -> Asked {
+        let (id, holders) = self.table.lock().recall(dirs, name, except);
+        Asked {
+            leases: self.clone(),
+            id,
+            holders,
+        }
+    }
+
+    /// Has the other holders of a directory publish a file. Returns whether the tree has it then.
+    pub async fn await_file(self: &Arc<Self>, dir: Ino, name: &Name, except: u64) -> Result<bool> {
+        // Links are never dirty.
+        let may_be_dirty = self
+            .subtree(dir)
+            .is_some_and(|(mount, _)| self.writes_back(mount))
+            && !name.as_bytes().ends_with(Name::LINK_SUFFIX);
+        if may_be_dirty && self.meta.lookup(dir, name)?.is_none() {
+            timeout(
+                PATIENCE,
+                self.ask(&[dir], name.as_bytes(), except).answers(),
+            )
+            .await
+            .map_err(|_| waiting())?;
+        }
+        Ok(self.meta.lookup(dir, name)?.is_some())
+    }
+
+    /// Has all holders other than `except` publish their dirty files below the directories. To be called before keys are locked.
+    /// `Renaming`: that takes longer. `NotEmpty`: a program writes in the one that is removed.
+    pub(crate) async fn recall(self: &Arc<Self>, taken: Taken, except: u64) -> Result<Recalled> {
+        let find = || [taken.moved, taken.removed].map(|dir| self.subtree(dir?));
+        let found = find();
+        let subtrees: Vec<_> = found.iter().flatten().cloned().collect();
+        if self.unknown_ns.is_some() && subtrees.iter().any(|(mount, _)| self.writes_back(*mount)) {
+            sleep_until(self.started + SILENCE).await;
+        }
+        let closed = self.closed.block(subtrees.clone());
+        let recalled = timeout(PATIENCE, async {
+            let (order, mut all) = (self.order.lock(subtrees.clone()).await, Vec::new());
+            if find() != found {
+                return Err(waiting());
+            }
+            for subtree in &subtrees {
+                let mut dirs: Vec<_> = self.table.lock().dirs.keys().copied().collect();
+                dirs.retain(|dir| {
+                    self.subtree(*dir).is_some_and(|(mount, prefix)| {
+                        mount == subtree.0 && prefix.starts_with(&subtree.1)
+                    })
+                });
+                let asked = self.ask(&dirs, b"", except);
+                for answer in asked.answers().await {
+                    if !answer.error.is_empty() {
+                        return Err(stuck());
+                    }
+                    if answer.is_writing && found[1].as_ref() == Some(subtree) {
+                        return Err(Error::new(
+                            Code::NotEmpty,
+                            "a program is writing a file in the directory: try again when it has closed it",
+                        ));
+                    }
+                }
+                self.await_unheld(subtree).await?;
+                all.push(asked);
+            }
+            Ok((all, order))
+        });
+        let Ok(recalled) = recalled.await else {
+            // Until the call is repeated, or new files would keep it waiting for ever.
+            self.shutdown.spawn(async move {
+                sleep(POLL).await;
+                drop(closed);
+            });
+            return Err(waiting());
+        };
+        recalled.map(|(asked, order)| Recalled {
+            _asked: asked,
+            _closed: closed,
+            _order: order,
+        })
+    }
+
+    /// Waits for the dirty files in a subtree that may have no holder.
+    async fn await_unheld(&self, (mount, prefix): &Subtree) -> Result<()> {
+        let lost = self.lost_ns.lock().get(mount).copied();
+        let Some((before_ns, is_reported)) = lost
+            .or(self.unknown_ns.map(|ns| (ns, false)))
+            .filter(|_| self.writes_back(*mount))
+        else {
+            return Ok(());
+        };
+        let is_overdue = || self.journal.now_ns() - before_ns > TAKEOVER.as_nanos() as i64;
+        if !is_reported && !is_overdue() {
+            self.workers.reported().await;
+            let mut all = self.lost_ns.lock();
+            let known = all.entry(*mount).or_insert((before_ns, true));
+            known.1 |= known.0 == before_ns;
+        }
+        // A holder may close a file before it has found the leader.
+        let is_meant = |dirty: &DirtyFiles| {
+            dirty.oldest_ns <= before_ns + SILENCE.as_nanos() as i64
+                && (dirty.prefix.starts_with(prefix)
+                    || dirty.is_summary && prefix.starts_with(&dirty.prefix))
+        };
+        let mut is_fresh = false;
+        while let Some(dirty) =
+            DirtyFiles::total(self.workers.dirty(*mount).into_iter().filter(is_meant))
+        {
+            if is_fresh && (dirty.failed > 0 || is_overdue()) {
+                return Err(stuck());
+            }
+            self.workers.reported().await;
+            is_fresh = true;
+        }
+        Ok(())
+    }
+}
+
+/// Without names, which the caller may not be allowed to know.
+fn stuck() -> Error {
+    Error::new(
+        Code::Unconfirmed,
+        "another node has files in the directory that it cannot upload: see 'forebay fs problems'",
+    )
+}
+
+impl Asked {
+    /// Waits until each holder has answered, or is lost.
+    async fn answers(&self) -> Vec<RecallState> {
+        loop {
+            let answered = self.leases.answered.notified();
+            {
+                let table = self.leases.table.lock();
+                let states = self
+                    .holders
+                    .iter()
+                    .filter_map(|id| Some(&table.holders.get(id)?.recalls.get(&self.id)?.1));
+                if states.clone().all(|state| state.is_answered) {
+                    return states.cloned().collect();
+                }
+            }
+            answered.await;
+        }
+    }
+}
+
+impl Drop for Asked {
+    fn drop(&mut self) {
+        let mut table = self.leases.table.lock();
+        for id in &self.holders {
+            if let Some(holder) = table.holders.get_mut(id) {
+                holder.recalls.remove(&self.id);
+                holder.recalled.notify_waiters();
+            }
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! What each operation changes in the under store.
+
+use super::{
+    WriteThrough, prefix_in,
+    run::{Removal, check_key},
+};
+use crate::{
+    error::{Error, Result},
+    sync::renames::Renaming,
+};
+use forebay_meta::{Moved, ObjectCopy, StoreRename};
+use forebay_types::{Code, FileKind, Ino, Name, Op};
+use forebay_ufs::{Copied, MAX_RENAMED};
+use std::sync::Arc;
+
+/// Attempts to change a file that others change at the same time.
+const ATTEMPTS: usize = 4;
+
+/// What has become of an operation in the under store.
+pub(super) enum Change {
+    /// It was made, and is no rename.
+    Made,
+    /// A rename was made. Comparisons leave the old name alone until the guard is dropped.
+    Renamed(StoreRename, Arc<Renaming>),
+    /// The directory to rename is too large, and the under store was left as it is.
+    Postponed,
+}
+
+impl WriteThrough {
+    /// `None`: the tree refuses the operation, so the store was not asked.
+    pub(super) async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
+        self.check_published(op)?;
+        self.check_renamed(op)?;
+        match op {
+            Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
+            Op::Remove { parent, name } => self.remove(*parent, name).await,
+            Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
+            Op::Rename {
+                parent,
+                name,
+                new_parent,
+                new_name,
+                no_replace,
+            } => {
+                let (from, to) = ((*parent, name), (*new_parent, new_name));
+                self.rename(from, to, *no_replace).await
+            }
+            Op::Create { .. }
+            | Op::SetAttr { .. }
+            | Op::SetXattr { .. }
+            | Op::Link { .. }
+            | Op::Exchange { .. }
+            | Op::FormerPublish(..)
+            | Op::Publish { .. } => Ok(None),
+        }
+    }
+
+    async fn create_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
+        // First, because a claim ends when the name appears.
+        self.check_unclaimed(parent, name)?;
+        if self.meta.lookup(parent, name)?.is_some() {
+            return Ok(None);
+        }
+        let above = self.directory(parent)?;
+        let prefix = prefix_in(&above, name);
+        let mount = Self::mount(&above)?;
+        check_key(&*self.mounts.store(mount)?, &prefix)?;
+        self.runner.create_directory(mount, &prefix).await?;
+        Ok(Some(Change::Made))
+    }
+
+    async fn remove(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
+        for _ in 0..ATTEMPTS {
+            let Some(file) = self.file(parent, name)? else {
+                return Ok(None);
+            };
+
+            self.keep_directory((parent, name)).await?;
+            match self.runner.remove(&file, Removal::Asked).await {
+                Err(error) if error.code == Code::Stale => {
+                    self.sync.compare_name(parent, name).await?;
+                }
+                deleted => {
+                    deleted?;
+                    return Ok(Some(Change::Made));
+                }
+            }
+        }
+        Err(contended(name))
+    }
+
+    async fn remove_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
+        let found = self.meta.lookup(parent, name)?;
+        let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) else {
+            return Ok(None);
+        };
+        let (state, above) = (self.directory(dir.ino)?, self.directory(parent)?);
+        if state.mount != above.mount {
+            return Ok(None);
+        }
+        self.sync.compare_directory(dir.ino).await?;
+        if !self.meta.is_shorter(dir.ino, 0)? {
+            return Ok(None);
+        }
+        self.keep_directory((parent, name)).await?;
+        self.runner
+            .remove_directory(Self::mount(&state)?, &state.prefix)
+            .await?;
+        Ok(Some(Change::Made))
+    }
+
+    async fn rename(
+        &self,
+        from: (Ino, &Name),
+        to: (Ino, &Name),
+        no_replace: bool,
+    ) -> Result<Option<Change>> {
+        let (above, target) = (self.directory(from.0)?, self.directory(to.0)?);
+        if above.mount != target.mount || from == to {
+            return Ok(None);
+        }
+        if no_replace {
+            self.check_unclaimed(to.0, to.1)?;
+        }
+        let key = [&target.prefix, to.1.as_bytes()].concat();
+        check_key(&*self.mounts.store(Self::mount(&above)?)?, &key)?;
+        let source = self.meta.lookup(from.0, from.1)?;
+        if source.is_some_and(|attr| attr.kind == FileKind::Directory) {
+            return self.rename_directory(from, to, no_replace).await;
+        }
+        for _ in 0..ATTEMPTS {
+            let Some(file) = self.file(from.0, from.1)? else {
+                return Ok(None);
+            };
+            let present = self.meta.lookup(to.0, to.1)?;
+            if present.is_some_and(|attr| no_replace || attr.kind == FileKind::Directory) {
+                return Ok(None);
+            }
+            let replaces = self.file(to.0, to.1)?.map(|file| file.fingerprint);
+            if from.0 != to.0 {
+                self.keep_directory(from).await?;
+            }
+
+            let renaming = self.sync.begin_rename(&above, from.1);
+            match self.runner.rename(&file, &key, replaces.as_ref()).await {
+                Ok(content) => {
+                    let rename = store_rename(file.id.ino, from, to, Moved::File(content));
+                    return Ok(Some(Change::Renamed(rename, renaming)));
+                }
+                Err(error) if error.code == Code::Stale => {
+                    drop(renaming);
+                    self.sync.compare_name(from.0, from.1).await?;
+                    self.sync.compare_name(to.0, to.1).await?;
+                }
+                Err(error) => return Err(cannot_rename(error)),
+            }
+        }
+        Err(contended(from.1))
+    }
+
+    async fn rename_directory(
+        &self,
+
+        from: (Ino, &Name),
+        to: (Ino, &Name),
+        no_replace: bool,
+    ) -> Result<Option<Change>> {
+        let present = self.meta.lookup(to.0, to.1)?;
+        if let Some(present) = present.filter(|attr| attr.kind == FileKind::Directory)
+            && self.movable_directory(from, to, no_replace)?.is_some()
+        {
+            self.sync.compare_directory(present.ino).await?;
+        }
+        let Some(dir) = self.movable_directory(from, to, no_replace)? else {
+            return Ok(None);
+        };
+        if self.meta.has_more_below(dir, MAX_RENAMED)? {
+            return Ok(Some(Change::Postponed));
+        }
+        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
+        self.keep_directory(from).await?;
+        let renaming = self.sync.begin_rename(&self.directory(from.0)?, from.1);
+        let renamed = self
+            .runner
+            .rename_directory(
+                Self::mount(&state)?,
+                &state.prefix,
+                &prefix_in(&target, to.1),
+            )
+            .await;
+        let Some(copies) = renamed.map_err(cannot_rename)? else {
+            return Ok(Some(Change::Postponed));
+        };
+        let copies = copies
+            .into_iter()
+            .map(|Copied { original, copy }| ObjectCopy {
+                key: original.key.slice(state.prefix.len()..),
+                original: original.fingerprint,
+                copy: copy.fingerprint,
+            });
+        let rename = store_rename(dir, from, to, Moved::Directory(copies.collect()));
+        Ok(Some(Change::Renamed(rename, renaming)))
+    }
+
+    /// Refuses a name that a program has reserved for a new file, which the under store does not have yet.
+    fn check_unclaimed(&self, dir: Ino, name: &Name) -> Result<()> {
+        if self.meta.is_claimed(dir, name) {
+            let text = format!("'{name}' already exists");
+            return Err(Error::new(Code::AlreadyExists, text));
+        }
+        Ok(())
+    }
+}
+
+fn store_rename(ino: Ino, from: (Ino, &Name), to: (Ino, &Name), moved: Moved) -> StoreRename {
+    StoreRename {
+        from: (from.0, from.1.clone()),
+        to: (to.0, to.1.clone()),
+        ino,
+        moved,
+    }
+}
+
+/// Programs such as `mv` copy what the store cannot rename.
+fn cannot_rename(error: Error) -> Error {
+    match error.code {
+        Code::Unsupported => Error::new(Code::CrossMount, error.to_string()),
+        _ => error,
+    }
+}
+
+fn contended(name: &Name) -> Error {
+    let text = format!("'{name}' changes all the time in the under store");
+    Error::new(Code::Busy, text)
+}

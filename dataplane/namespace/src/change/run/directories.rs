@@ -1,0 +1,153 @@
+//! Creates, removes and renames directories.
+
+use super::{Activity, Removal, Runner, writer};
+use crate::error::Result;
+use forebay_types::{Code, MountId, Side};
+use forebay_ufs::{Copied, Description, Object, Request, is_marker, rename_directory};
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
+
+/// Deletions that are under way.
+const PARALLEL: usize = 32;
+
+impl Runner {
+    pub(crate) async fn create_directory(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
+        Ok(writer(&*self.mounts.store(mount)?)?
+            .create_directory(prefix)
+            .await?)
+    }
+
+    pub(crate) async fn copy_mode(
+        &self,
+        mount: MountId,
+        key: &[u8],
+        original: &Description,
+    ) -> Result<()> {
+        Ok(writer(&*self.mounts.store(mount)?)?
+            .copy_mode(key, original)
+            .await?)
+    }
+
+    /// Removes an empty directory.
+    pub(crate) async fn remove_directory(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
+        Ok(writer(&*self.mounts.store(mount)?)?
+            .remove_directory(prefix)
+            .await?)
+    }
+
+    pub(crate) async fn remove_link(&self, mount: MountId, side: Side, key: &[u8]) -> Result<()> {
+        if side == Side::Secondary {
+            self.require_own_secondary(mount).await?;
+        }
+        Ok(writer(&*self.side(mount, side)?)?.remove_link(key).await?)
+    }
+
+    /// Fails unless objects may leave a directory.
+    async fn require_changeable(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
+        self.enter(mount, Activity::Changing).await?;
+        if self.has_two_stores(mount)
+            && self
+                .side(mount, Side::Secondary)?
+                .has_directory(prefix)
+                .await?
+        {
+            self.require_own_secondary(mount).await?;
+        }
+        Ok(())
+    }
+
+    /// As [`rename_directory`].
+    pub(crate) async fn rename_directory(
+        &self,
+        mount: MountId,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<Option<Vec<Copied>>> {
+        self.require_changeable(mount, from).await?;
+        let store = &*self.mounts.store(mount)?;
+        let target = self.fence.open(mount, to);
+        let (writer, old, new) = (
+            writer(store)?,
+            &self.scope(mount, from, Request::Rename).await?,
+            &target,
+        );
+        let delete = |object: Object| {
+            async move {
+                // After a failure, the copies are deleted.
+                let scope = if object.key.starts_with(from) {
+                    old
+                } else {
+                    new
+                };
+                let removed = self
+                    .remove_within(
+                        scope,
+                        (mount, &object.key),
+                        &object.fingerprint,
+                        Removal::Copied,
+                    )
+                    .await;
+                removed.map_err(|error| forebay_ufs::Error::new(error.code, error.message))
+            }
+            .boxed()
+        };
+        let renamed = old
+            .send(
+                || writer.unanswered(),
+                rename_directory(store, from, to, &delete).err_into(),
+            )
+            .await;
+        target.end().await.and(renamed)
+    }
+
+    /// Renames a large directory if one request does that. Otherwise makes sure that it can be copied, and returns `false`.
+    pub(crate) async fn rename_at_once(
+        &self,
+        mount: MountId,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<bool> {
+        self.require_changeable(mount, from).await?;
+        let (store, scope) = (self.mounts.store(mount)?, self.fence.open(mount, from));
+        let writer = writer(&*store)?;
+        let is_renamed = scope
+            .send(
+                || writer.unanswered(),
+                writer.rename_directory(from, to).err_into(),
+            )
+            .await?;
+        if !is_renamed {
+            writer.check_copyable(from).await?;
+        }
+        Ok(is_renamed)
+    }
+
+    /// Deletes objects and markers below a prefix that have copies. What others have stored there since stays.
+    pub(crate) async fn remove_copied(
+        &self,
+        mount: MountId,
+        prefix: &[u8],
+        objects: Vec<Object>,
+    ) -> Result<()> {
+        let scope = &self.scope(mount, prefix, Request::Delete).await?;
+        let deletions = stream::iter(objects).map(|object| async move {
+            if is_marker(&object) {
+                return self.remove_directory(mount, &object.key).await;
+            }
+            self.remove_within(
+                scope,
+                (mount, &object.key),
+                &object.fingerprint,
+                Removal::Copied,
+            )
+            .await
+        });
+        let mut deletions = deletions.buffer_unordered(PARALLEL).boxed();
+        while let Some(deleted) = deletions.next().await {
+            match deleted {
+                Err(error) if error.code != Code::Stale => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

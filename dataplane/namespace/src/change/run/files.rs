@@ -1,0 +1,397 @@
+//! Removes, renames and copies single objects.
+
+use super::{Activity, Runner, writer};
+use crate::{
+    change::{
+        fence::Scope,
+        plan::{self, Found, Step},
+    },
+    error::{Error, Result},
+};
+use forebay_meta::{Command, Relocate, Relocation, RelocationState};
+use forebay_types::{
+    Code, ContentVersion, FileId, FileRef, Fingerprint, Ino, MountId, MovePolicy, Name, Side,
+};
+use forebay_ufs::{
+    Object, PART_SIZE, Request, UnderStore, copy_object, create_parent, has_same_bytes,
+};
+use futures::{TryFutureExt as _, future::try_join};
+
+/// Largest object that a rename takes from one store to the other. The program waits for that.
+const MAX_TRANSFERRED: u64 = 4 * PART_SIZE;
+
+/// Why an object is deleted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Removal {
+    /// A user wants the name gone, whatever its version. The client tells the next leader if it gets no answer.
+    Asked,
+    /// The same from a client of a gateway, which does not.
+    Unrepeated,
+    /// This version was copied.
+    Copied,
+}
+
+async fn object(store: &dyn UnderStore, key: &[u8]) -> Result<Option<Object>> {
+    match store.stat(key).await {
+        Err(error) if error.code == Code::NotFound => Ok(None),
+        found => Ok(Some(found?)),
+    }
+}
+
+fn changed(key: &[u8]) -> Error {
+    Error::new(
+        Code::Stale,
+        format!("'{}' has changed in its stores", key.escape_ascii()),
+    )
+}
+
+/// Copies bypass the cache, so they need no inode.
+fn reference(mount: MountId, key: &[u8], version: Fingerprint) -> FileRef {
+    FileRef::new(
+        FileId {
+            ino: Ino(0),
+            version: ContentVersion(0),
+        },
+        mount,
+        key.to_vec().into(),
+        version,
+    )
+}
+
+impl Runner {
+    /// What the stores have under a key. `Stale`: they show other bytes than those of the `expected` version. A single store is
+    /// not asked, because each change has that version as its condition.
+    async fn find(
+        &self,
+        mount: MountId,
+        key: &[u8],
+        expected: Option<&Fingerprint>,
+    ) -> Result<Found> {
+        if !self.has_two_stores(mount) {
+            return Ok(Found::only(expected.cloned()));
+        }
+        self.enter(mount, Activity::Changing).await?;
+        let (first, second) = (
+            &*self.side(mount, Side::Primary)?,
+            &*self.side(mount, Side::Secondary)?,
+        );
+        let (primary, secondary) = try_join(object(first, key), object(second, key)).await?;
+        let version = |object: &Option<Object>| object.as_ref().map(|it| it.fingerprint.clone());
+        let mut found = Found {
+            primary: version(&primary),
+            secondary: version(&secondary),
+            is_unseen: false,
+        };
+        let mut is_expected = found.shown().is_none_or(|shown| Some(shown) == expected);
+        if let Some((primary, secondary)) = primary.zip(secondary) {
+            let are_same = has_same_bytes(
+                (first, key, &primary.fingerprint),
+                (second, key, &secondary.fingerprint),
+            );
+            if !is_expected {
+                is_expected = found.secondary.as_ref() == expected && are_same.await?;
+            } else if plan::may_be_unseen(
+                &primary,
+                &secondary,
+                self.meta.relocation(mount, key)?.as_ref(),
+            ) {
+                found.is_unseen = !are_same.await?;
+            }
+        }
+        if is_expected {
+            Ok(found)
+        } else {
+            Err(changed(key))
+        }
+    }
+
+    /// Deletes a file from the stores of its mount. `Stale`: it has another version, and stays.
+    pub(crate) async fn remove(&self, file: &FileRef, why: Removal) -> Result<()> {
+        let FileRef {
+            mount,
+            key,
+            fingerprint,
+            ..
+        } = file;
+        let scope = match why {
+            Removal::Asked => self.fence.open(*mount, key),
+            Removal::Unrepeated | Removal::Copied => {
+                self.scope(*mount, key, Request::Delete).await?
+            }
+        };
+        let removed = self
+            .remove_within(&scope, (*mount, key), fingerprint, why)
+            .await;
+        scope.end().await.and(removed)
+    }
+
+    pub(super) async fn remove_within(
+        &self,
+        scope: &Scope,
+        (mount, key): (MountId, &[u8]),
+        version: &Fingerprint,
+        why: Removal,
+    ) -> Result<()> {
+        let steps = plan::remove(&self.find(mount, key, Some(version)).await?);
+        self.run(scope, mount, [key, key], steps, why)
+            .await
+            .map(drop)
+    }
+
+    /// Deletes the source of a move between the two stores of a mount.
+    pub(crate) async fn release(&self, mount: MountId, side: Side, source: &Object) -> Result<()> {
+        let (key, step) = (
+            &source.key[..],
+            Step::Delete(side, source.fingerprint.clone()),
+        );
+        let scope = self.fence.open(mount, key).recorded().await?;
+        self.run(&scope, mount, [key, key], vec![step], Removal::Copied)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the version under the new key. `Unsupported`: the program has to copy the file.
+    pub(crate) async fn rename(
+        &self,
+        file: &FileRef,
+        to: &[u8],
+        replaces: Option<&Fingerprint>,
+    ) -> Result<Fingerprint> {
+        let FileRef {
+            mount,
+            key,
+            fingerprint,
+            ..
+        } = file;
+        let (source, target) = try_join(
+            self.find(*mount, key, Some(fingerprint)),
+            self.find(*mount, to, replaces),
+        )
+        .await?;
+        // A copy that arrives late finds no source, so the new key need not wait for one.
+        let (scope, _target) = (
+            self.scope(*mount, key, Request::Rename).await?,
+            self.fence.open(*mount, to),
+        );
+        self.run(
+            &scope,
+            *mount,
+            [key, to],
+            plan::rename(&source, &target),
+            Removal::Copied,
+        )
+        .await?
+        .ok_or_else(|| changed(key))
+    }
+
+    /// Returns what the steps have put under the second key.
+    async fn run(
+        &self,
+        scope: &Scope,
+        mount: MountId,
+        [key, to]: [&[u8]; 2],
+        steps: Vec<Step>,
+        why: Removal,
+    ) -> Result<Option<Fingerprint>> {
+        let mut placed = None;
+        for step in steps {
+            let side = match step {
+                Step::Delete(side, _) | Step::Rename(side, ..) => side,
+                Step::Preserve(_) | Step::Transfer(..) => Side::Secondary,
+                Step::Supersede(_) => Side::Primary,
+            };
+            if side == Side::Secondary {
+                self.require_own_secondary(mount).await?;
+            }
+            let store = &*self.side(mount, side)?;
+            let writer = writer(store)?;
+            let missed = || writer.unanswered();
+            match step {
+                Step::Delete(_, version) => {
+                    let delete = if why != Removal::Copied && side == Side::Primary {
+                        writer.delete_any(key, &version)
+                    } else {
+                        writer.delete(key, &version)
+                    };
+                    match scope.send(missed, delete.err_into()).await {
+                        // What was stored there since the copy is a new file.
+                        Err(error) if error.code == Code::Stale && placed.is_some() => {}
+                        deleted => deleted?,
+                    }
+                }
+                Step::Preserve(version) => {
+                    let kept = [
+                        key,
+                        format!(".conflict-{}", self.journal.now_ns()).as_bytes(),
+                    ]
+                    .concat();
+                    scope
+                        .send(
+                            missed,
+                            writer.rename(key, &version, &kept, &None.into()).err_into(),
+                        )
+                        .await?;
+                    tracing::warn!(kept = %kept.escape_ascii(), "the secondary store has a version of a file that the mount never showed: it is kept");
+                }
+                Step::Rename(_, version, replaces) => {
+                    if self.has_two_stores(mount) {
+                        create_parent(store, to).await?;
+                    }
+                    let renamed = scope
+                        .send(
+                            missed,
+                            writer
+                                .rename(key, &version, to, &replaces.into())
+                                .err_into(),
+                        )
+                        .await?;
+                    if side == Side::Secondary && self.direction(mount)? == Side::Secondary {
+                        self.supersede(mount, to, renamed.clone()).await?;
+                    }
+                    placed = Some(renamed);
+                }
+                Step::Transfer(version, _) if version.size > MAX_TRANSFERRED => {
+                    return Err(Error::new(
+                        Code::Unsupported,
+                        "the file is too large to take it from the secondary store to the primary one",
+                    ));
+                }
+                Step::Transfer(version, replaces) => {
+                    placed = Some(
+                        self.transfer(reference(mount, key, version), (mount, to), Some(replaces))
+                            .await?,
+                    );
+                }
+                Step::Supersede(version) => self.supersede(mount, to, version).await?,
+            }
+        }
+        Ok(placed)
+    }
+
+    /// Where the policy of a mount moves files, or a migration would.
+    fn direction(&self, mount: MountId) -> Result<Side> {
+        Ok(MovePolicy::of(&*self.spec(mount)?)
+            .ok()
+            .flatten()
+            .map_or(Side::Primary, |policy| policy.to))
+    }
+
+    /// Records that whatever the primary store has under a key is the successor of this version of the secondary one.
+    async fn supersede(&self, mount: MountId, key: &[u8], source: Fingerprint) -> Result<()> {
+        let to = self.direction(mount)?;
+        let known = self
+            .meta
+            .relocation(mount, key)?
+            .filter(|record| record.to == to);
+        if known.as_ref().and_then(plan::accounted) == Some(&source) {
+            return Ok(());
+        }
+        let state = RelocationState::Copied {
+            copy: source.clone(),
+            since_ns: self.journal.now_ns(),
+        };
+        // No inode changes.
+        let change = Relocate {
+            mount,
+            key: key.to_vec().into(),
+            place: (Ino::ROOT, Name::new(Name::PROBE)?),
+            row: Relocation { to, source, state },
+            shows_copy: false,
+        };
+        self.journal
+            .propose(Command::Relocate(Box::new(change)))
+            .await
+            .map(drop)
+    }
+
+    /// Whether [`Runner::confirm`] has anything to do.
+    pub(crate) fn doubts(&self, mount: MountId, key: &[u8], since: u64) -> bool {
+        self.has_two_stores(mount) || self.fence.may_have_hit(mount, key, since)
+    }
+
+    /// Fails with `Unconfirmed` if a request has hit an upload, which then has to be repeated. It began after the journal had
+    /// reached the index `since`.
+    pub(crate) async fn confirm(
+        &self,
+        (mount, key): (MountId, &[u8]),
+        content: &Fingerprint,
+        replaced: Option<&Fingerprint>,
+        since: u64,
+    ) -> Result<()> {
+        if !self.doubts(mount, key, since) {
+            return Ok(());
+        }
+        match self.enter(mount, Activity::Changing).await {
+            // Writing needs no mark.
+            Err(error) if error.code == Code::PermissionDenied => {}
+            entered => entered?,
+        }
+        let store = self.mounts.store(mount)?;
+        if store.version(key).await?.as_ref() != Some(content) {
+            return Err(Error::new(
+                Code::Unconfirmed,
+                "the file was removed or replaced while it was uploaded: write it again",
+            ));
+        }
+        if let Some((secondary, replaced)) = store.side(Side::Secondary).zip(replaced)
+            && replaced != content
+            && secondary.version(key).await?.as_ref() == Some(replaced)
+        {
+            self.supersede(mount, key, replaced.clone()).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies an object of a directory that is renamed. Can be repeated. `Stale`: it has changed, or the key has another one.
+    pub(crate) async fn copy_renamed(
+        &self,
+        mount: MountId,
+        object: &Object,
+        key: &[u8],
+    ) -> Result<Fingerprint> {
+        self.fence.give_way(mount, key).await;
+        self.enter(mount, Activity::Changing).await?;
+        let (store, _scope) = (self.mounts.store(mount)?, self.fence.open(mount, key));
+        match copy_object(&*store, object, key).await {
+            Err(error) if error.code == Code::Unsupported => {
+                self.transfer(
+                    reference(mount, &object.key, object.fingerprint.clone()),
+                    (mount, key),
+                    None,
+                )
+                .await
+            }
+            copied => Ok(copied?),
+        }
+    }
+
+    /// Copies a file of a volume: inside the store if it can, and by a worker otherwise. `uri`: that of the original's mount, if
+    /// it is at the same service.
+    pub(crate) async fn copy(
+        &self,
+        original: &FileRef,
+        uri: Option<&str>,
+        (mount, key): (MountId, &[u8]),
+        replaces: Option<Fingerprint>,
+    ) -> Result<Fingerprint> {
+        let (target, condition) = (self.mounts.store(mount)?, &replaces.clone().into());
+        let (target, from, version) = (writer(&*target)?, &original.key[..], &original.fingerprint);
+        let inside = if original.mount == mount {
+            Some(target.copy(from, version, key, condition).await)
+        } else if let Some(uri) = uri {
+            // The credentials of the target must not fetch what those of the source cannot read.
+            self.mounts.store(original.mount)?.stat(from).await?;
+            Some(target.import(uri, from, version, key, condition).await)
+        } else {
+            None
+        };
+        match inside {
+            Some(Err(error))
+                if matches!(error.code, Code::Unsupported | Code::PermissionDenied) => {}
+            Some(copied) => return Ok(copied?),
+            None => {}
+        }
+        self.transfer(original.clone(), (mount, key), replaces)
+            .await
+    }
+}

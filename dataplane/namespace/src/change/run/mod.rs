@@ -1,0 +1,165 @@
+//! Sends the leader's changes to the stores of mounts. No other module has a [`StoreWriter`]. Callers hold the key locks.
+
+mod backups;
+mod directories;
+mod files;
+mod marks;
+mod parts;
+mod proof;
+mod turns;
+
+pub use backups::BackupWriter;
+pub(crate) use files::Removal;
+pub use marks::MARKS;
+pub(crate) use parts::Parts;
+pub(crate) use proof::{Anchor, probe, require_apart};
+pub(crate) use turns::Activity;
+
+use super::fence::{Fence, Scope};
+use crate::{
+    error::{Error, Result},
+    mounts::Mounts,
+    ports::{Journal, Workers},
+    term::Start,
+};
+use forebay_meta::Meta;
+use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind};
+use forebay_service::Shutdown;
+use forebay_types::{Code, FileRef, Fingerprint, MountId, MountSpec, Side};
+use forebay_ufs::{Description, Request, StoreWriter, UnderStore, generation};
+use futures::{TryStreamExt as _, stream::BoxStream};
+use quick_cache::sync::Cache;
+use std::sync::Arc;
+use tokio::sync::{Mutex, mpsc};
+
+/// Mounts with two stores whose marks are remembered.
+const PAIRS: usize = 4_096;
+
+pub(crate) struct Runner {
+    meta: Arc<Meta>,
+    mounts: Arc<Mounts>,
+    journal: Arc<dyn Journal>,
+    workers: Arc<dyn Workers>,
+    pub(crate) fence: Arc<Fence>,
+    /// By mount and generation.
+    pairs: Cache<(MountId, u64), Arc<Mutex<marks::Pair>>>,
+    shutdown: Shutdown,
+}
+
+fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
+    let none = || Error::new(Code::ReadOnly, "the under store can only be read");
+    store.writer().ok_or_else(none)
+}
+
+/// Fails for a key that the store would refuse or rewrite.
+pub(crate) fn check_key(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
+    Ok(writer(store)?.check_key(key)?)
+}
+
+/// The properties that a copy in this store would lack.
+pub(crate) fn drops(store: &dyn UnderStore, original: &Description) -> Result<Vec<&'static str>> {
+    Ok(writer(store)?.drops(original))
+}
+
+pub(crate) async fn enforces_conditions(store: &dyn UnderStore) -> Result<bool> {
+    Ok(writer(store)?.enforces_conditions().await?)
+}
+
+/// Most bytes of a file.
+pub fn max_file_size(store: &dyn UnderStore) -> Option<u64> {
+    Some(store.writer()?.limits().size)
+}
+
+impl Runner {
+    pub(super) fn new(start: &Start) -> Result<Runner> {
+        Ok(Runner {
+            meta: start.meta.clone(),
+            mounts: start.mounts.clone(),
+            journal: start.journal.clone(),
+            workers: start.workers.clone(),
+            fence: Fence::take_over(start)?,
+            pairs: Cache::new(PAIRS),
+            shutdown: start.shutdown.clone(),
+        })
+    }
+
+    fn spec(&self, mount: MountId) -> Result<Arc<MountSpec>> {
+        let gone = || Error::new(Code::NotFound, format!("mount {mount} was unmounted"));
+        Ok(self.meta.mount(mount).ok_or_else(gone)?.spec)
+    }
+
+    pub(super) fn has_two_stores(&self, mount: MountId) -> bool {
+        self.spec(mount)
+            .is_ok_and(|spec| spec.secondary().is_some())
+    }
+
+    /// One store of a mount. To be looked up each time, because credentials are renewed during long work.
+    pub(crate) fn side(&self, mount: MountId, side: Side) -> Result<Arc<dyn UnderStore>> {
+        let store = self.mounts.store(mount)?;
+        let gone = || Error::new(Code::Cancelled, "the mount has lost its secondary store");
+        store
+            .side(side)
+            .or((side == Side::Primary).then_some(&store))
+            .cloned()
+            .ok_or_else(gone)
+    }
+
+    /// A scope for requests that take away what was copied. Later leaders continue it unless the store protects other versions.
+    pub(super) async fn scope(
+        &self,
+        mount: MountId,
+        key: &[u8],
+        request: Request,
+    ) -> Result<Scope> {
+        let scope = self.fence.open(mount, key);
+        if writer(&*self.mounts.store(mount)?)?.spares_later_versions(request) {
+            return Ok(scope);
+        }
+        scope.recorded().await
+    }
+
+    /// Gives a worker a task, for the stores that its mounts have now.
+    pub(crate) fn start(
+        &self,
+        mut task: CopyTask,
+        permits: mpsc::Receiver<CopyTask>,
+    ) -> Result<BoxStream<'_, Result<CopyEvent>>> {
+        for mount in [
+            task.source.as_ref().map_or(0, |file| file.mount),
+            task.mount,
+        ] {
+            task.generations
+                .push(generation(&*self.spec(MountId(mount))?));
+        }
+        Ok(self.workers.copy(task, permits))
+    }
+
+    /// Has a worker copy an object that its store cannot copy.
+    async fn transfer(
+        &self,
+        source: FileRef,
+        (mount, key): (MountId, &[u8]),
+        replaces: Option<Fingerprint>,
+    ) -> Result<Fingerprint> {
+        let task = CopyTask {
+            source: Some(source.into()),
+            mount: mount.0,
+            key: key.to_vec().into(),
+            replaces: replaces.map(Into::into),
+            ..CopyTask::default()
+        };
+        let (permits, permitted) = mpsc::channel(1);
+        let (mut events, mut permits, mut copy) =
+            (self.start(task, permitted)?, Some(permits), None);
+        while let Some(event) = events.try_next().await? {
+            if event.kind() == Kind::Ended {
+                (copy, permits) = (event.copy, None);
+            } else if let Some(permits) = &permits {
+                // If the call has failed, the next event says why.
+                let _ = permits.send(CopyTask::default()).await;
+            }
+        }
+        copy.map(Into::into)
+            .ok_or_else(|| Error::new(Code::Unavailable, "the worker has ended the copy early"))
+    }
+}

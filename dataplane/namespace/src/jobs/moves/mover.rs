@@ -1,0 +1,397 @@
+//! Moves one object. Each step is recorded before the next one depends on it, so any leader can go on.
+
+use super::{
+    plan::{Action, DUE, Otherwise, Standing, action},
+    route::Route,
+};
+use crate::{
+    change::{
+        WriteThrough,
+        plan::replacing,
+        run::{Activity, Anchor, check_key},
+    },
+    error::{Error, Result},
+    jobs::copy::crew::{Crew, Turn, stored},
+    tree::segments,
+};
+use bytes::Bytes;
+use forebay_meta::{Command, Relocate, Relocation, RelocationState};
+use forebay_proto::v1::{CopyTask, MoveStatus, copy_task::Store};
+use forebay_types::{Code, FileRef, Fingerprint, Ino, Name, Op, Side};
+use forebay_ufs::Object;
+use futures::FutureExt as _;
+use parking_lot::Mutex;
+
+pub(super) struct Mover<'a> {
+    pub(super) route: &'a Route<'a>,
+    pub(super) through: &'a WriteThrough,
+    pub(super) crew: Crew<'a>,
+    pub(super) status: &'a Mutex<MoveStatus>,
+    pub(super) anchor: Anchor,
+}
+
+/// An object of the source, and what the tree has under its key.
+#[derive(Clone)]
+struct Subject {
+    source: Object,
+    place: (Ino, Name),
+    file: FileRef,
+}
+
+fn changed() -> Error {
+    Error::new(Code::Stale, "it changes all the time")
+}
+
+fn on_wire(side: Side) -> i32 {
+    match side {
+        Side::Primary => Store::Primary.into(),
+        Side::Secondary => Store::Secondary.into(),
+    }
+}
+
+impl Mover<'_> {
+    pub(super) async fn attempt(&self, listed: &Object, is_first: bool) -> Result<()> {
+        let (route, to) = (self.route, self.route.policy.to);
+        let source = if is_first {
+            listed.clone()
+        } else {
+            match route.source()?.stat(&listed.key).await {
+                Err(error) if error.code == Code::NotFound => return Ok(()),
+                found => found?,
+            }
+        };
+        if ![Standing::Wanted, DUE].contains(&route.standing(&source)?) {
+            return Ok(());
+        }
+        let subject = self.find(source, !is_first).await?;
+        let Object {
+            key, fingerprint, ..
+        } = &subject.source;
+        let target = route.target()?.version(key).await?;
+        if ![Some(fingerprint), target.as_ref()].contains(&Some(&subject.file.fingerprint)) {
+            return Err(changed());
+        }
+        match (
+            action(
+                to,
+                fingerprint,
+                target.as_ref(),
+                route.record(key)?.as_ref(),
+            ),
+            target,
+        ) {
+            (Action::Release, _) => {}
+            (Action::Compare(otherwise), Some(target)) => {
+                self.compare(&subject, target, otherwise).await?;
+            }
+            (_, target) => self.copy(&subject, target).await?,
+        }
+        if route.standing(&subject.source)? == DUE {
+            self.delete(&subject).await?;
+        }
+        Ok(())
+    }
+
+    /// Finds an object in the tree, which gets it if necessary. `is_doubted`: what the tree has may be outdated.
+    async fn find(&self, source: Object, is_doubted: bool) -> Result<Subject> {
+        let namespace = &self.route.context.namespace;
+        let hidden = || {
+            Error::new(
+                Code::InvalidArgument,
+                "no file of the mount has this key: see 'forebay fs problems'",
+            )
+        };
+        if source
+            .key
+            .split(|byte| *byte == b'/')
+            .any(|name| Name::new(name.to_vec()).is_err())
+        {
+            return Err(hidden());
+        }
+        let (mut at, mut place) = (Ino::ROOT, None);
+        for name in segments(&self.route.path(&source.key))? {
+            if namespace.meta().lookup(at, &name)?.is_none()
+                && namespace.lookup(at, &name).await?.0.is_none()
+            {
+                namespace.sync().compare_name(at, &name).await?;
+            }
+            let found = namespace.meta().lookup(at, &name)?.ok_or_else(changed)?;
+            (at, place) = (found.ino, Some((at, name)));
+        }
+        let place = place.ok_or_else(hidden)?;
+        if is_doubted {
+            namespace.sync().compare_name(place.0, &place.1).await?;
+        }
+        let found = namespace
+            .meta()
+            .lookup(place.0, &place.1)?
+            .ok_or_else(changed)?;
+        let file = namespace.meta().file_ref(found.ino)?;
+        let file = file
+            .filter(|file| file.mount == self.route.mount)
+            .ok_or_else(hidden)?;
+        Ok(Subject {
+            source,
+            place,
+            file,
+        })
+    }
+
+    /// Keeps deletions and renames of the file out. Fails if one has come first.
+    async fn turn(&self, subject: &Subject) -> Result<Turn> {
+        let (parent, name) = subject.place.clone();
+        let turn = self.through.turn(&Op::Remove { parent, name }).await?;
+        let now = self.through.file(parent, &subject.place.1)?;
+        if now.is_some_and(|now| now.id == subject.file.id && now.key == subject.source.key) {
+            let (runner, mount, key) =
+                (&self.through.runner, self.route.mount, &subject.source.key);
+            runner.enter(mount, Activity::Moving).await?;
+            let scope = runner.fence.open(mount, key).recorded().await?;
+            scope.sent();
+            return Ok(Turn {
+                scope,
+                _lock: Box::new(turn),
+            });
+        }
+        Err(changed())
+    }
+
+    /// The task that copies a version of the subject's key in the store `from` to the target store.
+    fn task(
+        &self,
+        subject: &Subject,
+        (from, version): (Side, &Fingerprint),
+        key: Bytes,
+        replaces: Option<Fingerprint>,
+    ) -> CopyTask {
+        let source = FileRef::new(
+            subject.file.id,
+            self.route.mount,
+            subject.source.key.clone(),
+            version.clone(),
+        );
+        CopyTask {
+            source: Some(source.into()),
+            source_store: on_wire(from),
+            mount: self.route.mount.0,
+            store: on_wire(self.route.policy.to),
+            key,
+            replaces: replaces.map(Into::into),
+            ..CopyTask::default()
+        }
+    }
+
+    /// The same for the source, under its own key.
+    fn own_task(&self, subject: &Subject, replaces: Option<Fingerprint>) -> CopyTask {
+        let from = (self.route.policy.to.other(), &subject.source.fingerprint);
+        self.task(subject, from, subject.source.key.clone(), replaces)
+    }
+
+    async fn record(
+        &self,
+        subject: &Subject,
+        state: RelocationState,
+        shows_copy: bool,
+    ) -> Result<()> {
+        let change = Relocate {
+            mount: self.route.mount,
+            key: subject.source.key.clone(),
+            place: subject.place.clone(),
+            row: Relocation {
+                to: self.route.policy.to,
+                source: subject.source.fingerprint.clone(),
+                state,
+            },
+            shows_copy,
+        };
+        self.route
+            .context
+            .journal
+            .propose(Command::Relocate(Box::new(change)))
+            .await
+            .map(drop)
+    }
+
+    async fn record_copy(
+        &self,
+        subject: &Subject,
+        copy: Fingerprint,
+        shows_copy: bool,
+    ) -> Result<()> {
+        let size = copy.size;
+        self.record(
+            subject,
+            RelocationState::Copied {
+                copy,
+                since_ns: self.route.context.journal.now_ns(),
+            },
+            shows_copy,
+        )
+        .await?;
+        let status = &mut *self.status.lock();
+        (status.files_copied, status.bytes_copied) =
+            (status.files_copied + 1, status.bytes_copied + size);
+        (status.files_left, status.bytes_left) = (
+            status.files_left.saturating_sub(1),
+            status.bytes_left.saturating_sub(size),
+        );
+        status.sources_kept += 1;
+        Ok(())
+    }
+
+    async fn refresh(&self, dir: Ino, name: &Name) -> Result<()> {
+        self.route
+            .context
+            .namespace
+            .sync()
+            .compare_name(dir, name)
+            .await
+            .map(drop)
+    }
+
+    async fn copy(&self, subject: &Subject, replaces: Option<Fingerprint>) -> Result<()> {
+        let target = self.route.target()?;
+        check_key(&*target, &subject.source.key)?;
+        self.anchor.require_mounted(&*target).await?;
+        let (is_shown, is_new) = (self.route.policy.to == Side::Primary, replaces.is_none());
+        let gate = async {
+            let turn = self.turn(subject).await?;
+            match replaces.clone() {
+                None => {
+                    self.record(subject, RelocationState::Copying, false)
+                        .await?
+                }
+                // The record has to keep saying that the target is an outdated copy.
+                Some(_) if is_shown => {}
+                Some(copy) => {
+                    let mut pending = subject.clone();
+                    pending.source.fingerprint = replacing(subject.source.fingerprint.size);
+                    self.record(
+                        &pending,
+                        RelocationState::Copied { copy, since_ns: 0 },
+                        false,
+                    )
+                    .await?;
+                }
+            }
+            Ok(turn)
+        };
+        let copied = self
+            .crew
+            .run(self.own_task(subject, replaces.clone()), Some(gate.boxed()))
+            .await;
+        if is_shown
+            && copied
+                .as_ref()
+                .is_err_and(|error| error.code == Code::Stale)
+        {
+            // What the target has is a program's, and no damaged copy.
+            let (key, _turn) = (
+                &subject.source.key,
+                self.through
+                    .lock_key(self.route.mount, &subject.source.key)
+                    .await,
+            );
+            if self
+                .route
+                .record(key)?
+                .is_some_and(|it| it.state == RelocationState::Copying)
+            {
+                self.route.forget(vec![key.clone()]).await?;
+            }
+        }
+        let (copy, turn) = copied?;
+        self.record_copy(subject, stored(copy)?, is_shown).await?;
+        drop(turn);
+        if is_shown && !is_new {
+            self.refresh(subject.place.0, &subject.place.1).await?;
+        }
+        Ok(())
+    }
+
+    async fn compare(
+        &self,
+        subject: &Subject,
+        target: Fingerprint,
+        otherwise: Otherwise,
+    ) -> Result<()> {
+        let route = self.route;
+        if self
+            .crew
+            .compare(self.own_task(subject, Some(target.clone())))
+            .await?
+        {
+            return self
+                .record_copy(subject, target, route.policy.to == Side::Primary)
+                .await;
+        }
+        match (otherwise, route.policy.to) {
+            (Otherwise::Hide, _) => {
+                self.record(subject, RelocationState::Hidden, false).await?;
+                self.refresh(subject.place.0, &subject.place.1).await
+            }
+            (Otherwise::Replace, _) => self.copy(subject, Some(target)).await,
+            (Otherwise::KeepBoth, Side::Primary) => {
+                let copy = self
+                    .keep_beside(subject, &subject.source.fingerprint)
+                    .await?;
+                self.record_copy(subject, copy, false).await
+            }
+            (Otherwise::KeepBoth, Side::Secondary) => {
+                self.keep_beside(subject, &target).await?;
+                self.copy(subject, Some(target)).await
+            }
+        }
+    }
+
+    /// Copies the version of the secondary store to a conflict name in the target store.
+    async fn keep_beside(&self, subject: &Subject, version: &Fingerprint) -> Result<Fingerprint> {
+        let suffix = format!(".conflict-{}", self.route.context.journal.now_ns());
+        let name = Name::new([subject.place.1.as_bytes(), suffix.as_bytes()].concat())?;
+        let key = Bytes::from([&subject.source.key, suffix.as_bytes()].concat());
+        let copy = self
+            .crew
+            .copy(self.task(subject, (Side::Secondary, version), key.clone(), None))
+            .await?;
+        tracing::warn!(kept = %key.escape_ascii(), "the two stores have different versions of a file: both are kept");
+        self.refresh(subject.place.0, &name).await?;
+        Ok(copy)
+    }
+
+    async fn delete(&self, subject: &Subject) -> Result<()> {
+        let (
+            route,
+            Object {
+                key, fingerprint, ..
+            },
+        ) = (self.route, &subject.source);
+        let (parent, name) = subject.place.clone();
+        let runner = &self.through.runner;
+        runner.fence.give_way(route.mount, key).await;
+        let _turn = self.through.turn(&Op::Remove { parent, name }).await?;
+        runner.enter(route.mount, Activity::Moving).await?;
+        let (target, record) = (
+            route.target()?.version(key).await?,
+            route.record(key)?.ok_or_else(changed)?,
+        );
+        if action(route.policy.to, fingerprint, target.as_ref(), Some(&record)) != Action::Release {
+            return Err(changed());
+        }
+        self.anchor
+            .require_own(
+                (&*route.target()?, key),
+                &target.ok_or_else(changed)?,
+                fingerprint,
+            )
+            .await?;
+        runner
+            .release(route.mount, route.policy.to.other(), &subject.source)
+            .await?;
+        if route.policy.to == Side::Secondary {
+            self.record(subject, record.state, true).await?;
+        }
+        let status = &mut *self.status.lock();
+        status.sources_kept = status.sources_kept.saturating_sub(1);
+        Ok(())
+    }
+}

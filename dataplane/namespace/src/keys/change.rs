@@ -1,0 +1,273 @@
+//! Adds files by their paths.
+//!
+//! The last upload wins in the under store, and uploads may be published in another order. So a publication that finds
+//! another file under its name than its preparation did asks the store which one it has.
+
+use super::spot::{Spot, Target};
+use crate::{
+    change::{WriteThrough, run::enforces_conditions},
+    error::{Error, Result},
+    mounts::Mounts,
+    ports::Journal,
+    tree::Namespace,
+};
+use forebay_client::object::{self, Headers, etag};
+use forebay_meta::{Command, Reply};
+use forebay_proto::v1::{KeyCondition, KeyEntry, PrepareResponse};
+use forebay_types::{Access, Attr, Code, Details, FileKind, Fingerprint, Ino, MountId, Name, Op};
+use quick_cache::sync::Cache;
+use std::sync::{Arc, Weak};
+
+/// Attempts at a path whose directories others remove at the same time.
+pub(super) const ATTEMPTS: usize = 8;
+/// Stores whose probe is remembered.
+const PROBES: usize = 1_024;
+
+pub struct KeyChanges {
+    pub(super) namespace: Namespace,
+    mounts: Arc<Mounts>,
+    pub(super) through: WriteThrough,
+    pub(super) journal: Arc<dyn Journal>,
+    /// Whether an open store enforces conditions, by its address.
+    probes: Cache<(MountId, usize), (Weak<dyn forebay_ufs::UnderStore>, bool)>,
+}
+
+/// What a worker or an upload has stored.
+pub struct Stored<'a> {
+    pub key: &'a [u8],
+    pub content: Fingerprint,
+    pub headers: &'a Headers,
+    /// The file that had the path before the upload; 0: none.
+    pub before: Ino,
+    /// An index that the journal had reached before the upload.
+    pub since: u64,
+}
+
+pub(super) fn contended() -> Error {
+    Error::new(Code::Busy, "a directory of the key is removed all the time")
+}
+
+impl KeyChanges {
+    pub fn new(
+        namespace: Namespace,
+        mounts: Arc<Mounts>,
+        through: WriteThrough,
+        journal: Arc<dyn Journal>,
+    ) -> KeyChanges {
+        KeyChanges {
+            namespace,
+            mounts,
+            through,
+            journal,
+            probes: Cache::new(PROBES),
+        }
+    }
+
+    pub(super) async fn find(&self, path: &[u8]) -> Result<(Spot, Target)> {
+        for _ in 0..ATTEMPTS {
+            let found = async {
+                let spot = Spot::of(&self.namespace, path).await?;
+                let target = spot.target(&self.namespace, &self.mounts)?;
+                Ok::<_, Error>((spot, target))
+            };
+            match found.await {
+                Err(error) if error.code == Code::NotFound => {}
+                found => return found,
+            }
+        }
+        Err(contended())
+    }
+
+    /// Where the under store gets a file, and what has its path. If the ETag in `condition` is another one, such as
+    /// `*`, the store is asked, and the tree follows it.
+    pub async fn prepare(&self, path: &[u8], condition: &KeyCondition) -> Result<PrepareResponse> {
+        let (spot, target) = self.find(path).await?;
+        spot.require_file()?;
+        target.api()?;
+        if *condition != KeyCondition::default() {
+            self.require_conditions(&target).await?;
+        }
+        let ino = spot.present.map_or(Ino(0), |attr| attr.ino);
+        let known = self.namespace.meta().file_ref(ino)?;
+        let mut present = known.map(|file| file.fingerprint);
+        if !condition.etag.is_empty()
+            && present.as_ref().is_none_or(|it| etag(it) != condition.etag)
+        {
+            let stored = stat(&target).await?;
+            if stored != present {
+                let name = spot.missing.first().unwrap_or(&spot.name);
+                self.namespace.sync().compare_name(spot.dir, name).await?;
+                present = stored;
+            }
+        }
+        Ok(PrepareResponse {
+            mount: target.mount.0,
+            key: target.key,
+            ino: ino.0,
+            present: present.map(Into::into),
+            upload: String::new(),
+            since: self.namespace.meta().applied(),
+        })
+    }
+
+    async fn require_conditions(&self, target: &Target) -> Result<()> {
+        let probe = async {
+            let is_enforced = enforces_conditions(&*target.store).await?;
+            // Keeps the address from being used again.
+            Ok::<_, Error>((Arc::downgrade(&target.store), is_enforced))
+        };
+        let store = (target.mount, Arc::as_ptr(&target.store).addr());
+        if self.probes.get_or_insert_async(&store, probe).await?.1 {
+            return Ok(());
+        }
+        let text = "the under store does not enforce conditional uploads";
+        Err(Error::new(Code::Unsupported, text))
+    }
+
+    /// Gives a path what was stored. The inode of the result is 0 if a later upload has replaced that.
+    pub async fn publish(&self, path: &[u8], stored: Stored<'_>) -> Result<KeyEntry> {
+        let mtime_ns = self.journal.now_ns();
+        for _ in 0..ATTEMPTS {
+            let (spot, target) = self.find(path).await?;
+            if target.key != stored.key {
+                let text = "a directory of the key was renamed during the upload";
+                return Err(Error::new(Code::Renaming, text));
+            }
+            match self.try_publish(spot, &target, &stored, mtime_ns).await {
+                Err(error) if error.code == Code::NotFound => {}
+                published => {
+                    return Ok(KeyEntry {
+                        size: stored.content.size,
+                        mtime_ns,
+                        etag: etag(&stored.content),
+                        ino: published?.0,
+                        ..KeyEntry::default()
+                    });
+                }
+            }
+        }
+        Err(contended())
+    }
+
+    async fn try_publish(
+        &self,
+        spot: Spot,
+        target: &Target,
+        stored: &Stored<'_>,
+        mtime_ns: i64,
+    ) -> Result<Ino> {
+        let parent = self
+            .add_directories(spot.dir, &spot.missing, target)
+            .await?;
+        // An upload that was started elsewhere may have more metadata than a file can.
+        let xattrs = object::xattrs(stored.headers).unwrap_or_default();
+        let op = Op::Publish {
+            parent,
+            name: spot.name.clone(),
+            access: self.access(target, FileKind::File),
+            content: stored.content.clone(),
+            mtime_ns,
+            details: Details {
+                xattrs,
+                ..Details::default()
+            },
+            replaces: None,
+            key: Some(target.key.clone()),
+        };
+        let _turn = self.through.turn(&op).await?;
+        let replaced = self
+            .namespace
+            .meta()
+            .file_ref(stored.before)?
+            .map(|file| file.fingerprint);
+        self.through
+            .runner
+            .confirm(
+                (target.mount, stored.key),
+                &stored.content,
+                replaced.as_ref(),
+                stored.since,
+            )
+            .await?;
+        let present = self.namespace.meta().lookup(parent, &spot.name)?;
+        if present.map_or(Ino(0), |attr| attr.ino) != stored.before
+            && stat(target).await?.as_ref() != Some(&stored.content)
+        {
+            self.namespace
+                .sync()
+                .compare_name(parent, &spot.name)
+                .await?;
+            return Ok(Ino(0));
+        }
+        ino_of(&self.journal.propose(Command::Op(op)).await?)
+    }
+
+    /// Adds directories to the tree that the under store has because of an object below them. Returns the last.
+    pub(super) async fn add_directories(
+        &self,
+        mut parent: Ino,
+        names: &[Name],
+        target: &Target,
+    ) -> Result<Ino> {
+        for name in names {
+            let op = self.mkdir(parent, name, target);
+            let _turn = self.through.turn(&op).await?;
+            parent = self.add_directory(parent, name, op).await?;
+        }
+        Ok(parent)
+    }
+
+    pub(super) fn mkdir(&self, parent: Ino, name: &Name, target: &Target) -> Op {
+        Op::Mkdir {
+            parent,
+            name: name.clone(),
+            access: self.access(target, FileKind::Directory),
+        }
+    }
+
+    /// To be called in the turn of `op`, which is from [`KeyChanges::mkdir`].
+    pub(super) async fn add_directory(&self, parent: Ino, name: &Name, op: Op) -> Result<Ino> {
+        match self.namespace.meta().lookup(parent, name)? {
+            Some(attr) if attr.kind == FileKind::Directory => Ok(attr.ino),
+            Some(_) => Err(Error::new(
+                Code::NotDirectory,
+                format!("'{name}' is a file"),
+            )),
+            None => ino_of(
+                &self
+                    .journal
+                    .propose(Command::Made { op, moved: None })
+                    .await?,
+            ),
+        }
+    }
+
+    /// What an object gets that is found in the under store.
+    fn access(&self, target: &Target, kind: FileKind) -> Access {
+        let mut attr = Attr::new(Ino(0), kind, 0);
+        attr.mode = if kind == FileKind::File { 0o644 } else { 0o755 };
+        if let Some(mount) = self.namespace.meta().mount(target.mount) {
+            mount.spec.access().apply(&mut attr);
+        }
+        let Attr { mode, uid, gid, .. } = attr;
+        Access { mode, uid, gid }
+    }
+}
+
+/// What the under store has now.
+pub(super) async fn stat(target: &Target) -> Result<Option<Fingerprint>> {
+    match target.store.stat(&target.key).await {
+        Err(error) if error.code == Code::NotFound => Ok(None),
+        found => Ok(Some(found?.fingerprint)),
+    }
+}
+
+fn ino_of(reply: &Reply) -> Result<Ino> {
+    match reply {
+        Reply::Attr(attr) => Ok(attr.ino),
+        _ => Err(Error::new(
+            Code::Internal,
+            "the journal answered without attributes",
+        )),
+    }
+}

@@ -1,0 +1,13 @@
+//! The tree as an object store sees it, for S3 gateways: a file has a key, and directories come and go with their files.
+//!
+//! [`walk`] puts names into the order of keys, [`spot`] finds the place of a path, [`change`] adds files and [`remove`]
+//! removes them, [`marker`] decides which directories are objects, and [`uploads`] passes multipart uploads on to the
+//! under store.
+
+pub mod change;
+pub mod list;
+mod marker;
+mod remove;
+mod spot;
+pub mod uploads;
+mod walk;

@@ -1,0 +1,135 @@
+//! Removes files by their paths, and the directories that end with them.
+
+use super::{
+    change::{ATTEMPTS, KeyChanges, stat},
+    marker::has_marker,
+    spot::Target,
+};
+use crate::{
+    change::run::Removal,
+    error::{Error, Result},
+};
+use forebay_meta::Command;
+use forebay_types::{Code, FileKind, Ino, Name, Op, policy::is_within};
+
+impl KeyChanges {
+    /// Removes a file, or with a final `/` the [marker](super::marker) of a directory. Directories below `top` end when they
+    /// have neither a marker nor entries.
+    pub async fn remove(&self, path: &[u8], top: &[u8]) -> Result<()> {
+        let (spot, target) = match self.find(path).await {
+            Err(error) if error.code == Code::NotDirectory => return Ok(()),
+            found => found?,
+        };
+        let removed = async {
+            let emptied = match (spot.present, path.ends_with(b"/")) {
+                (Some(file), false) if file.kind == FileKind::File => {
+                    self.keep_top(spot.dir, spot.name.clone(), top).await?;
+                    self.remove_file(spot.dir, spot.name, &target).await?;
+                    spot.dir
+                }
+                (Some(dir), true) if dir.kind == FileKind::Directory => {
+                    if has_marker(self.namespace.meta(), &dir)? {
+                        self.set_marker(dir.ino, false).await?;
+                    }
+                    if self.namespace.meta().is_shorter(dir.ino, 0)? {
+                        self.keep_top(spot.dir, spot.name, top).await?;
+                    }
+                    dir.ino
+                }
+                _ => return Ok(()),
+            };
+            self.prune(emptied, top, &target).await
+        };
+        match removed.await {
+            // Another request has removed a directory above.
+            Err(error) if error.code == Code::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    async fn remove_file(&self, parent: Ino, name: Name, target: &Target) -> Result<()> {
+        let op = Op::Remove {
+            parent,
+            name: name.clone(),
+        };
+        let _turn = self.through.turn(&op).await?;
+        let Some(mut file) = self.through.file(parent, &name)? else {
+            return Ok(());
+        };
+        for _ in 0..ATTEMPTS {
+            match self.through.runner.remove(&file, Removal::Unrepeated).await {
+                Err(error) if error.code == Code::Stale => {
+                    if let Some(version) = stat(target).await? {
+                        file.fingerprint = version;
+                        continue;
+                    }
+                }
+                deleted => deleted?,
+            }
+            return self
+                .journal
+                .propose(Command::Made { op, moved: None })
+                .await
+                .map(drop);
+        }
+        let text = format!("'{name}' changes all the time in the under store");
+        Err(Error::new(Code::Busy, text))
+    }
+
+    /// The place of a directory that ends with its last name: it is below `top`, no mount point, and has no marker.
+    fn prunable(&self, dir: Ino, top: &[u8]) -> Result<Option<(Ino, Name)>> {
+        let meta = self.namespace.meta();
+        let (Some(attr), Some(path), Some(state)) =
+            (meta.attr(dir)?, meta.path(dir)?, meta.dir_state(dir)?)
+        else {
+            return Err(Error::new(Code::NotFound, "the directory was removed"));
+        };
+        let stays = is_within(top, &path) || state.prefix.is_empty() || has_marker(meta, &attr)?;
+        Ok(meta.parent(dir)?.filter(|_| !stays))
+    }
+
+    /// Keeps the nearest directory that stays in the under store, before the last object below it is deleted.
+    async fn keep_top(&self, mut dir: Ino, mut name: Name, top: &[u8]) -> Result<()> {
+        while self.namespace.meta().is_only_name(dir, &name)? {
+            let Some(above) = self
+                .prunable(dir, top)?
+                .filter(|_| !self.through.leases.is_held(dir))
+            else {
+                return self.through.mark_directory(dir).await;
+            };
+            (dir, name) = above;
+        }
+        Ok(())
+    }
+
+    /// Removes an empty directory, and those above it that become empty.
+    async fn prune(&self, mut dir: Ino, top: &[u8], target: &Target) -> Result<()> {
+        let meta = self.namespace.meta();
+        while meta.is_shorter(dir, 0)? {
+            let Some((parent, name)) = self.prunable(dir, top)? else {
+                // Several requests may have removed its last names at the same time.
+                return self.through.mark_directory(dir).await;
+            };
+            let op = Op::RemoveDir { parent, name };
+            let _turn = match self.through.turn(&op).await {
+                // A node writes there.
+                Err(error) if matches!(error.code, Code::NotEmpty | Code::Unconfirmed) => break,
+                turn => turn?,
+            };
+            let prefix = self.through.directory(dir)?.prefix;
+            self.namespace.sync().compare_directory(dir).await?;
+            // The comparison may have removed it, too.
+            if meta.parent(dir)?.is_some() {
+                if !meta.is_shorter(dir, 0)? || self.prunable(dir, top)?.is_none() {
+                    break;
+                }
+                target.api()?.prune(&prefix).await?;
+                self.journal
+                    .propose(Command::Made { op, moved: None })
+                    .await?;
+            }
+            dir = parent;
+        }
+        Ok(())
+    }
+}

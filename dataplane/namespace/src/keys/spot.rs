@@ -1,0 +1,121 @@
+//! Finds the place of a path whose directories need not exist.
+
+use crate::{
+    change::{
+        background_rename::require_renamed,
+        run::{Parts, check_key},
+    },
+    error::{Error, Result},
+    mounts::Mounts,
+    sync::events::require_outside_feed,
+    tree::{Namespace, segments, unknown},
+};
+use bytes::Bytes;
+use forebay_types::{Attr, Code, FileKind, Ino, MountId, Name};
+use forebay_ufs::UnderStore;
+use std::sync::Arc;
+
+/// Where a path is, or would be.
+pub(super) struct Spot {
+    /// The deepest directory above it that exists.
+    pub(super) dir: Ino,
+    /// The directories between that one and the name.
+    pub(super) missing: Vec<Name>,
+    pub(super) name: Name,
+    pub(super) present: Option<Attr>,
+}
+
+/// The same in the under store of a writable mount.
+pub(super) struct Target {
+    pub(super) mount: MountId,
+    pub(super) key: Bytes,
+    pub(super) store: Arc<dyn UnderStore>,
+}
+
+impl Spot {
+    /// `NotDirectory`: a file is in the way.
+    pub(super) async fn of(namespace: &Namespace, path: &[u8]) -> Result<Spot> {
+        let mut names = segments(path)?;
+        let root = || Error::new(Code::IsDirectory, "the root is no object");
+        let name = names.pop().ok_or_else(root)?;
+        let (mut dir, mut found) = (Ino::ROOT, 0);
+        for above in &names {
+            match namespace.lookup(dir, above).await?.0 {
+                Some(attr) if attr.kind == FileKind::Directory => {
+                    (dir, found) = (attr.ino, found + 1);
+                }
+                Some(_) => {
+                    return Err(Error::new(
+                        Code::NotDirectory,
+                        format!("'{above}' is a file"),
+                    ));
+                }
+                None => break,
+            }
+        }
+        let missing = names.split_off(found);
+        let mut present = None;
+        if missing.is_empty() {
+            present = namespace.lookup(dir, &name).await?.0;
+        }
+        Ok(Spot {
+            dir,
+            missing,
+            name,
+            present,
+        })
+    }
+
+    pub(super) fn target(&self, namespace: &Namespace, mounts: &Mounts) -> Result<Target> {
+        let meta = namespace.meta();
+        let state = meta.dir_state(self.dir)?.ok_or_else(|| unknown(self.dir))?;
+        let Some(mount) = state.mount.filter(|_| mounts.is_writable(state.mount)) else {
+            let mount = state.mount.and_then(|mount| meta.mount(mount));
+            return Err(if mount.is_some_and(|mount| mount.spec.is_scratch()) {
+                Error::new(
+                    Code::Unsupported,
+                    "a scratch mount is written only through a mount",
+                )
+            } else {
+                Error::new(
+                    Code::ReadOnly,
+                    "the mount is read-only: give it the option write=through",
+                )
+            });
+        };
+        let mut key = state.prefix.to_vec();
+        for name in self.missing.iter().chain([&self.name]) {
+            key.extend([name.as_bytes(), b"/"].concat());
+        }
+        require_renamed(meta, Some(mount), &key)?;
+        require_outside_feed(meta, Some(mount), &key)?;
+        key.pop();
+        let store = mounts.store(mount)?;
+        check_key(&*store, &key)?;
+        let key = key.into();
+        Ok(Target { mount, key, store })
+    }
+
+    /// Fails if a directory has the name.
+    pub(super) fn require_file(&self) -> Result<()> {
+        if self
+            .present
+            .is_some_and(|attr| attr.kind == FileKind::Directory)
+        {
+            let text = format!("'{}' is a directory", self.name);
+            return Err(Error::new(Code::IsDirectory, text));
+        }
+        Ok(())
+    }
+}
+
+impl Target {
+    pub(super) fn api(&self) -> Result<Parts<'_>> {
+        Parts::of(&*self.store)
+    }
+
+    /// The key with a final `/`.
+    pub(super) fn prefix(&self) -> Vec<u8> {
+        [&self.key[..], b"/"].concat()
+    }
+}

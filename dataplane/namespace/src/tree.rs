@@ -1,0 +1,401 @@
+//! Reads of the namespace: compares with the under store as far as the policy of the mount demands, then
+//! answers from the metadata.
+//!
+//! Reads of single inodes run on the calling task: they are nearly always served from memory, and a switch to
+//! another thread would cost more.
+
+use super::sync::{Sync, events::require_outside_feed};
+use crate::{
+    change::{background_rename::require_renamed, prefix_in, run::check_key},
+    error::{Error, Result},
+    ports::Journal,
+};
+use forebay_meta::{DirEntry, Meta, Placed};
+use forebay_seal::reference::Signer;
+use forebay_types::{
+    Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name, SCRATCH_PREFIX,
+};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Most entries in a message of a listing.
+pub const DIR_BATCH: usize = 4_096;
+
+/// Most names of a directory that a lookup returns whole: it costs little more than the single name.
+const SMALL: usize = 64;
+
+/// Listings that may have many more entries in memory at a time.
+const LARGE_LISTINGS: usize = 2;
+
+/// The result of a path lookup.
+#[derive(Clone, Debug)]
+pub struct Resolved {
+    pub attr: Attr,
+    /// The root is its own parent.
+    pub parent: Ino,
+    /// `None` for the root.
+    pub name: Option<Name>,
+}
+
+/// A small directory.
+pub struct SmallDir {
+    pub attr: Attr,
+    /// The root is its own parent.
+    pub parent: Ino,
+    pub entries: Vec<DirEntry>,
+    /// How long all of it may be cached.
+    pub lease: Duration,
+}
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Namespace {
+    meta: Arc<Meta>,
+    mounts: Arc<super::mounts::Mounts>,
+    sync: Sync,
+    journal: Arc<dyn Journal>,
+    large_listings: Arc<Semaphore>,
+    signer: Arc<OnceLock<Signer>>,
+}
+
+impl Namespace {
+    pub fn new(
+        meta: Arc<Meta>,
+        mounts: Arc<super::mounts::Mounts>,
+        sync: Sync,
+        journal: Arc<dyn Journal>,
+    ) -> Namespace {
+        Namespace {
+            mounts,
+            meta,
+            sync,
+            journal,
+            large_listings: Arc::new(Semaphore::new(LARGE_LISTINGS)),
+            signer: Arc::default(),
+        }
+    }
+
+    pub fn meta(&self) -> &Arc<Meta> {
+        &self.meta
+    }
+
+    /// A permit to have many entries of a listing in memory, if one is free.
+    pub fn large_listing(&self) -> Option<OwnedSemaphorePermit> {
+        self.large_listings.clone().try_acquire_owned().ok()
+    }
+
+    pub fn sync(&self) -> &Sync {
+        &self.sync
+    }
+
+    /// Makes the following reads linearizable: they see everything that was ever acknowledged. Costs two loads
+    /// from memory with a single voter.
+    pub async fn barrier(&self) -> Result<()> {
+        self.journal.barrier().await
+    }
+
+    /// As [`Namespace::lookup`]; `None` if the under store must be asked first.
+    pub fn lookup_now(&self, parent: Ino, name: &Name) -> Result<Option<(Option<Attr>, Duration)>> {
+        let Some(lease) = self.sync.name_now(parent, name)? else {
+            return Ok(None);
+        };
+        Ok(Some((self.meta.lookup(parent, name)?, lease)))
+    }
+
+    /// As [`Namespace::attr`]; `None` if the under store must be asked first.
+    pub fn attr_now(&self, ino: Ino) -> Result<Option<(Attr, Duration)>> {
+        let Placed { attr, dir } = self.placed(ino)?;
+        let lease = self.sync.attributes_now(attr.ino, dir.as_ref())?;
+        Ok(lease.map(|lease| (attr, lease)))
+    }
+
+    /// For a replaced file, the attributes and directory of the file that has its name now.
+    fn placed(&self, ino: Ino) -> Result<Placed> {
+        let placed = self.meta.attr_within(ino)?.ok_or_else(|| unknown(ino))?;
+        if placed.dir.is_none()
+            && placed.attr.kind == FileKind::File
+            && let Some(successor) = self.successor(ino)?
+            && let Some(placed) = self.meta.attr_within(successor)?
+        {
+            return Ok(placed);
+        }
+        Ok(placed)
+    }
+
+    /// The file that has the name of a replaced file now. Clients that ask for the replaced file know it only
+    /// by its number, so the number is kept.
+    fn successor(&self, ino: Ino) -> Result<Option<Ino>> {
+        let successor = self.meta.successor(ino)?;
+        if successor.is_some() {
+            self.sync.keep(ino)?;
+        }
+        Ok(successor)
+    }
+
+    /// Also returns how long the answer may be cached.
+    pub async fn lookup(&self, parent: Ino, name: &Name) -> Result<(Option<Attr>, Duration)> {
+        let lease = self.sync.name(parent, name).await?;
+        Ok((self.meta.lookup(parent, name)?, lease))
+    }
+
+    /// The attributes, and how long they may be cached. For a replaced file, those of the file that has its
+    /// name now.
+    pub async fn attr(&self, ino: Ino) -> Result<(Attr, Duration)> {
+        if let Some(answer) = self.attr_now(ino)? {
+            return Ok(answer);
+        }
+        let Placed { attr, dir } = self.placed(ino)?;
+        let ino = attr.ino;
+        let mut lease = Duration::ZERO;
+        if let Some((dir, state)) = dir {
+            lease = self.sync.attributes(ino, dir, &state).await?;
+        }
+        // The file, or a directory above it, may have been replaced just now.
+        let replaced = attr.kind == FileKind::File && self.meta.parent(ino)?.is_none();
+        let successor = if replaced { self.successor(ino)? } else { None };
+        let ino = successor.unwrap_or(ino);
+        let attr = self.meta.attr(ino)?.ok_or_else(|| unknown(ino))?;
+        Ok((attr, lease))
+    }
+
+    /// Compares a file with its under store now, if that is reachable; returns whether the file still has its
+    /// name. `replaced`: somebody has found other content there.
+    pub async fn is_current(&self, ino: Ino, replaced: bool) -> Result<bool> {
+        let Placed { dir, .. } = self.meta.attr_within(ino)?.ok_or_else(|| unknown(ino))?;
+        if let Some((dir, state)) = dir {
+            self.sync.confirm(ino, dir, &state, replaced).await?;
+        }
+        Ok(self.meta.parent(ino)?.is_some())
+    }
+
+    /// The attributes of a directory, its parent, and how long its listing may be cached.
+    pub async fn open_dir(&self, dir: Ino) -> Result<(Attr, Ino, Duration)> {
+        let lease = self.sync.directory(dir).await?;
+        let attr = self.meta.attr(dir)?.ok_or_else(|| unknown(dir))?;
+        let parent = self.meta.parent(dir)?.map_or(dir, |(parent, _)| parent);
+        Ok((attr, parent, lease))
+    }
+
+    /// Whether a directory can be read with at most a few requests to its under store.
+    pub async fn is_quickly_listed(&self, dir: Ino) -> Result<bool> {
+        self.sync.is_quickly_listed(dir).await
+    }
+
+    /// A directory, if it is small and the under store need not be asked first.
+    pub fn small_dir(&self, dir: Ino) -> Result<Option<SmallDir>> {
+        let Some(lease) = self.sync.directory_now(dir)? else {
+            return Ok(None);
+        };
+        let Some(mut entries) = self.meta.small_dir(dir, SMALL)? else {
+            return Ok(None);
+        };
+        let placed = self.meta.attr_within(dir)?.ok_or_else(|| unknown(dir))?;
+        self.sign(entries.iter_mut().filter_map(|entry| entry.file.as_mut()));
+        Ok(Some(SmallDir {
+            attr: placed.attr,
+            parent: placed.dir.map_or(dir, |(parent, _)| parent),
+            entries,
+            lease,
+        }))
+    }
+
+    pub async fn resolve(&self, path: &[u8]) -> Result<Resolved> {
+        let mut parent = Ino::ROOT;
+        let mut name = None;
+        let mut attr = self
+            .meta
+            .attr(Ino::ROOT)?
+            .ok_or_else(|| unknown(Ino::ROOT))?;
+        for segment in segments(path)? {
+            let not_found =
+                |code, what| Error::new(code, format!("{}: {what}", String::from_utf8_lossy(path)));
+            if attr.kind != FileKind::Directory {
+                return Err(not_found(
+                    Code::NotDirectory,
+                    "a part of the path is a file",
+                ));
+            }
+            parent = attr.ino;
+            attr = self
+                .lookup(parent, &segment)
+                .await?
+                .0
+                .ok_or_else(|| not_found(Code::NotFound, "no such file or directory"))?;
+            name = Some(segment);
+        }
+        Ok(Resolved { attr, parent, name })
+    }
+
+    /// Signs references before they leave the master, if the cluster has an access policy.
+    pub(super) fn sign<'a>(&self, files: impl IntoIterator<Item = &'a mut FileRef>) {
+        let Some(policy) = self.meta.policy() else {
+            return;
+        };
+        let signer = self.signer.get_or_init(|| Signer::new(&policy.signing_key));
+        for file in files {
+            // Workers may still cache files of a mount that is gone, and it may have been isolated.
+            let mount = self.meta.mount(file.mount);
+            file.is_isolated = mount.is_none_or(|mount| mount.spec.is_isolated());
+            signer.sign(file);
+        }
+    }
+
+    /// Where the under store gets a new file of a directory.
+    pub fn new_file(&self, dir: Ino, name: &Name) -> Result<FileRef> {
+        if self.meta.lookup(dir, name)?.is_some() {
+            let text = format!("'{name}' already exists");
+            return Err(Error::new(Code::AlreadyExists, text));
+        }
+        let state = self.meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
+        let none = || Error::new(Code::ReadOnly, "the directory only leads to mounts");
+        let mount = state.mount.ok_or_else(none)?;
+        if name.as_bytes() != Name::PROBE.as_bytes() {
+            require_renamed(&self.meta, state.mount, &prefix_in(&state, name))?;
+            require_outside_feed(&self.meta, state.mount, &prefix_in(&state, name))?;
+            // The upload reports a store that cannot be opened.
+            if let Ok(store) = self.mounts.store(mount)
+                && self.mounts.is_writable(state.mount)
+            {
+                check_key(&*store, &[&state.prefix, name.as_bytes()].concat())?;
+            }
+        }
+        let is_scratch = self
+            .meta
+            .mount(mount)
+            .is_some_and(|mount| mount.spec.is_scratch());
+        let prefix = if is_scratch {
+            SCRATCH_PREFIX
+        } else {
+            &state.prefix
+        };
+        Ok(FileRef::new(
+            FileId {
+                ino: Ino(0),
+                version: ContentVersion(0),
+            },
+            mount,
+            [prefix, name.as_bytes()].concat().into(),
+            Fingerprint::default(),
+        ))
+    }
+
+    /// The same as [`Namespace::file`] for a client that is going to replace the content under that key.
+    pub fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
+        let file = self.file(ino, false)?;
+        require_renamed(
+            &self.meta,
+            Some(file.mount),
+            &[&file.key, b"/".as_slice()].concat(),
+        )?;
+        Ok(file)
+    }
+
+    /// Fails while the under store is following a rename of a directory, or of one above or below it.
+    pub fn require_renamed(&self, dir: Ino) -> Result<()> {
+        let state = self.meta.dir_state(dir)?;
+        state.map_or(Ok(()), |state| {
+            require_renamed(&self.meta, state.mount, &state.prefix)
+        })
+    }
+
+    /// The present reference of a file whose key a rename has changed. Only for those who have a genuine old one.
+    pub fn moved(&self, old: &FileRef) -> Result<Option<FileRef>> {
+        let present = self.meta.file_ref(old.id.ino)?;
+        let is_moved = |file: &FileRef| {
+            file.id == old.id && (&file.key, &file.fingerprint) != (&old.key, &old.fingerprint)
+        };
+        let Some(mut file) = present.filter(is_moved) else {
+            return Ok(None);
+        };
+        let mut genuine = old.clone();
+        self.sign([&mut file, &mut genuine]);
+        Ok((genuine == *old).then_some(file))
+    }
+
+    /// An inode of the tree with its first name.
+    pub fn resolve_inode(&self, ino: Ino) -> Result<Resolved> {
+        let (parent, name) = self.meta.parent(ino)?.ok_or_else(|| unknown(ino))?;
+        let attr = self.meta.attr(ino)?.ok_or_else(|| unknown(ino))?;
+        let name = Some(name);
+        Ok(Resolved { attr, parent, name })
+    }
+
+    /// What a worker needs to fetch the file. A replaced or removed file is available only to clients that have
+    /// it open.
+    pub fn file(&self, ino: Ino, open: bool) -> Result<FileRef> {
+        if !open {
+            let Placed { attr, dir } = self.placed(ino)?;
+            if attr.kind == FileKind::File && (attr.ino != ino || dir.is_none()) {
+                let text = format!("the file with inode {ino} was replaced or removed");
+                return Err(Error::new(Code::Stale, text));
+            }
+        }
+        if let Some(mut file) = self.meta.file_ref(ino)? {
+            self.sign([&mut file]);
+            return Ok(file);
+        }
+        Err(match self.meta.attr(ino)?.map(|attr| attr.kind) {
+            Some(FileKind::Directory) => {
+                Error::new(Code::IsDirectory, format!("inode {ino} is a directory"))
+            }
+            Some(FileKind::File) | None => unknown(ino),
+        })
+    }
+}
+
+pub fn unknown(ino: Ino) -> Error {
+    Error::new(
+        Code::NotFound,
+        format!("no file or directory has inode {ino}"),
+    )
+}
+
+pub fn join(mut directory: Vec<u8>, name: &[u8]) -> Vec<u8> {
+    if !directory.ends_with(b"/") {
+        directory.push(b'/');
+    }
+    directory.extend_from_slice(name);
+    directory
+}
+
+/// The names in an absolute path; repeated and trailing slashes are ignored.
+pub fn segments(path: &[u8]) -> Result<Vec<Name>> {
+    let bad = |why: &str| {
+        let shown = String::from_utf8_lossy(path);
+        Error::new(
+            Code::InvalidArgument,
+            format!("invalid path '{shown}': {why}"),
+        )
+    };
+    let rest = path
+        .strip_prefix(b"/")
+        .ok_or_else(|| bad("it must start with '/'"))?;
+    rest.split(|b| *b == b'/')
+        .filter(|segment| !segment.is_empty())
+        .map(|segment| Name::new(segment.to_vec()).map_err(|e| bad(&e.to_string())))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_taken_apart() {
+        let names = |path: &str| {
+            segments(path.as_bytes()).map(|s| s.iter().map(Name::to_string).collect::<Vec<_>>())
+        };
+        assert_eq!(names("/").unwrap(), Vec::<String>::new());
+        assert_eq!(names("/a//b/").unwrap(), ["a", "b"]);
+        for path in ["", "a", "/a/../b", "/.", "/a\0"] {
+            assert_eq!(
+                names(path).unwrap_err().code,
+                Code::InvalidArgument,
+                "{path}"
+            );
+        }
+    }
+}

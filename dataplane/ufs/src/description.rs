@@ -1,0 +1,77 @@
+//! What a copy of an object keeps besides its bytes (decision 65). Pure.
+
+use crate::object_api::Headers;
+use http::{HeaderMap, HeaderValue};
+
+/// Metadata in which rclone, s3fs, s3cmd and gsutil record the time or checksum of the bytes. It would be wrong for others.
+pub(crate) const OF_BYTES: [&str; 4] = [
+    "mtime",
+    "md5chksum",
+    "s3cmd-attrs",
+    "goog-reserved-file-mtime",
+];
+/// What the names of user metadata start with in S3.
+pub(crate) const METADATA: &str = "x-amz-meta-";
+
+/// The properties of an object, on their way from one store to another.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Description {
+    /// Within one service, everything can be kept.
+    pub(crate) service: String,
+    /// The bucket, or the path in HDFS.
+    pub(crate) place: String,
+    pub(crate) headers: Headers,
+    /// These two are headers of the service.
+    pub(crate) encryption: HeaderMap,
+    pub(crate) holds: HeaderMap,
+    pub(crate) tags: Option<HeaderValue>,
+    pub(crate) class: Option<HeaderValue>,
+    /// The permission bits in a file system.
+    pub(crate) mode: Option<u32>,
+    pub(crate) owner: Option<(u32, u32)>,
+    pub(crate) modified: Option<std::time::SystemTime>,
+}
+
+impl Description {
+    /// What an object with other bytes keeps.
+    pub(crate) fn edited(mut self) -> Description {
+        self.headers.retain(|name, _| {
+            !name
+                .strip_prefix(METADATA)
+                .is_some_and(|key| OF_BYTES.contains(&key))
+        });
+        Description {
+            modified: None,
+            ..self
+        }
+    }
+
+    /// What a store of `service` cannot keep. `has_headers`: it is an object store.
+    pub(crate) fn dropped_by(&self, service: &str, has_headers: bool) -> Vec<&'static str> {
+        if self.service == service {
+            return Vec::new();
+        }
+        // Stores give that type to every object without one.
+        let is_content = |(name, value): (&String, &String)| {
+            !name.starts_with(METADATA) && !value.ends_with("/octet-stream")
+        };
+        let kinds = [
+            ("encryption", !self.encryption.is_empty()),
+            ("holds", !self.holds.is_empty()),
+            ("tags", self.tags.is_some()),
+            ("mode", self.mode.is_some_and(|mode| mode | 0o022 != 0o666)),
+            (
+                "metadata",
+                !has_headers && self.headers.keys().any(|name| name.starts_with(METADATA)),
+            ),
+            (
+                "content headers",
+                !has_headers && self.headers.iter().any(is_content),
+            ),
+        ];
+        kinds
+            .into_iter()
+            .filter_map(|(kind, is_dropped)| is_dropped.then_some(kind))
+            .collect()
+    }
+}

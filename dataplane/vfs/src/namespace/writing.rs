@@ -1,0 +1,157 @@
+//! What writers ask of the leader.
+
+use super::{Namespace, change_log::MetadataChange};
+use forebay_client::{Error, Result, call::after_renames, session::Author};
+use forebay_proto::v1::{self, LeaseRequest};
+use forebay_types::{Attr, Code, FileRef, Ino, Name, Op};
+use std::time::{Duration, Instant};
+
+impl Namespace {
+    /// Where the under store gets a new file of a directory. `AlreadyExists`: the name is taken.
+    pub async fn new_file(&self, dir: Ino, name: &Name) -> Result<FileRef> {
+        after_renames(|| self.try_new_file(dir, name, None)).await
+    }
+
+    /// The same with a write lease. `Renaming`: the key is about to change.
+    pub(crate) async fn try_new_file(
+        &self,
+        dir: Ino,
+        name: &Name,
+        lease: Option<LeaseRequest>,
+    ) -> Result<FileRef> {
+        let request = v1::OpenFileRequest {
+            lease,
+            ino: dir.0,
+            new_name: name.clone().into_bytes(),
+            ..v1::OpenFileRequest::default()
+        };
+        let file = self.view.fetch_key("create", request).await;
+        if file
+            .as_ref()
+            .is_err_and(|error| error.code == Code::AlreadyExists)
+        {
+            // The caller looks it up next, and the master's message may be slower.
+            self.view
+                .cache
+                .invalidate(&[MetadataChange::Entry(dir, name.clone())]);
+        }
+        file
+    }
+
+    /// Where the under store has a file that the caller will overwrite. Never from the cache, because the rename of
+    /// a directory changes keys. `Stale`: it was replaced.
+    pub async fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
+        after_renames(|| self.try_file_to_write(ino, None)).await
+    }
+
+    /// As [`Namespace::try_new_file`].
+    pub(crate) async fn try_file_to_write(
+        &self,
+        ino: Ino,
+        lease: Option<LeaseRequest>,
+    ) -> Result<FileRef> {
+        let request = v1::OpenFileRequest {
+            lease,
+            ino: ino.0,
+            write: true,
+            ..v1::OpenFileRequest::default()
+        };
+        self.view.fetch_key("open for writing", request).await
+    }
+
+    /// Waits until the under store has followed the renames of a directory, and of those above and below it.
+    pub async fn await_renames(&self, dir: Ino) -> Result<()> {
+        let master = &self.view.master;
+        let ask = || {
+            let calls = master.calls();
+            async move { calls.renames(v1::RenamesRequest { ino: dir.0 }).await }
+        };
+        after_renames(|| master.retrying("renames", ask)).await
+    }
+
+    /// Applies an operation; returns the attributes of what it has created or changed.
+    pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
+        self.apply_as(op, Author::default()).await
+    }
+
+    pub(crate) async fn apply_as(&self, op: Op, author: Author) -> Result<Option<Attr>> {
+        let none = || Error::new(Code::Unsupported, "operations need a session");
+        let session = self.session.as_ref().ok_or_else(none)?;
+        let (changes, is_publish) = (MetadataChange::by(&op), matches!(op, Op::Publish { .. }));
+        let is_rename = matches!(op, Op::Rename { .. });
+        let cache = &self.view.cache;
+        let (mark, asked) = (cache.mark(), Instant::now());
+        let applied = session.apply_with_directory(op, author).await;
+        if let Ok(v1::Applied {
+            directory: Some(directory),
+            index,
+            ..
+        }) = applied
+            && let Some(attr) = directory.attr
+            && directory.lease_ms > 0
+        {
+            cache.invalidate_up_to(&changes, index);
+            let until = asked + Duration::from_millis(directory.lease_ms);
+            cache.put_directory(mark, attr.into(), index, until);
+        } else {
+            // Also after an error, because it may have taken effect.
+            cache.invalidate(&changes);
+        }
+        if is_publish {
+            // The master delays its report of a new file to the session that has published it.
+            for change in changes {
+                self.view.pass_on(change, applied.is_ok());
+            }
+        }
+        let applied = applied?;
+        let attr = applied.attr.map(Attr::from);
+        if let Some(attr) = attr.filter(|_| is_rename) {
+            // It has another key now.
+            self.distrust(attr.ino);
+        }
+        if applied.rekeyed > 0 {
+            // Only the master knows which files are below a renamed directory.
+            self.view.reach(applied.rekeyed).await;
+        }
+        Ok(attr)
+    }
+
+    /// An index that the journal has reached.
+    pub(crate) fn index(&self) -> u64 {
+        self.view.progress.reported()
+    }
+
+    /// Whether another volume than `holder` may have unpublished files in a directory.
+    pub(crate) fn has_other_writers(&self, dir: Ino, holder: u64) -> bool {
+        self.view.leased.has_other(dir, holder)
+    }
+
+    /// Has those publish a file. Returns whether the name is worth another lookup.
+    pub(crate) async fn await_file(&self, dir: Ino, name: &Name, holder: u64) -> bool {
+        let master = &self.view.master;
+        let ask = || {
+            let (mut metadata, name) = (master.metadata(), name.clone().into_bytes());
+            async move {
+                metadata
+                    .await_file(v1::AwaitFileRequest {
+                        holder,
+                        dir: dir.0,
+                        name,
+                    })
+                    .await
+            }
+        };
+        let answer = after_renames(|| master.retrying("lookup", ask));
+        let exists = tokio::select! {
+            biased;
+            () = self.view.reachability.lost() => false,
+            answer = answer => answer.is_ok_and(|answer| answer.get_ref().exists),
+        };
+        if exists {
+            self.view
+                .cache
+                .invalidate(&[MetadataChange::Entry(dir, name.clone())]);
+        }
+        exists
+    }
+}

@@ -1,0 +1,126 @@
+//! The write leases of a volume: it has one for each directory with drafts (decision 66).
+
+use crate::draft::DraftId;
+use forebay_proto::v1::LeaseRequest;
+use forebay_types::Ino;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeSet,
+    hash::{BuildHasher as _, RandomState},
+    sync::atomic::AtomicBool,
+};
+use tokio::sync::{Notify, watch};
+
+pub(super) struct Holder {
+    pub(super) id: u64,
+    /// It answers recalls, as writable mounts do.
+    pub(super) is_running: AtomicBool,
+    /// It has asked for a lease.
+    pub(super) asked: Notify,
+    /// The drafts that a rename of this volume keeps from being uploaded.
+    pub(super) parked: Mutex<BTreeSet<DraftId>>,
+    requests: watch::Sender<Requests>,
+}
+
+#[derive(Default)]
+struct Requests {
+    last: u64,
+    open: BTreeSet<u64>,
+    /// The directories of those that have ended since the last report. More files will probably follow.
+    recent: BTreeSet<Ino>,
+}
+
+/// A request for a lease. It lasts until the draft is in its directory.
+pub(super) struct Asking<'a> {
+    holder: &'a Holder,
+    serial: u64,
+}
+
+/// Its drafts are [`Holder::parked`] while it lives.
+pub(super) struct Parked<'a>(&'a Holder, BTreeSet<DraftId>);
+
+impl Holder {
+    pub(super) fn new() -> Holder {
+        Holder {
+            id: RandomState::new().hash_one(0).max(1),
+            is_running: AtomicBool::new(false),
+            asked: Notify::new(),
+            parked: Mutex::default(),
+            requests: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn ask(&self) -> Asking<'_> {
+        let mut serial = 0;
+        self.requests.send_modify(|requests| {
+            requests.last += 1;
+            serial = requests.last;
+            requests.open.insert(serial);
+        });
+        self.asked.notify_one();
+        Asking {
+            holder: self,
+            serial,
+        }
+    }
+
+    /// To be called before the drafts are looked at. Returns up to which serial they show all requests, whether there are later
+    /// ones, and the recent directories.
+    pub(super) fn settled(&self) -> (u64, bool, BTreeSet<Ino>) {
+        let mut settled = (0, false, BTreeSet::new());
+        self.requests.send_modify(|requests| {
+            let first = requests.open.first();
+            settled = (
+                first.map_or(requests.last, |first| first - 1),
+                first.is_some(),
+                std::mem::take(&mut requests.recent),
+            );
+        });
+        settled
+    }
+
+    /// Waits for the requests that are under way.
+    pub(super) async fn await_requests(&self) {
+        let last = self.requests.borrow().last;
+        // The sender is ours: waiting cannot fail.
+        let _ = self
+            .requests
+            .subscribe()
+            .wait_for(|requests| requests.open.first().is_none_or(|first| *first > last))
+            .await;
+    }
+
+    pub(super) fn park(&self, drafts: BTreeSet<DraftId>) -> Parked<'_> {
+        self.parked.lock().extend(&drafts);
+        Parked(self, drafts)
+    }
+}
+
+impl Asking<'_> {
+    pub(super) fn request(&self) -> LeaseRequest {
+        LeaseRequest {
+            holder: self.holder.id,
+            serial: self.serial,
+        }
+    }
+
+    pub(super) fn end_in(self, dir: Ino) {
+        self.holder.requests.send_modify(|requests| {
+            requests.recent.insert(dir);
+        });
+    }
+}
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        self.holder.requests.send_modify(|requests| {
+            requests.open.remove(&self.serial);
+        });
+    }
+}
+
+impl Drop for Parked<'_> {
+    fn drop(&mut self) {
+        self.0.parked.lock().retain(|id| !self.1.contains(id));
+    }
+}

@@ -1,0 +1,200 @@
+//! Reports the write leases of a volume, and answers their recalls. That needs no lock of the kernel.
+
+use super::{holder::Asking, shared::Volume};
+use crate::draft::{Draft, turns};
+use forebay_client::{Result, call::after_renames};
+use forebay_proto::v1::{HoldRequest, Recall, RecallState};
+use forebay_types::{Code, FileRef, Ino, Name};
+use futures::{FutureExt as _, StreamExt as _, stream};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use tokio::{sync::mpsc, time::sleep};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// Files that are committed ahead of their queue at the same time.
+pub(super) const UPLOADS: usize = 16;
+/// The pause after a report has failed.
+const RETRY: Duration = Duration::from_secs(1);
+
+impl Volume {
+    /// The key of a new file, with a lease on its directory. The caller must not have the turn of a draft.
+    pub(super) async fn leased_key(&self, dir: Ino, name: &Name) -> Result<(FileRef, Asking<'_>)> {
+        after_renames(|| async {
+            let asking = self.holder.ask();
+            Ok((
+                self.namespace()
+                    .try_new_file(dir, name, Some(asking.request()))
+                    .await?,
+                asking,
+            ))
+        })
+        .await
+    }
+
+    /// The same for a draft that comes from elsewhere.
+    pub(super) async fn lease(&self, dir: Ino) -> Result<Asking<'_>> {
+        Ok(self
+            .leased_key(dir, &Name::new(Name::PROBE).expect("it is a valid name"))
+            .await?
+            .1)
+    }
+
+    /// Never ends.
+    pub(super) async fn hold_leases(&self) {
+        self.holder.is_running.store(true, Relaxed);
+        let (answers, mut answered) = mpsc::channel::<RecallState>(UPLOADS);
+        let (master, mut recalls) = (
+            self.namespace().master(),
+            BTreeMap::<u64, (RecallState, DropGuard)>::new(),
+        );
+        let mut is_idle = self.drafts.all().is_empty();
+        loop {
+            if is_idle && recalls.is_empty() {
+                self.holder.asked.notified().await;
+            }
+            let ask = || {
+                let (serial, is_asking, mut dirs) = self.holder.settled();
+                dirs.extend(self.leased_drafts().into_iter().map(|(dir, _)| dir));
+                is_idle = dirs.is_empty() && !is_asking;
+                let report = HoldRequest {
+                    holder: self.holder.id,
+                    serial,
+                    dirs: dirs.into_iter().map(|dir| dir.0).collect(),
+                    recalls: recalls.values().map(|(state, _)| state.clone()).collect(),
+                };
+                let mut metadata = master.metadata();
+                async move { metadata.hold(report).await }
+            };
+            let response = tokio::select! {
+                response = master.retrying("hold leases", ask) => response,
+                Some(answer) = answered.recv() => {
+                    recalls.entry(answer.id).and_modify(|(state, _)| *state = answer);
+                    continue;
+                }
+            };
+            // Masters before version 0.4 do not know the call.
+            let response = match response {
+                Ok(response) => response.into_inner(),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot report write leases");
+                    recalls.clear();
+                    sleep(RETRY).await;
+                    continue;
+                }
+            };
+            recalls.retain(|id, _| response.recalls.iter().any(|recall| recall.id == *id));
+            for recall in response.recalls {
+                recalls.entry(recall.id).or_insert_with(|| {
+                    let (state, ended) = (
+                        RecallState {
+                            id: recall.id,
+                            ..RecallState::default()
+                        },
+                        CancellationToken::new(),
+                    );
+                    tokio::spawn(self.clone().obey(recall, answers.clone(), ended.clone()));
+                    (state, ended.drop_guard())
+                });
+            }
+            if response.has_lapsed {
+                tokio::spawn(self.clone().check_keys());
+            }
+        }
+    }
+
+    /// The drafts that may be uploaded, with their directories.
+    fn leased_drafts(&self) -> Vec<(Ino, Arc<Draft>)> {
+        let era = self.namespace().lost_below();
+        let stored = self
+            .drafts
+            .shown()
+            .into_iter()
+            .filter(|draft| !draft.is_scratch() && (era == Ino(0) || !draft.is_stray(era)));
+        stored
+            .filter_map(|draft| Some((draft.place()?.0, draft)))
+            .collect()
+    }
+
+    async fn obey(
+        self,
+        recall: Recall,
+        answers: mpsc::Sender<RecallState>,
+        ended: CancellationToken,
+    ) {
+        let (dirs, name): (BTreeSet<_>, _) = (
+            recall.dirs.into_iter().map(Ino).collect(),
+            Name::new(recall.name).ok(),
+        );
+        if name.is_none() {
+            self.holder.await_requests().await;
+        }
+        let meant = self.leased_drafts().into_iter().filter(|(dir, draft)| {
+            dirs.contains(dir) && name.as_ref().is_none_or(|name| draft.is_at(*dir, name))
+        });
+        let mut drafts: Vec<_> = meant.map(|(_, draft)| draft).collect();
+        let mut answer = RecallState {
+            id: recall.id,
+            is_answered: true,
+            is_writing: drafts.iter().any(|draft| draft.writers() > 0),
+            error: String::new(),
+        };
+        drafts.retain(|draft| !self.holder.parked.lock().contains(&draft.id));
+        if let Err(error) = self.commit_dirty(drafts.clone()).await {
+            answer.error = error.to_string();
+        }
+        if name.is_some() || !answer.error.is_empty() || ended.is_cancelled() {
+            drafts.clear();
+        }
+        let _alone = turns(&drafts).await;
+        // The volume may have ended.
+        let _ = answers.send(answer).await;
+        ended.cancelled().await;
+        let mut drafts = drafts.clone();
+        drafts.retain(|draft| self.drafts.get(draft.id).is_some());
+        for draft in &drafts {
+            draft.suspect_move();
+        }
+        self.follow_moves(&drafts).await;
+    }
+
+    /// Commits what is dirty of these drafts. After a failure, no further one is started.
+    pub(super) async fn commit_dirty(&self, mut drafts: Vec<Arc<Draft>>) -> Result<()> {
+        drafts.retain(|draft| draft.is_dirty());
+        // Markers wait for their data.
+        drafts.sort_by_cached_key(|draft| draft.attr().size == 0);
+        let commit = |draft| {
+            let queue = self.queue.clone();
+            tokio::spawn(async move { queue.commit(&draft).await }.boxed())
+        };
+        let mut commits = stream::iter(drafts)
+            .map(commit)
+            .buffer_unordered(UPLOADS)
+            .boxed();
+        while let Some(committed) = commits.next().await {
+            committed.map_err(|_| {
+                forebay_client::Error::new(Code::Unavailable, "this process is stopping")
+            })??;
+        }
+        Ok(())
+    }
+
+    /// Follows the renames that a leader has made without knowing of the leases.
+    async fn check_keys(self) {
+        self.namespace().confirm_loss(|| true).await;
+        let mut prefixes = BTreeMap::new();
+        for (dir, draft) in self.leased_drafts() {
+            if let std::collections::btree_map::Entry::Vacant(unknown) = prefixes.entry(dir) {
+                unknown.insert(self.vfs().keys_in(dir).await);
+            }
+            if let (Ok((_, prefix)), Some((_, key)), Some((_, name))) =
+                (&prefixes[&dir], draft.key(), draft.place())
+                && key != [prefix, name.as_bytes()].concat()
+            {
+                draft.suspect_move();
+            }
+        }
+    }
+}
