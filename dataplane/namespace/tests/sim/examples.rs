@@ -1,0 +1,119 @@
+//! Single cases in mounts with two stores.
+
+use crate::{
+    scenario::{COPY, Stores, TIER},
+    simulate,
+    store::Profile,
+    writer::{Mode, write},
+};
+use forebay_types::{Code, SyncPolicy};
+
+/// Each of the files holds its own path, such as `p/a`.
+fn stores(files: &str) -> Stores {
+    let stores = Stores::new(Profile::Directory, Profile::Directory);
+    for file in files.split(' ') {
+        match file.split_once('/').unwrap() {
+            ("p", key) => stores.p.set(key, file),
+            ("s", key) => stores.s.set(key, file),
+            (_, key) => stores.n.set(key, file),
+        }
+    }
+    stores
+}
+
+fn shown(stores: &Stores) -> String {
+    let files = stores
+        .files()
+        .into_iter()
+        .map(|(path, version)| format!("{}={version}", path.split('-').next().unwrap()));
+    files.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn deletions_and_renames_leave_no_old_version() {
+    simulate(0, async || {
+        let stores = stores("p/a s/a p/b s/b s/c p/e s/only/z p/d/x s/d/x s/d/deep/y");
+        let cluster = stores.cluster("one", ["secondary=s3://s", ""], SyncPolicy::Always);
+        cluster.remove("/m/a").await.unwrap();
+        for (from, to) in [("/m/b", "/m/only/b"), ("/m/c", "/m/e"), ("/m/d", "/m/n")] {
+            cluster.rename(from, to).await.unwrap();
+        }
+        assert_eq!(
+            shown(&stores),
+            "/m/e=s/c /m/n/deep/y=s/d/deep/y /m/n/x=p/d/x /m/only/b=p/b /m/only/z=s/only/z"
+        );
+    });
+}
+
+#[test]
+fn names_of_a_read_only_secondary_stay() {
+    simulate(0, async || {
+        let stores = stores("p/a s/a s/d/x");
+        let cluster = stores.cluster(
+            "one",
+            ["secondary=s3://s secondary.write=off", ""],
+            SyncPolicy::Always,
+        );
+        for refused in [
+            cluster.remove("/m/a").await,
+            cluster.rename("/m/a", "/m/b").await,
+            cluster.rename("/m/d", "/m/e").await,
+        ] {
+            assert_eq!(refused.unwrap_err().code, Code::ReadOnly);
+        }
+        assert_eq!(shown(&stores), "/m/a=p/a /m/d/x=s/d/x");
+    });
+}
+
+#[test]
+fn a_rename_keeps_a_newer_version_of_the_old_store() {
+    simulate(0, async || {
+        let stores = stores("s/a");
+        let cluster = stores.cluster("one", [COPY, ""], SyncPolicy::Always);
+        cluster.run_policy("/m", false).await.unwrap();
+        stores.s.set("a", "new");
+        cluster.rename("/m/a", "/m/b").await.unwrap();
+        assert_eq!(shown(&stores), "/m/a.conflict=new /m/b=s/a");
+    });
+}
+
+#[test]
+fn no_old_version_returns_after_tiering_a_rename_and_an_edit() {
+    simulate(0, async || {
+        let stores = stores("p/d/a");
+        let cluster = stores.cluster("one", [TIER, ""], SyncPolicy::Always);
+        cluster.run_policy("/m", false).await.unwrap();
+        cluster.rename("/m/d", "/m/e").await.unwrap();
+        write(&cluster, ("/m/e/a", "new"), Mode::Back, &mut None)
+            .await
+            .unwrap();
+        cluster.run_policy("/m", false).await.unwrap();
+        assert_eq!(shown(&stores), "/m/e/a=new");
+    });
+}
+
+#[test]
+fn a_secondary_store_belongs_to_one_primary_store_in_any_cluster() {
+    simulate(0, async || {
+        let stores = stores("p/a p/b n/a");
+        stores
+            .cluster("one", [TIER, ""], SyncPolicy::Always)
+            .run_policy("/m", false)
+            .await
+            .unwrap();
+        let other = stores.cluster("two", ["secondary=s3://s", TIER], SyncPolicy::Always);
+        for refused in [
+            other.run_policy("/n", false).await.map(drop),
+            other.remove("/n/b").await,
+        ] {
+            assert!(
+                refused
+                    .unwrap_err()
+                    .message
+                    .contains("belongs to another primary store")
+            );
+        }
+        other.remove("/m/b").await.unwrap();
+        assert_eq!(shown(&stores), "/m/a=p/a /n/a=n/a");
+    });
+}

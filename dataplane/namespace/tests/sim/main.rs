@@ -1,0 +1,87 @@
+//! The namespace, its jobs and its clients on a paused clock, with stores that are as slow and careless as real ones
+//! (`docs/internals/simulation.md`).
+
+#![expect(clippy::unwrap_used, reason = "a test")]
+
+mod chance;
+mod cluster;
+mod examples;
+mod scenario;
+mod store;
+mod users;
+mod workers;
+mod writer;
+
+use std::{
+    ops::Range,
+    time::{Duration, Instant},
+};
+
+/// Runs work on a new paused clock. Returns its result and all that has happened.
+fn simulate<T>(seed: u64, work: impl AsyncFnOnce() -> T) -> (T, Vec<String>) {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        chance::start(seed);
+        (work().await, chance::take_trace())
+    })
+}
+
+fn run(seeds: Range<u64>, limit: Duration) {
+    let (started, is_alone, mut failed, mut count) =
+        (Instant::now(), seeds.end - seeds.start == 1, Vec::new(), 0);
+    for seed in seeds.take_while(|_| started.elapsed() < limit) {
+        let (verdict, trace) = simulate(seed, scenario::run);
+        if is_alone {
+            println!("{}", trace.join("\n"));
+        }
+        if let Err(why) = verdict {
+            println!("seed {seed}: {why} ({})", trace[0].trim());
+            failed.push(seed);
+        }
+        count += 1;
+        if count % 1_000 == 0 {
+            println!("{count} seeds, {} failed", failed.len());
+        }
+    }
+    println!("{count} seeds in {:.0?}", started.elapsed());
+    assert!(
+        failed.is_empty(),
+        "{} seeds have failed: see one with 'make simulate OF=stores SEED={}'",
+        failed.len(),
+        failed[0]
+    );
+}
+
+#[test]
+fn the_fixed_seeds_keep_all_rules() {
+    run(0..1_500, Duration::MAX);
+}
+
+#[test]
+#[ignore = "make simulate"]
+fn more_seeds() {
+    let number = |name| {
+        std::env::var(name)
+            .ok()
+            .filter(|text| !text.is_empty())
+            .map(|text| {
+                text.parse::<u64>()
+                    .unwrap_or_else(|_| panic!("{name} must be a number"))
+            })
+    };
+    let first = number("SEED")
+        .or(number("FROM"))
+        .unwrap_or_else(|| fastrand::u32(..).into());
+    let seeds = number("SEED")
+        .map(|_| 1)
+        .or(number("SEEDS"))
+        .or(number("MINUTES").map(|_| u32::MAX.into()));
+    run(
+        first..first + seeds.unwrap_or(10_000),
+        number("MINUTES").map_or(Duration::MAX, Duration::from_mins),
+    );
+}
