@@ -1,6 +1,7 @@
 //! Data moves between stores: on request, and by the policy of a mount.
 
 mod copies;
+mod guards;
 mod policy;
 mod switching_off;
 mod under_load;

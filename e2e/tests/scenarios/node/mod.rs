@@ -5,6 +5,7 @@ mod crash_matrix;
 mod healing;
 pub(crate) mod in_place;
 mod large_writes;
+mod leases;
 mod long_outage;
 pub(crate) mod mappings;
 mod mixed_versions;
