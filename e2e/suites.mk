@@ -1,7 +1,7 @@
 # The suites that `make test` leaves out, because they take long or need other servers. Part of the Makefile.
 
 .PHONY: test-all ci story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
-	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate releases upgrades fixtures \
+	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes releases upgrades fixtures \
 	ipv6 old-kernel spark-locality upgrade-processes upgrade-kubernetes
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
@@ -94,9 +94,15 @@ fixtures: test-build release-$(RELEASE)
 
 # Readers of two clusters on two nodes, while processes are killed, stores fail and disks fill: make soak SECONDS=120. Needs root.
 SECONDS ?= 3600
-soak: test-build
+soak: soak-changes
 	@scripts/install-deps soak
 	$(TEST_BIN)/forebay-soak --seconds $(SECONDS)
+
+# Writes, renames and moves on MinIO while leaders are killed, with the checker of the simulation.
+soak-changes: test-build
+	scripts/install-stores $(TOOLS) s3
+	PATH="$(TOOLS)/s3/bin:$$PATH" AWS_ACCESS_KEY_ID=soak AWS_SECRET_ACCESS_KEY=soak-secret SOAK_SECONDS=$(SECONDS) \
+	$(UNLIMITED) --test stores -- --ignored --nocapture soak::
 
 # What users of other systems have met with their own buckets and machines: make field CASES="proxy overlay". Needs root.
 field: test-build
@@ -137,7 +143,7 @@ test-stores: test-build hadoop-jar
 	AWS_ACCESS_KEY_ID=GK000102030405060708090a0b \
 	AWS_SECRET_ACCESS_KEY=000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f \
 	AZURE_STORAGE_ACCOUNT_KEY=Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw== \
-	$(IGNORED) --test stores --test-threads=6 -E 'not test(pubsub)'
+	$(IGNORED) --test stores --test-threads=6 -E 'not test(/pubsub|^soak::/)'
 
 # Events of Google Cloud Storage. Needs Google's emulator: gcloud components install pubsub-emulator.
 .PHONY: test-pubsub
@@ -191,9 +197,14 @@ fuzz: test-build
 	$(UNLIMITED) --tests --quiet -- --test-threads=1 --show-output fuzz_
 
 # Clusters under simulated faults (docs/internals/simulation.md): SEEDS=n seeds, FROM=n on, on all cores; or one SEED=n, told step
-# by step, under its own SCHEDULE or the one given.
+# by step, under its own SCHEDULE or the one given. OF=raft or OF=stores runs one of the two simulations.
 simulate: deps
+ifneq ($(OF),stores)
 	$(UNLIMITED) --lib sim::tests::simulate -- --ignored --exact --nocapture
+endif
+ifneq ($(OF),raft)
+	$(UNLIMITED) --test sim more_seeds -- --ignored --nocapture
+endif
 
 # Reading, writing and kills with every optional feature of the kernel switched off, and then on Linux 5.10 (OLD_KERNEL=6.1) in QEMU.
 # An emulated processor makes too few changes between two kills for the test of kills.

@@ -16,12 +16,17 @@ mod events;
 mod gcs;
 mod hdfs;
 mod kerberos;
+mod properties;
 mod proxy;
 mod s3;
 mod server;
+mod soak;
 
-/// Runs the suite below a prefix of the bucket at `uri`; `put` takes keys of the whole bucket.
+/// Runs the suite at the root of the empty bucket at `uri`, and below a prefix; `put` takes keys of the whole bucket.
 async fn suite(uri: &str, options: &[(&str, &str)], put: Put, keys: Keys) -> Arc<dyn UnderStore> {
+    let root = open(uri, options);
+    conformance::reads(root.clone(), put.clone(), keys).await;
+    conformance::writes(&*root).await;
     let store = reads(uri, options, put, keys).await;
     conformance::writes(&*store).await;
     conformance::objects(&*store).await;
