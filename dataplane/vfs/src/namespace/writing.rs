@@ -20,7 +20,7 @@ impl Namespace {
         lease: Option<LeaseRequest>,
     ) -> Result<FileRef> {
         let request = v1::OpenFileRequest {
-            lease,
+            lease: lease.map(Box::new),
             ino: dir.0,
             new_name: name.clone().into_bytes(),
             ..v1::OpenFileRequest::default()
@@ -51,7 +51,7 @@ impl Namespace {
         lease: Option<LeaseRequest>,
     ) -> Result<FileRef> {
         let request = v1::OpenFileRequest {
-            lease,
+            lease: lease.map(Box::new),
             ino: ino.0,
             write: true,
             ..v1::OpenFileRequest::default()
