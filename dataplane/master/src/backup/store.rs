@@ -11,7 +11,7 @@ use forebay_namespace::{
     error::{Error, Result, blocking},
 };
 use forebay_types::Code;
-use forebay_ufs::{Depth, LocalStore, PART_SIZE, UnderStore};
+use forebay_ufs::{Depth, PART_SIZE, UnderStore};
 use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use std::{
@@ -74,13 +74,15 @@ impl BackupStore {
     }
 
     async fn upload(&self, name: &BackupName, from: &Path, manifest: &Manifest) -> Result<()> {
-        let (local, writer) = (LocalStore::new(from), BackupWriter(&*self.store));
+        let writer = BackupWriter(&*self.store);
         for item in &manifest.files {
-            let (file, key) = (
-                local.stat(item.name.as_bytes()).await?,
-                self.key(name, &item.key()),
-            );
-            writer.upload(&key, &local, &file).await?;
+            writer
+                .upload(
+                    &self.key(name, &item.key()),
+                    &from.join(&item.name),
+                    item.size,
+                )
+                .await?;
         }
         let text = serde_json::to_vec_pretty(manifest).expect("a manifest is JSON");
         writer.put(&self.key(name, MANIFEST), text.into()).await

@@ -1,10 +1,12 @@
 //! Writes to the store of the masters' backups. No mount has its keys, and none is used twice, so nothing needs a fence.
 
 use super::writer;
-use crate::error::Result;
+use crate::error::{Error, Result, blocking};
 use bytes::Bytes;
-use forebay_ufs::{Depth, Object, PART_SIZE, Precondition::Absent, UnderStore, read_part};
+use forebay_types::Code;
+use forebay_ufs::{Depth, PART_SIZE, Precondition::Absent, UnderStore};
 use futures::TryStreamExt as _;
+use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
 pub struct BackupWriter<'a>(pub &'a dyn UnderStore);
 
@@ -14,10 +16,26 @@ impl BackupWriter<'_> {
         Ok(())
     }
 
-    /// Stores a file of a checkpoint.
-    pub async fn upload(&self, key: &[u8], from: &dyn UnderStore, file: &Object) -> Result<()> {
-        let (writer, size) = (writer(self.0)?, file.fingerprint.size);
-        let part = |start| read_part(from, &file.key, &file.fingerprint, start);
+    /// Stores a file of a checkpoint. That is a hard link, so it has no lasting fingerprint.
+    pub async fn upload(&self, key: &[u8], file: &Path, size: u64) -> Result<()> {
+        let writer = writer(self.0)?;
+        let part = |start: u64| async move {
+            let (path, mut bytes) = (
+                file.to_owned(),
+                vec![0; PART_SIZE.min(size - start) as usize],
+            );
+            let read = blocking(move || {
+                File::open(path)?
+                    .read_exact_at(&mut bytes, start)
+                    .map(|()| Bytes::from(bytes))
+            });
+            read.await?.map_err(|error| {
+                Error::new(
+                    Code::Internal,
+                    format!("cannot read {}: {error}", file.display()),
+                )
+            })
+        };
         if size <= PART_SIZE {
             return self.put(key, part(0).await?).await;
         }
@@ -31,7 +49,7 @@ impl BackupWriter<'_> {
                         .await?,
                 );
             }
-            writer.complete_upload(&upload, &parts, &Absent).await
+            Result::Ok(writer.complete_upload(&upload, &parts, &Absent).await?)
         };
         let stored = stored.await.map(drop);
         if stored.is_err()
@@ -39,7 +57,7 @@ impl BackupWriter<'_> {
         {
             tracing::warn!(%error, "parts of a failed backup remain in the store");
         }
-        Ok(stored?)
+        stored
     }
 
     /// Deletes the backup in `dir`, of which `files` is a subdirectory.
