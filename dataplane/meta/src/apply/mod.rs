@@ -25,7 +25,7 @@ mod orphan;
 pub(crate) mod pin;
 mod policy;
 mod problem;
-mod relocation;
+pub(crate) mod relocation;
 mod rename;
 mod scratch;
 mod session;

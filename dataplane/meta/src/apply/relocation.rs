@@ -110,3 +110,18 @@ pub(super) fn follow(txn: &mut Txn, dir: &Owner, edge: Edge, entry: &UfsEntry) -
         && row.source == known
         && found.size == known.size)
 }
+
+/// After a loss, what a primary store has under the key of an unfinished copy may be any later version, and has to show.
+pub(crate) fn forget_unfinished(txn: &mut Txn) -> Result<()> {
+    for mount in txn.state.mounts.rows().keys() {
+        let range = schema::relocations(*mount, b"");
+        for row in txn.kv.scan(range.start.as_slice()..range.end.as_slice()) {
+            let (key, value) = row?;
+            let row: relocation::Relocation = schema::decode(&value, "relocation")?;
+            if row.to == Side::Primary && row.state == RelocationState::Copying {
+                txn.batch.delete(key);
+            }
+        }
+    }
+    Ok(())
+}
