@@ -40,8 +40,10 @@ pub use events::ChangeSource;
 pub use meter::Meter;
 pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId};
 pub use open::{UnderStores, generation, open, settings_digest, sync_timeout};
-pub use same_bytes::{has_same_bytes, read_part};
-pub use under_store::{Body, Depth, KeyRange, Link, ListPage, Object, Requests, UnderStore};
+pub use same_bytes::has_same_bytes;
+pub use under_store::{
+    Body, Depth, Identity, KeyRange, Link, ListPage, Object, Requests, UnderStore,
+};
 pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{
     LargePart, Limits, PART_SIZE, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload,

@@ -24,7 +24,7 @@ pub async fn has_same_bytes(one: Version<'_>, other: Version<'_>) -> Result<bool
 }
 
 /// Up to [`PART_SIZE`] bytes of an object from `start`.
-pub async fn read_part(
+pub(crate) async fn read_part(
     store: &dyn UnderStore,
     key: &[u8],
     expected: &Fingerprint,

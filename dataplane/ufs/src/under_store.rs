@@ -67,7 +67,17 @@ pub struct Link {
     pub key: Bytes,
     /// The key of the file or directory that it leads to, if that is in the store.
     pub target: Option<Bytes>,
+    /// It is not broken, and leads neither to a special file nor to a directory above itself.
+    pub is_listed: bool,
 }
+
+/// The device and inode of a directory, and for a file its name there.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Identity(
+    pub(crate) u64,
+    pub(crate) u64,
+    pub(crate) std::ffi::OsString,
+);
 
 /// How far a listing reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,7 +148,13 @@ pub trait UnderStore: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
-    /// The file system that has a key now, or would get it. `None`: the store cannot be unmounted.
+    /// What a file or directory has in common with its other names by symbolic links or bind mounts, also in other stores.
+    /// `None`: it is missing, or the store has neither.
+    async fn identity(&self, _key: &[u8]) -> Result<Option<Identity>> {
+        Ok(None)
+    }
+
+    /// The mounted file system that has a key now, or would get it. `None`: the store cannot be unmounted.
     async fn file_system_at(&self, _key: &[u8]) -> Result<Option<String>> {
         Ok(None)
     }

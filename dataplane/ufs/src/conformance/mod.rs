@@ -97,7 +97,7 @@ async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
         let version = writer
             .complete_upload(&upload, &[part], &Precondition::Absent)
             .await?;
-        let bytes = crate::read_part(store, b"large-parts", &version, 0).await?;
+        let bytes = crate::same_bytes::read_part(store, b"large-parts", &version, 0).await?;
         writer
             .delete(b"large-parts", &version)
             .await

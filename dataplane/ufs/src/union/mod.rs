@@ -130,6 +130,10 @@ impl UnderStore for Union {
         is_known.then(|| ids.map(Option::unwrap_or_default).join("\n"))
     }
 
+    async fn identity(&self, key: &[u8]) -> Result<Option<crate::Identity>> {
+        self.primary.identity(key).await
+    }
+
     async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
         self.primary.file_system_at(key).await
     }

@@ -7,7 +7,7 @@ use crate::{
 use forebay_types::{Code, Fingerprint};
 use rustix::{
     fd::{AsFd, OwnedFd},
-    fs::{CWD, FileType, Mode, OFlags, RawDir, Stat},
+    fs::{AtFlags, CWD, FileType, Mode, OFlags, RawDir, Stat, StatxFlags},
     io::Errno,
 };
 use std::{mem::MaybeUninit, path::Path};
@@ -85,6 +85,16 @@ pub(crate) fn file_system(directory: &OwnedFd) -> rustix::io::Result<String> {
     let kind = rustix::fs::fstatfs(directory)?.f_type;
     let id = rustix::fs::fstatvfs(directory)?.f_fsid;
     Ok(format!("{kind:x}-{id:x}"))
+}
+
+/// The same with what tells bind mounts apart, from Linux 5.8 on. That holds only while they are mounted.
+pub(crate) fn mount_of(directory: &OwnedFd) -> rustix::io::Result<String> {
+    let found = rustix::fs::statx(directory, "", AtFlags::EMPTY_PATH, StatxFlags::MNT_ID);
+    Ok(format!(
+        "{}-{:x}",
+        file_system(directory)?,
+        found.map_or(0, |it| it.stx_mnt_id)
+    ))
 }
 
 pub(crate) fn has_entries(directory: &OwnedFd) -> rustix::io::Result<bool> {

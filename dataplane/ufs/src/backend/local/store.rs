@@ -1,7 +1,7 @@
 //! A directory as an [`UnderStore`].
 
 use super::{
-    file::{failed, file_system, has_entries, is_absent, object, open_directory, usable},
+    file::{failed, file_system, has_entries, is_absent, mount_of, object, open_directory, usable},
     inotify::Inotify,
     links, modes,
     reading::Reading,
@@ -14,7 +14,7 @@ use crate::{
     description::Description,
     error::{Error, Result},
     events::ChangeSource,
-    under_store::{Body, Depth, Link, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, Identity, Link, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -278,6 +278,11 @@ impl UnderStore for LocalStore {
         .map_err(ended_early)?
     }
 
+    async fn identity(&self, key: &[u8]) -> Result<Option<Identity>> {
+        let path = self.path_or_root(key)?;
+        self.threads.run(move || Ok(links::identity(&path))).await
+    }
+
     async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
         let path = self.path_or_root(key)?;
         self.threads
@@ -286,7 +291,7 @@ impl UnderStore for LocalStore {
                     .ancestors()
                     .find_map(|dir| open_directory(CWD, dir).ok());
                 nearest
-                    .map(|dir| file_system(&dir).map_err(|errno| failed("stat", &path, errno)))
+                    .map(|dir| mount_of(&dir).map_err(|errno| failed("stat", &path, errno)))
                     .transpose()
             })
             .await

@@ -3,6 +3,7 @@
 
 use super::{
     file::{failed, fingerprint, is_absent, is_same_file},
+    links::check_rename,
     modes,
     store::LocalStore,
 };
@@ -19,7 +20,7 @@ use rustix::io::Errno;
 use std::{
     fs::{self, File},
     io,
-    os::unix::fs::FileExt as _,
+    os::unix::fs::{FileExt as _, MetadataExt as _},
     path::{Path, PathBuf},
 };
 
@@ -416,7 +417,14 @@ impl StoreWriter for LocalStore {
             if present(&source)?.as_ref() != Some(&expected) {
                 return Err(changed(&source));
             }
+            check_rename(&source, &target)?;
             take_place(&source, &target, Some(&condition))?;
+            // The kernel does nothing for two hard links to one file.
+            if condition == Precondition::Version(expected.clone())
+                && source.metadata().is_ok_and(|left| left.nlink() > 1)
+            {
+                fs::remove_file(&source).map_err(|error| at("delete", &source, &error))?;
+            }
             sync_directory_of(&target)?;
             sync_directory_of(&source)?;
             // Another process may have replaced either name in between.
@@ -430,6 +438,7 @@ impl StoreWriter for LocalStore {
     async fn rename_directory(&self, from: &[u8], to: &[u8]) -> Result<bool> {
         let (source, target) = (self.directory(from)?, self.directory(to)?);
         let rename = move |_: &LocalStore| {
+            check_rename(&source, &target)?;
             match remove_uploads(&target) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(at("write", &target, &error));
