@@ -66,6 +66,11 @@ impl KeyLocks {
         (earlier, guard)
     }
 
+    /// How many operations hold or want a part of a subtree.
+    pub(super) fn count(&self, subtree: Subtree) -> usize {
+        self.queue.lock().overlapping(&[subtree]).len()
+    }
+
     /// Whether [`KeyLocks::lock`] would have to wait.
     pub(super) fn is_locked(&self, subtrees: &[Subtree]) -> bool {
         !self.queue.lock().overlapping(subtrees).is_empty()

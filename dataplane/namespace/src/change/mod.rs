@@ -252,9 +252,20 @@ impl WriteThrough {
             {
                 self.mark_directory(dir).await?;
             }
-            let (recalled, alone) = (recalled?, self.lock(&names, &written).await);
+            let (mut recalled, alone) = (recalled?, self.lock(&names, &written).await);
+            if let Some(recalled) = &mut recalled {
+                // A comparison may find the new name early, and give it an inode that the rename replaces.
+                self.leases.close_also(recalled, self.subtrees(&written));
+            }
             if self.taken_by(op)? == taken {
                 return Ok((alone, recalled));
+            }
+            if recalled.is_some() {
+                // Others have overtaken it, among them perhaps the successor of its client. Only a client that lives asks again.
+                return Err(Error::new(
+                    Code::Renaming,
+                    "the directory has changed meanwhile",
+                ));
             }
         }
     }
@@ -389,13 +400,9 @@ impl WriteThrough {
             return self.commit(request, Command::Op(op)).await;
         }
         let _alone = self.clear_way(&op, &[], origin.holder).await?;
-        let is_unrecorded = match op {
-            Op::Remove { .. } => true,
-            Op::Rename { .. } => self.meta.level() < Level::V0_3,
-            _ => false,
-        };
+        let may_be_unrecorded = matches!(op, Op::Remove { .. } | Op::Rename { .. });
         if let Some((mount, key)) = subject(&op)
-            .filter(|_| origin.is_repeated && is_unrecorded)
+            .filter(|_| origin.is_repeated && may_be_unrecorded)
             .and_then(|name| self.key_of(name))
         {
             self.runner.fence.inherit(mount, &key).await?;
@@ -538,7 +545,16 @@ impl WriteThrough {
     /// To be called before a name leaves a directory: in object stores, a directory without a marker ends with its last
     /// object.
     pub(crate) async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
-        if self.meta.is_only_name(dir, name)? {
+        let may_end_under_writer = self.leases.is_held(dir) && {
+            let state = self.directory(dir)?;
+            // Each operation that is under way may take a name.
+            self.meta.is_shorter(
+                dir,
+                self.keys
+                    .count((Self::mount(&state)?, state.prefix.to_vec())),
+            )?
+        };
+        if may_end_under_writer || self.meta.is_only_name(dir, name)? {
             self.mark_directory(dir).await?;
         }
         Ok(())

@@ -1,7 +1,9 @@
 //! What each operation changes in the under store.
 
 use super::{
-    WriteThrough, prefix_in,
+    WriteThrough,
+    intent::{names, subject},
+    prefix_in,
     run::{Removal, check_key},
 };
 use crate::{
@@ -31,6 +33,12 @@ impl WriteThrough {
     pub(super) async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
         self.check_published(op)?;
         self.check_renamed(op)?;
+        // A directory that has left the tree keeps its keys, which may be those of another by now.
+        for (dir, _) in subject(op).map(|_| names(op)).unwrap_or_default() {
+            if self.meta.path(dir)?.is_none() {
+                return Err(Error::new(Code::NotFound, "the directory was removed"));
+            }
+        }
         match op {
             Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
             Op::Remove { parent, name } => self.remove(*parent, name).await,

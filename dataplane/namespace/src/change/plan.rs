@@ -13,6 +13,8 @@ pub(super) struct Found {
     pub(super) secondary: Option<Fingerprint>,
     /// The secondary store has a version that the mount has never shown.
     pub(super) is_unseen: bool,
+    /// The primary store has a copy that no record tells of yet.
+    pub(super) is_copied: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +72,7 @@ pub(super) fn rename(from: &Found, to: &Found) -> Vec<Step> {
             let outdated = to
                 .secondary
                 .clone()
-                .filter(|_| replaces.is_none())
+                .filter(|_| replaces.is_none() || to.is_copied)
                 .map(Step::Supersede);
             [
                 from.clear_secondary(),
@@ -121,6 +123,15 @@ pub(super) fn may_be_unseen(
         .and_then(accounted)
     {
         Some(known) => *known != secondary.fingerprint,
+        // A copy of tiering whose answer was lost.
+        None if record.is_some_and(|it| {
+            it.to == Side::Secondary
+                && it.state == RelocationState::Copying
+                && it.source.size == secondary.fingerprint.size
+        }) =>
+        {
+            false
+        }
         None => secondary.mtime_ns > primary.mtime_ns,
     }
 }

@@ -53,9 +53,17 @@ impl KeyChanges {
             name: name.clone(),
         };
         let _turn = self.through.turn(&op).await?;
+        if self.through.file(parent, &name)?.is_none() {
+            // An earlier removal may have missed the version that this one has found.
+            self.namespace.sync().compare_name(parent, &name).await?;
+        }
         let Some(mut file) = self.through.file(parent, &name)? else {
             return Ok(());
         };
+        // Only `prune` may end a directory in which a file can become dirty.
+        if self.through.leases.is_held(parent) || self.through.leases.writes_back(target.mount) {
+            self.through.keep_directory((parent, &name)).await?;
+        }
         for _ in 0..ATTEMPTS {
             match self.through.runner.remove(&file, Removal::Unrepeated).await {
                 Err(error) if error.code == Code::Stale => {

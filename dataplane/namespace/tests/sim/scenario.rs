@@ -190,7 +190,9 @@ impl World {
             mode,
             is_strict: [profile, other] == [Profile::Amazon; 2],
             versions: Cell::new(100),
-            lacks_records: has_two_policies || trouble == Trouble::Restore,
+            lacks_records: has_two_policies
+                || trouble == Trouble::SecondCluster && policy == TIER
+                || trouble == Trouble::Restore,
             history: RefCell::default(),
         }
     }

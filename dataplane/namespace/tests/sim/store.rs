@@ -307,6 +307,21 @@ impl StoreWriter for Store {
         self.unanswered.load(Relaxed)
     }
 
+    /// Stands for the creation of a small object, and `put` for an upload of any size.
+    async fn put_with(
+        &self,
+        key: &[u8],
+        bytes: Bytes,
+        _: &forebay_ufs::Description,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let condition = condition.clone();
+        self.send(key, move |store, objects, key| {
+            check(objects, key, &condition).map(|()| store.insert(objects, key, bytes))
+        })
+        .await
+    }
+
     async fn put(&self, key: &[u8], bytes: Bytes, condition: &Precondition) -> Result<Fingerprint> {
         let is_enforced = if self.is_file_system() {
             *condition == Precondition::Absent

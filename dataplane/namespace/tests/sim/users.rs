@@ -160,7 +160,15 @@ impl Cluster {
                 since: to.since,
             };
             match self
-                .call(async |term| term.keys.publish(path.as_bytes(), stored()).await)
+                .call(
+                    async |term| match term.keys.publish(path.as_bytes(), stored()).await {
+                        // A gateway does not repeat this.
+                        Err(error) if error.code == Code::Renaming => {
+                            Err(Error::new(Code::Busy, error.message))
+                        }
+                        published => published,
+                    },
+                )
                 .await
             {
                 Err(error) if uploads.repeats(error.code) => {}

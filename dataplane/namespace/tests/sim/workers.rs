@@ -58,12 +58,25 @@ impl Fleet {
             self.side(file.mount, task.source_store()),
             self.side(MountId(task.mount), task.store()),
         );
+        // Only such a copy has no scope.
+        let is_small = task.store() == Store::Both && task.replaces.is_none();
         let (bytes, replaces) = (
             read(&*source, &file.key, &file.fingerprint).await?,
             task.replaces.map(Fingerprint::from),
         );
         let copy = if task.only_compare {
             replaces.unwrap()
+        } else if is_small {
+            target
+                .writer()
+                .unwrap()
+                .put_with(
+                    &task.key,
+                    bytes.clone(),
+                    &forebay_ufs::Description::default(),
+                    &None.into(),
+                )
+                .await?
         } else {
             target
                 .writer()

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::world::{BUCKET, eventually};
 use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
-use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
+use rustix::mount::{UnmountFlags, mount_bind, unmount};
 use std::{
     fs::{self, File, Permissions},
     os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink},
@@ -101,7 +101,8 @@ fn a_share_that_is_unmounted_during_a_move_gets_no_source_deleted() {
     let cluster = Cluster::start(1);
     // A bare mount point need not be empty.
     let point = cluster.directory("share", "left-over");
-    mount("tmpfs", &point, "tmpfs", MountFlags::empty(), None).unwrap();
+    // The hardest case: the file system stays the same.
+    mount_bind(cluster.directory("disk", ""), &point).unwrap();
     cluster.mount_directory("share", "", &[]);
     cluster.old.put("f", "only");
     cluster.mount("old", &[&cluster.old], &[THROUGH]).unwrap();
@@ -263,4 +264,77 @@ fn modes_stay_within_file_systems_and_are_reported_beyond() {
         ["d", "d/key"].map(|name| new.join(name).metadata().unwrap().mode() & 0o777),
         [0o700, 0o600]
     );
+}
+
+#[test]
+fn no_rename_destroys_what_a_link_leads_to() {
+    let cluster = Cluster::start(1);
+    let old = cluster.directory("old", "shared/f");
+    cluster.mount_directory(
+        "new",
+        "shared>../old/shared",
+        &[&format!("secondary=file://{}", old.display())],
+    );
+    cluster.refuses("mv /new/shared/f /new/shared/g", "through a link");
+    let top = cluster.mount_directory("d", "f link>f sub/f latest>sub other/f", &[]);
+    fs::hard_link(top.join("f"), top.join("hard")).unwrap();
+    cluster.refuses("mv /d/link /d/f", "the same file");
+    cluster.refuses("mv /d/latest /d/other/", "would break");
+    cluster.fs("mv /d/hard /d/f");
+    assert!(
+        old.join("shared/f").exists() && top.join("link").exists() && !top.join("hard").exists()
+    );
+}
+
+#[test]
+fn no_copy_goes_through_a_link_onto_another_file() {
+    let cluster = Cluster::start(1);
+    let old = cluster.mount_directory("old", "d/a/f d/b/f d/broken>nowhere", &[]);
+    cluster.mount_directory("new", "twice/b>a back/a>../../old/d/b", &[]);
+    for words in [
+        "mv --merge /old/d /new/twice",
+        "cp --merge /old/d /new/back",
+    ] {
+        cluster.refuses(words, "another directory of this copy");
+    }
+    cluster.refuses("mv /old/d /new/d", "broken links");
+    cluster.shows("new/d/b/f", "d/b/f");
+    assert!(old.join("d/broken").is_symlink());
+
+    let cold = cluster.directory("cold", "a/other b>a");
+    let hot = cluster.mount_directory(
+        "hot",
+        "a/f b/f",
+        &[
+            &format!("secondary=file://{}", cold.display()),
+            TIER,
+            DELETE,
+        ],
+    );
+    cluster.refuses("move /hot", "remove the link");
+    assert_eq!(
+        [cold.join("a/f"), hot.join("b/f")].map(|path| fs::read(path).unwrap()),
+        [b"a/f", b"b/f"]
+    );
+}
+
+#[test]
+fn a_secondary_store_without_its_mark_does_not_count_as_empty() {
+    let cluster = Cluster::start(1);
+    let old = cluster.directory("old", "first both only");
+    let new = cluster.mount_directory(
+        "new",
+        "both",
+        &[&format!("secondary=file://{}", old.display())],
+    );
+    cluster.fs("rm /new/first");
+    fs::rename(&old, old.with_file_name("unmounted")).unwrap();
+    fs::create_dir(&old).unwrap();
+    cluster.refuses("rm /new/both", "lost its mark");
+    let alone = cluster.mount_uri(
+        "new",
+        format!("file://{}", new.display()),
+        &[THROUGH.to_owned()],
+    );
+    assert!(alone.unwrap_err().contains("lost its mark"));
 }

@@ -74,12 +74,16 @@ fn a_rename_waits_for_the_replicas_of_a_lost_node() {
     there.end();
     let refusal = node.refuse_uploads("tmp/shard");
     fs::write(here.join("tmp/shard"), "saved").unwrap();
+    let worker_socket = volume_at(&node, 1).worker_socket;
     node.lose();
     refusal.lift();
-    crate::releases::run(
-        &node.master.addresses().to_string(),
-        "fs mv /ns/x/tmp /ns/x/step",
-    );
+    let other = Volume {
+        writable: true,
+        worker_socket,
+        ..node.volume("3", "/ns/x")
+    };
+    let other = node.attach(&other).unwrap();
+    fs::rename(other.join("tmp"), other.join("step")).unwrap();
     assert_eq!(node.object("step/shard").unwrap(), b"saved");
 }
 

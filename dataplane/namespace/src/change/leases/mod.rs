@@ -71,7 +71,7 @@ struct Asked {
 /// Nobody uploads to the directories while this lives.
 pub(crate) struct Recalled {
     _asked: Vec<Asked>,
-    _closed: KeyGuard,
+    closed: Vec<KeyGuard>,
     _order: KeyGuard,
 }
 
@@ -160,7 +160,7 @@ impl Leases {
             .then_some((state.mount?, state.prefix.to_vec()))
     }
 
-    fn writes_back(&self, mount: MountId) -> bool {
+    pub(crate) fn writes_back(&self, mount: MountId) -> bool {
         self.meta
             .mount(mount)
             .is_some_and(|mount| mount.spec.writes_back())
@@ -331,9 +331,14 @@ impl Leases {
         };
         recalled.map(|(asked, order)| Recalled {
             _asked: asked,
-            _closed: closed,
+            closed: vec![closed],
             _order: order,
         })
+    }
+
+    /// Grants no lease in further subtrees while a recall lasts.
+    pub(super) fn close_also(&self, recalled: &mut Recalled, subtrees: Vec<Subtree>) {
+        recalled.closed.push(self.closed.block(subtrees));
     }
 
     /// Waits for the dirty files in a subtree that may have no holder.

@@ -76,11 +76,14 @@ impl Runner {
             &*self.side(mount, Side::Secondary)?,
         );
         let (primary, secondary) = try_join(object(first, key), object(second, key)).await?;
+        if secondary.is_none() {
+            self.require_secondary_mounted(mount).await?;
+        }
         let version = |object: &Option<Object>| object.as_ref().map(|it| it.fingerprint.clone());
         let mut found = Found {
             primary: version(&primary),
             secondary: version(&secondary),
-            is_unseen: false,
+            ..Found::default()
         };
         let mut is_expected = found.shown().is_none_or(|shown| Some(shown) == expected);
         if let Some((primary, secondary)) = primary.zip(secondary) {
@@ -90,6 +93,7 @@ impl Runner {
             );
             if !is_expected {
                 is_expected = found.secondary.as_ref() == expected && are_same.await?;
+                found.is_copied = is_expected;
             } else if plan::may_be_unseen(
                 &primary,
                 &secondary,
@@ -168,6 +172,15 @@ impl Runner {
             self.find(*mount, to, replaces),
         )
         .await?;
+        if source.primary == source.secondary && self.is_shared(*mount, key).await? {
+            return Err(Error::new(
+                Code::PermissionDenied,
+                format!(
+                    "both stores have '{}' through a link or bind mount: copy it, or remove that link",
+                    key.escape_ascii()
+                ),
+            ));
+        }
         // A copy that arrives late finds no source, so the new key need not wait for one.
         let (scope, _target) = (
             self.scope(*mount, key, Request::Rename).await?,
@@ -182,6 +195,15 @@ impl Runner {
         )
         .await?
         .ok_or_else(|| changed(key))
+    }
+
+    /// Whether the two stores have one and the same file under a key.
+    async fn is_shared(&self, mount: MountId, key: &[u8]) -> Result<bool> {
+        let primary = self.side(mount, Side::Primary)?.identity(key).await?;
+        Ok(
+            primary.is_some()
+                && primary == self.side(mount, Side::Secondary)?.identity(key).await?,
+        )
     }
 
     /// Returns what the steps have put under the second key.

@@ -95,7 +95,7 @@ fn owner(primary: &[String], secondary: &[String], uri: &str) -> Result<Option<S
     }
     if let Some(id) = of(SECONDARY_OF, secondary).find(|id| !is_own(id)) {
         return Err(refusal(format!(
-            "{uri} belongs to another primary store: give each its own secondary store, or remove {MARKS}{SECONDARY_OF}{id}/ there if that one is gone"
+            "{uri} belongs to another primary store: mount the share of this one, give each its own secondary store, or remove {MARKS}{SECONDARY_OF}{id}/ there if that one is gone"
         )));
     }
     let (id, used) = (of(SECONDARY_OF, secondary).next(), uses(uri));
@@ -147,6 +147,22 @@ impl Runner {
             require_apart((primary, b""), (secondary, b""), Depth::Recursive).await?;
             require_apart((secondary, b""), (primary, b""), Depth::Recursive).await?;
             add(secondary, &apart).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a directory that was marked lacks its mark, so that what else it lacks means nothing.
+    pub(crate) async fn require_secondary_mounted(&self, mount: MountId) -> Result<()> {
+        let (spec, secondary) = (self.spec(mount)?, &*self.side(mount, Side::Secondary)?);
+        if let Some(uri) = spec.secondary().filter(|_| spec.is_secondary_writable())
+            && secondary.file_system_at(b"").await?.is_some()
+            && list(secondary).await?.is_empty()
+        {
+            // It may just be getting its mark.
+            let primary = list(&*self.side(mount, Side::Primary)?).await?;
+            if list(secondary).await?.is_empty() {
+                owner(&primary, &[], uri)?;
+            }
         }
         Ok(())
     }

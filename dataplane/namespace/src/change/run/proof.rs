@@ -135,7 +135,7 @@ impl Anchor {
         {
             return Err(Error::new(
                 Code::InvalidArgument,
-                "the target is a link, and no copy: remove the link",
+                "the target or a directory above it is a link or bind mount, and no copy: remove that, but no file behind it",
             ));
         }
         self.require_mounted(target).await

@@ -1,7 +1,7 @@
 //! Copies one file to another path, and deletes its source if that is asked for.
 
 use super::{
-    crew::Crew,
+    crew::{Crew, Turn, stored},
     destination::{Destination, is_copy},
     guards::Guards,
     items::Item,
@@ -14,6 +14,8 @@ use crate::{
 use forebay_meta::Command;
 use forebay_proto::v1::CopyTask;
 use forebay_types::{Code, FileKind, FileRef, Fingerprint, Op};
+use forebay_ufs::PART_SIZE;
+use futures::FutureExt as _;
 
 pub(super) struct FileCopier<'a> {
     pub(super) context: &'a Context,
@@ -76,7 +78,24 @@ impl FileCopier<'_> {
         let copy = if let Some(copy) = replaces.clone().filter(|_| is_there) {
             copy
         } else {
-            let content = self.crew.copy(task).await?;
+            // All stores compare in one step only when they create a small object.
+            let may_hit = !to.spec.is_scratch() && (replaces.is_some() || attr.size > PART_SIZE);
+            let gate = async {
+                let scope = context
+                    .through
+                    .runner
+                    .fence
+                    .open(to.mount, &key)
+                    .recorded()
+                    .await?;
+                scope.sent();
+                Ok(Turn {
+                    scope,
+                    _lock: Box::new(()),
+                })
+            }
+            .boxed();
+            let content = stored(self.crew.run(task, may_hit.then_some(gate)).await?.0)?;
             to.publish((name, key), attr, content.clone(), replaces)
                 .await?;
             content

@@ -8,8 +8,12 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{Code, FileKind, Ino, MountId, Name, Side};
-use forebay_ufs::{Depth, UnderStore};
-use std::sync::Arc;
+use forebay_ufs::{Depth, Identity, UnderStore};
+use futures::TryStreamExt as _;
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 /// Where the under store has a name.
 pub(super) struct Stored {
@@ -82,7 +86,11 @@ pub(super) struct Guards {
 }
 
 impl Guards {
-    pub(super) async fn establish(context: &Context, top: &Item, deletes: bool) -> Result<Guards> {
+    pub(super) async fn establish(
+        context: &Context,
+        top: &Arc<Item>,
+        deletes: bool,
+    ) -> Result<Guards> {
         let (from, to) = (
             stored(context, top.from.0, &top.from.1)?,
             stored(context, top.above(context).await?, &top.to.1)?,
@@ -124,7 +132,9 @@ impl Guards {
         for side in sides {
             for link in runner.side(from.mount, side)?.links(&from.key).await? {
                 if link.key.len() >= from.key.len() {
-                    guards.links.push((from.mount, side, link.key));
+                    guards
+                        .links
+                        .extend(link.is_listed.then_some((from.mount, side, link.key)));
                 } else if link.target.is_none() {
                     let text = format!(
                         "the link '{}' leads out of the store: use 'forebay fs cp', or mount that directory",
@@ -136,4 +146,63 @@ impl Guards {
         }
         Ok(guards)
     }
+}
+
+async fn identity(context: &Context, dir: Ino) -> Result<Option<Identity>> {
+    let state = context.through.directory(dir)?;
+    let Some(mount) = state
+        .mount
+        .filter(|_| context.mounts.policy(state.mount).is_some())
+    else {
+        return Ok(None);
+    };
+    Ok(context
+        .mounts
+        .store(mount)?
+        .identity(state.prefix.strip_suffix(b"/").unwrap_or_default())
+        .await?)
+}
+
+/// Fails if a link or bind mount in the target would make a copy replace another one, or a source.
+pub(super) async fn require_distinct(context: &Context, top: &Arc<Item>) -> Result<()> {
+    match top.present {
+        Some(dir)
+            if dir.kind == FileKind::Directory && identity(context, dir.ino).await?.is_some() => {}
+        _ => return Ok(()),
+    }
+    let directories = || {
+        top.all(context.namespace.meta())
+            .try_filter(|item| std::future::ready(item.attr.kind == FileKind::Directory))
+    };
+    let (mut sources, mut items) = (HashSet::new(), directories());
+    while let Some(item) = items.try_next().await? {
+        sources.extend(identity(context, item.attr.ino).await?);
+        // It may mend a broken link. The copy reports a failure.
+        let _ = item.directory(context).await;
+    }
+    let (mut targets, mut items) = (HashMap::new(), directories());
+    while let Some(item) = items.try_next().await? {
+        let Ok(target) = item.directory(context).await else {
+            continue;
+        };
+        let (source, Some(target)) = (
+            identity(context, item.attr.ino).await?,
+            identity(context, target).await?,
+        ) else {
+            continue;
+        };
+        // Both sides may have the same link.
+        if sources.contains(&target) && source.as_ref() != Some(&target)
+            || targets
+                .insert(target, source.clone())
+                .is_some_and(|other| source.is_none() || other != source)
+        {
+            let text = format!(
+                "a link or bind mount leads the target of {} to another directory of this copy: remove it",
+                item.path.escape_ascii()
+            );
+            return Err(Error::new(Code::InvalidArgument, text));
+        }
+    }
+    Ok(())
 }

@@ -27,7 +27,7 @@ use forebay_proto::v1::{self, CopyRequest, CopyTask};
 use forebay_service::audit::Entry;
 use forebay_types::{ByteSize, Code, FileKind, Fingerprint, Ino, Name, Op, policy::is_within};
 use futures::{FutureExt as _, TryStreamExt as _};
-use guards::{Guards, stored};
+use guards::{Guards, require_distinct, stored};
 use items::{Above, Item};
 use parking_lot::Mutex;
 use std::{collections::HashSet, sync::Arc, time::Duration};
@@ -295,11 +295,22 @@ impl Requested {
     async fn execute(&self, job: &Job, top: Arc<Item>) -> Result<()> {
         let (context, deletes) = (&self.context, self.request.delete_source);
         let guards = Guards::establish(context, &top, deletes).await?;
+        require_distinct(context, &top).await?;
         if guards.links.is_empty() {
-            return self.copy(job, &top, &guards, deletes).await;
+            self.copy(job, &top, &guards, deletes).await?;
+        } else {
+            self.move_with_links(job, &top, &guards).await?;
         }
-        // A file that is deleted is gone under all its names. So all are copied first, and then the links go.
-        self.copy(job, &top, &guards, false).await?;
+        if deletes && job.progress().files_failed == 0 {
+            self.remove_directories(job, &top).await?;
+        }
+        Ok(())
+    }
+
+    /// A file that is deleted is gone under all its names. So all are copied first, and then the links go.
+    async fn move_with_links(&self, job: &Job, top: &Arc<Item>, guards: &Guards) -> Result<()> {
+        let context = &self.context;
+        self.copy(job, top, guards, false).await?;
         let copied = job.progress();
         if copied.files_failed > 0 {
             return Ok(());
@@ -328,7 +339,7 @@ impl Requested {
             .is_some()
         {
             job.update(|progress| (progress.files_done, progress.bytes_done) = (0, 0));
-            self.copy(job, &self.prepare().await?.0, &guards, true)
+            self.copy(job, &self.prepare().await?.0, guards, true)
                 .await?;
         }
         job.update(|progress| {
@@ -371,25 +382,32 @@ impl Requested {
         top.all(context.namespace.meta())
             .try_for_each_concurrent(copier.crew.parallel(), each)
             .boxed()
-            .await?;
-        if deletes_source && job.progress().files_failed == 0 {
-            self.remove_directories(top).await?;
-        }
-        Ok(())
+            .await
     }
 
-    async fn remove_directories(&self, top: &Arc<Item>) -> Result<()> {
+    async fn remove_directories(&self, job: &Job, top: &Arc<Item>) -> Result<()> {
         let (mut items, mut directories) = (top.all(self.context.namespace.meta()), Vec::new());
         while let Some(item) = items.try_next().await? {
-            directories.extend((item.attr.kind == FileKind::Directory).then(|| item.from.clone()));
+            directories.extend(
+                (item.attr.kind == FileKind::Directory)
+                    .then(|| (item.from.clone(), item.path.clone())),
+            );
         }
-        for (parent, name) in directories.into_iter().rev() {
+        for ((parent, name), path) in directories.into_iter().rev() {
             match self
                 .context
                 .through
                 .apply_own(Op::RemoveDir { parent, name })
                 .await
             {
+                Err(error) if error.code == Code::NotEmpty => {
+                    job.fail(
+                        path,
+                        "the directory stays: it has new files, broken links or special files"
+                            .to_owned(),
+                    );
+                    break;
+                }
                 // In an object store, a directory without a marker vanishes with its last file.
                 Err(error) if error.code != Code::NotFound => return Err(error),
                 _ => {}

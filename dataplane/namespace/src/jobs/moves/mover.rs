@@ -63,6 +63,18 @@ impl Mover<'_> {
         if ![Standing::Wanted, DUE].contains(&route.standing(&source)?) {
             return Ok(());
         }
+        if route
+            .record(&source.key)?
+            .is_some_and(|it| it.state == RelocationState::Copying)
+        {
+            // What the target has may be an upload whose publication waits for that copy.
+            self.through
+                .runner
+                .fence
+                .give_way(route.mount, &source.key)
+                .await;
+            self.through.lock_key(route.mount, &source.key).await;
+        }
         let subject = self.find(source, !is_first).await?;
         let Object {
             key, fingerprint, ..
@@ -249,9 +261,28 @@ impl Mover<'_> {
             .map(drop)
     }
 
+    /// Fails if a copy under this key would also have another one.
+    async fn require_unlinked(&self, key: &[u8]) -> Result<()> {
+        let links = self.route.target()?.links(key).await?;
+        match links
+            .iter()
+            .find(|link| link.key.len() < key.len() && link.target.is_some())
+        {
+            Some(link) => Err(Error::new(
+                Code::InvalidArgument,
+                format!(
+                    "'{}' is a link to another directory of the target: remove the link",
+                    link.key.escape_ascii()
+                ),
+            )),
+            None => Ok(()),
+        }
+    }
+
     async fn copy(&self, subject: &Subject, replaces: Option<Fingerprint>) -> Result<()> {
         let target = self.route.target()?;
         check_key(&*target, &subject.source.key)?;
+        self.require_unlinked(&subject.source.key).await?;
         self.anchor.require_mounted(&*target).await?;
         let (is_shown, is_new) = (self.route.policy.to == Side::Primary, replaces.is_none());
         let gate = async {
@@ -346,6 +377,7 @@ impl Mover<'_> {
 
     /// Copies the version of the secondary store to a conflict name in the target store.
     async fn keep_beside(&self, subject: &Subject, version: &Fingerprint) -> Result<Fingerprint> {
+        self.require_unlinked(&subject.source.key).await?;
         let suffix = format!(".conflict-{}", self.route.context.journal.now_ns());
         let name = Name::new([subject.place.1.as_bytes(), suffix.as_bytes()].concat())?;
         let key = Bytes::from([&subject.source.key, suffix.as_bytes()].concat());

@@ -28,6 +28,12 @@ impl Work for Removal {
     async fn run(&self, job: &Job) -> Result<()> {
         let policy = MovePolicy::everything(Side::Primary);
         let route = &self.moves.route(self.mount, &policy);
+        route
+            .context
+            .through
+            .runner
+            .require_secondary_mounted(self.mount)
+            .await?;
         let check = |Object {
                          key, fingerprint, ..
                      }| async move {

@@ -76,10 +76,7 @@ impl Route<'_> {
         self.linked.clear();
         if self.policy.delete_source_after.is_some() {
             for link in self.source()?.links(b"").await? {
-                // Listings leave out a link to a directory above itself.
-                let target = link
-                    .target
-                    .filter(|target| !link.key.starts_with(&[target, &b"/"[..]].concat()));
+                let target = link.target.filter(|_| link.is_listed);
                 self.linked.extend(target.into_iter().chain([link.key]));
             }
         }
@@ -153,6 +150,11 @@ impl Route<'_> {
 
     /// `verifies`: looks for each copy in the target. A dry run counts what copies would lack.
     pub(super) async fn survey(&self, verifies: bool, dry_run: Option<&Job>) -> Result<Survey> {
+        self.context
+            .through
+            .runner
+            .require_secondary_mounted(self.mount)
+            .await?;
         let objects = self.objects()?.map_ok(|object| async move {
             let standing = if verifies {
                 self.verify(&object, dry_run).await?
