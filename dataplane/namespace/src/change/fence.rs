@@ -168,10 +168,14 @@ drop(last); });
         // After a loss, the index may be one of another journal.
         self.meta.loss().is_some()
             && (since > self.meta.applied() || Instant::now() < self.takeover)
-            || self.open.is_locked(&of_object(mount, key))
+            || self.is_open(mount, key)
             || ends
                 .map(|end| self.slot(mount, &key[..end]))
                 .any(|slot| slot.load(SeqCst) > since)
+    }
+
+    pub(crate) fn is_open(&self, mount: MountId, key: &[u8]) -> bool {
+        self.open.is_locked(&of_object(mount, key))
     }
 
     pub(super) fn has_scopes(&self, mount: MountId) -> bool {

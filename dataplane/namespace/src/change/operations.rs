@@ -33,11 +33,8 @@ impl WriteThrough {
     pub(super) async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
         self.check_published(op)?;
         self.check_renamed(op)?;
-        // A directory that has left the tree keeps its keys, which may be those of another by now.
         for (dir, _) in subject(op).map(|_| names(op)).unwrap_or_default() {
-            if self.meta.path(dir)?.is_none() {
-                return Err(Error::new(Code::NotFound, "the directory was removed"));
-            }
+            self.require_in_tree(dir)?;
         }
         match op {
             Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
@@ -61,6 +58,14 @@ impl WriteThrough {
             | Op::FormerPublish(..)
             | Op::Publish { .. } => Ok(None),
         }
+    }
+
+    /// A directory that has left the tree keeps its keys, which may be those of another by now.
+    pub(crate) fn require_in_tree(&self, dir: Ino) -> Result<()> {
+        self.meta
+            .path(dir)?
+            .map(drop)
+            .ok_or_else(|| Error::new(Code::NotFound, "the directory was removed"))
     }
 
     async fn create_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {

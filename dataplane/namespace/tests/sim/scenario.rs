@@ -190,9 +190,7 @@ impl World {
             mode,
             is_strict: [profile, other] == [Profile::Amazon; 2],
             versions: Cell::new(100),
-            lacks_records: has_two_policies
-                || trouble == Trouble::SecondCluster && policy == TIER
-                || trouble == Trouble::Restore,
+            lacks_records: matches!(trouble, Trouble::SecondCluster | Trouble::Restore),
             history: RefCell::default(),
         }
     }

@@ -101,6 +101,7 @@ impl Destination<'_> {
 
     /// Where the under store gets the content of a name.
     pub(crate) fn key(&self, name: &Name) -> Result<Bytes> {
+        self.context.through.require_in_tree(self.dir)?;
         let prefix = [
             &self.context.through.directory(self.dir)?.prefix,
             name.as_bytes(),

@@ -52,7 +52,11 @@ fn on_wire(side: Side) -> i32 {
 impl Mover<'_> {
     pub(super) async fn attempt(&self, listed: &Object, is_first: bool) -> Result<()> {
         let (route, to) = (self.route, self.route.policy.to);
-        let source = if is_first {
+        // Either store may have an upload whose publication waits for an earlier request.
+        let fence = &self.through.runner.fence;
+        let has_waited = fence.is_open(route.mount, &listed.key);
+        fence.give_way(route.mount, &listed.key).await;
+        let source = if is_first && !has_waited {
             listed.clone()
         } else {
             match route.source()?.stat(&listed.key).await {
@@ -63,18 +67,7 @@ impl Mover<'_> {
         if ![Standing::Wanted, DUE].contains(&route.standing(&source)?) {
             return Ok(());
         }
-        if route
-            .record(&source.key)?
-            .is_some_and(|it| it.state == RelocationState::Copying)
-        {
-            // What the target has may be an upload whose publication waits for that copy.
-            self.through
-                .runner
-                .fence
-                .give_way(route.mount, &source.key)
-                .await;
-            self.through.lock_key(route.mount, &source.key).await;
-        }
+
         let subject = self.find(source, !is_first).await?;
         let Object {
             key, fingerprint, ..
@@ -290,7 +283,7 @@ impl Mover<'_> {
             match replaces.clone() {
                 None => {
                     self.record(subject, RelocationState::Copying, false)
-                        .await?
+                        .await?;
                 }
                 // The record has to keep saying that the target is an outdated copy.
                 Some(_) if is_shown => {}
@@ -355,6 +348,17 @@ impl Mover<'_> {
             return self
                 .record_copy(subject, target, route.policy.to == Side::Primary)
                 .await;
+        }
+        // An operation that is under way may explain the difference.
+        self.through
+            .lock_key(route.mount, &subject.source.key)
+            .await;
+        if self
+            .through
+            .file(subject.place.0, &subject.place.1)?
+            .is_none_or(|now| now.id != subject.file.id)
+        {
+            return Err(changed());
         }
         match (otherwise, route.policy.to) {
             (Otherwise::Hide, _) => {
