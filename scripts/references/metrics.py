@@ -54,7 +54,11 @@ SECTIONS = [
         "Master",
         "Served by `forebay master`.",
         "forebay master",
-        ["dataplane/master/src/metrics.rs", "dataplane/namespace/src/metrics.rs", "dataplane/namespace/src/event_metrics.rs"],
+        [
+            "dataplane/master/src/metrics.rs",
+            "dataplane/namespace/src/metrics.rs",
+            "dataplane/namespace/src/event_metrics.rs",
+        ],
     ),
     Section(
         "Dataset",
