@@ -207,9 +207,9 @@ impl Forebay {
             }
         });
         let errors = Arc::new(Mutex::new(Vec::new()));
-        let gather = Arc::clone(&errors);
+        let (gather, (gathering, gathered)) = (Arc::clone(&errors), channel());
         thread::spawn(move || {
-            let mut stderr = stderr;
+            let (mut stderr, _gathering) = (stderr, gathering);
             let mut buffer = [0; 4096];
             while let Ok(read @ 1..) = stderr.read(&mut buffer) {
                 gather.lock().extend_from_slice(&buffer[..read]);
@@ -220,6 +220,7 @@ impl Forebay {
             child,
             lines,
             errors,
+            gathered,
         })
     }
 }
@@ -231,6 +232,8 @@ pub struct Running {
     child: Child,
     lines: Receiver<String>,
     errors: Arc<Mutex<Vec<u8>>>,
+    /// Closes when standard error was read to its end.
+    gathered: Receiver<()>,
 }
 
 impl Running {
@@ -283,6 +286,8 @@ impl Running {
         let end = Instant::now() + limit;
         loop {
             if let Some(status) = self.child.try_wait()? {
+                // Its children may keep the pipe open.
+                let _ = self.gathered.recv_timeout(Duration::from_millis(500));
                 return Ok(status);
             }
             if Instant::now() >= end {
