@@ -1,4 +1,4 @@
-//! Single cases in mounts with two stores.
+//! Single cases that few seeds draw.
 
 use crate::{
     scenario::{COPY, Stores, TIER},
@@ -115,5 +115,24 @@ fn a_secondary_store_belongs_to_one_primary_store_in_any_cluster() {
         }
         other.remove("/m/b").await.unwrap();
         assert_eq!(shown(&stores), "/m/a=p/a /n/a=n/a");
+    });
+}
+
+#[test]
+fn a_lookup_finds_the_dirty_file_of_another_node() {
+    simulate(0, async || {
+        let cluster = stores("p/d/a").cluster("one", ["write=back", ""], SyncPolicy::Always);
+        let mut acknowledged = None;
+        let read = async {
+            while cluster.fleet.dirty.lock().is_empty() {
+                crate::chance::up_to(10).await;
+            }
+            cluster.read("/m/d/b").await
+        };
+        let both = futures::join!(
+            write(&cluster, ("/m/d/b", "new"), Mode::Back, &mut acknowledged),
+            read
+        );
+        assert_eq!(both, (Ok(()), Ok(Some("new".to_owned()))));
     });
 }
