@@ -545,7 +545,7 @@ impl WriteThrough {
     /// To be called before a name leaves a directory: in object stores, a directory without a marker ends with its last
     /// object.
     pub(crate) async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
-        let may_end_under_writer = self.leases.is_held(dir) && {
+        let may_end_under_writer = self.leases.may_have_files(dir) && {
             let state = self.directory(dir)?;
             // Each operation that is under way may take a name.
             self.meta.is_shorter(

@@ -61,7 +61,7 @@ impl KeyChanges {
             return Ok(());
         };
         // Only `prune` may end a directory in which a file can become dirty.
-        if self.through.leases.is_held(parent) || self.through.leases.writes_back(target.mount) {
+        if self.through.leases.may_have_files(parent) {
             self.through.keep_directory((parent, &name)).await?;
         }
         for _ in 0..ATTEMPTS {

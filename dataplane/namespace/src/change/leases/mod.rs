@@ -160,7 +160,7 @@ impl Leases {
             .then_some((state.mount?, state.prefix.to_vec()))
     }
 
-    pub(crate) fn writes_back(&self, mount: MountId) -> bool {
+    fn writes_back(&self, mount: MountId) -> bool {
         self.meta
             .mount(mount)
             .is_some_and(|mount| mount.spec.writes_back())
@@ -207,6 +207,14 @@ impl Leases {
 
     pub(crate) fn is_held(&self, dir: Ino) -> bool {
         self.table.lock().dirs.contains_key(&dir)
+    }
+
+    /// Whether a directory has unpublished files, or can get dirty ones at any time.
+    pub(crate) fn may_have_files(&self, dir: Ino) -> bool {
+        self.is_held(dir)
+            || self
+                .subtree(dir)
+                .is_some_and(|(mount, _)| self.writes_back(mount))
     }
 
     /// Takes the report of a holder.
