@@ -4,9 +4,9 @@ mod events;
 mod writing;
 
 use super::{
+    at_root, below_prefix,
     kerberos::{Kdc, PRINCIPAL},
     server::{escape, run, send},
-    suite,
 };
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -93,6 +93,7 @@ async fn hdfs_is_an_under_store() {
         let (web, key) = (web.clone(), key.to_owned());
         Box::pin(async move { upload(&web, &key, &content).await.unwrap() })
     });
+    at_root(&format!("hdfs://{}", hdfs.address), &[], put.clone()).await;
     let directory = "/webhdfs/v1/a/b?op=MKDIRS";
     let made = send(&hdfs.web.to_string(), "PUT", directory, "", &[]).await;
     made.unwrap();
@@ -100,7 +101,7 @@ async fn hdfs_is_an_under_store() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = silent.local_addr().unwrap();
     let uri = format!("hdfs://{silent},{}", hdfs.address);
-    let store = suite(&uri, &[("request_timeout", "2s")], put.clone(), Keys::Paths).await;
+    let store = below_prefix(&uri, &[("request_timeout", "2s")], put.clone(), Keys::Paths).await;
     conformance::pieces_are_bounded(&*store).await;
 
     // And through a mount.

@@ -24,9 +24,23 @@ mod soak;
 
 /// Runs the suite at the root of the empty bucket at `uri`, and below a prefix; `put` takes keys of the whole bucket.
 async fn suite(uri: &str, options: &[(&str, &str)], put: Put, keys: Keys) -> Arc<dyn UnderStore> {
+    at_root(uri, options, put.clone()).await;
+    below_prefix(uri, options, put, keys).await
+}
+
+async fn at_root(uri: &str, options: &[(&str, &str)], put: Put) {
     let root = open(uri, options);
-    conformance::reads(root.clone(), put.clone(), keys).await;
+    // Garage strips the slashes with which a key begins.
+    conformance::reads(root.clone(), put, Keys::Paths).await;
     conformance::writes(&*root).await;
+}
+
+async fn below_prefix(
+    uri: &str,
+    options: &[(&str, &str)],
+    put: Put,
+    keys: Keys,
+) -> Arc<dyn UnderStore> {
     let store = reads(uri, options, put, keys).await;
     conformance::writes(&*store).await;
     conformance::objects(&*store).await;
