@@ -103,7 +103,7 @@ impl<B: Backing> Fs<B> {
         let reading = Arc::new(Reading::new(vfs.clone(), passthrough, metrics.clone()));
         let (parts, dirty) = ((Nodes::default(), None), metrics.pending.clone());
         Fs {
-            drafts: OpenDrafts::new((vfs.clone(), None), parts, reading.clone(), dirty),
+            drafts: OpenDrafts::new((vfs.clone(), None, 0), parts, reading.clone(), dirty),
             vfs,
             root,
             volume_id: None,
@@ -133,7 +133,7 @@ impl<B: Backing> Fs<B> {
         let (log, left) = with.log.unzip();
         let (flocks, left) = (Flocks::new(log.as_ref()), left.unwrap_or_default());
         let drafts = OpenDrafts::new(
-            (self.vfs.clone(), Some(session.clone())),
+            (self.vfs.clone(), Some(session.clone()), settings.session),
             (Nodes::open(with.nodes)?, log),
             self.reading.clone(),
             self.metrics.pending.clone(),

@@ -68,13 +68,13 @@ pub(super) fn id(node: Ino) -> DraftId {
 
 impl<B: Backing> OpenDrafts<B> {
     pub(super) fn new(
-        (vfs, locks): (Arc<Vfs>, Option<LockSession>),
+        (vfs, locks, seed): (Arc<Vfs>, Option<LockSession>, u64),
         (nodes, log): (Nodes, Option<DraftLog>),
         reading: Arc<Reading<B>>,
         dirty: Gauge,
     ) -> Arc<OpenDrafts<B>> {
         Arc::new_cyclic(|this: &Weak<OpenDrafts<B>>| OpenDrafts {
-            volume: Volume::new(vfs, locks, Some(this.clone())),
+            volume: Volume::new(vfs, locks, Some(this.clone())).with_leases_of(seed),
             nodes,
             log,
             reading,

@@ -1,12 +1,12 @@
 //! The write leases of a volume: it has one for each directory with drafts (decision 66).
 
-use crate::draft::DraftId;
+use crate::draft::{DraftId, now_ns};
 use forebay_proto::v1::LeaseRequest;
 use forebay_types::Ino;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
-    hash::{BuildHasher as _, RandomState},
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, RandomState},
     sync::atomic::AtomicBool,
 };
 use tokio::sync::{Notify, watch};
@@ -40,13 +40,23 @@ pub(super) struct Asking<'a> {
 pub(super) struct Parked<'a>(&'a Holder, BTreeSet<DraftId>);
 
 impl Holder {
-    pub(super) fn new() -> Holder {
+    /// `None`: it has no successor.
+    pub(super) fn new(seed: Option<u64>) -> Holder {
+        // Other nodes learn a part of the id.
+        let id = seed.map_or_else(
+            || RandomState::new().hash_one(0),
+            |seed| BuildHasherDefault::<DefaultHasher>::new().hash_one(seed),
+        );
         Holder {
-            id: RandomState::new().hash_one(0).max(1),
+            id: id.max(1),
             is_running: AtomicBool::new(false),
             asked: Notify::new(),
             parked: Mutex::default(),
-            requests: watch::Sender::default(),
+            // Above all serials of a predecessor.
+            requests: watch::Sender::new(Requests {
+                last: now_ns() as u64,
+                ..Requests::default()
+            }),
         }
     }
 

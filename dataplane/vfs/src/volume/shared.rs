@@ -53,9 +53,18 @@ impl Volume {
             drafts,
             quotas,
             moves: Arc::default(),
-            holder: Arc::new(Holder::new()),
+            holder: Arc::new(Holder::new(None)),
             owners: Arc::default(),
             cluster_locks: Arc::new(Cache::new(MOUNTS)),
+        }
+    }
+
+    /// Continues the write leases of predecessors with the same random `seed`. Its user has to resume all their drafts.
+    #[must_use]
+    pub fn with_leases_of(self, seed: u64) -> Volume {
+        Volume {
+            holder: Arc::new(Holder::new(Some(seed))),
+            ..self
         }
     }
 
