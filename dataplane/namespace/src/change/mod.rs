@@ -399,6 +399,12 @@ impl WriteThrough {
         if !self.meta.is_first(&request)? {
             return self.commit(request, Command::Op(op)).await;
         }
+        if let Op::Rename { parent, name, .. } = &op
+            && origin.is_repeated
+            && let Some((mount, key)) = self.key_of((*parent, name))
+        {
+            self.runner.await_earlier_rename(mount, &key).await?;
+        }
         let _alone = self.clear_way(&op, &[], origin.holder).await?;
         let may_be_unrecorded = matches!(op, Op::Remove { .. } | Op::Rename { .. });
         if let Some((mount, key)) = subject(&op)

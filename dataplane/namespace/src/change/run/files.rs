@@ -197,6 +197,20 @@ impl Runner {
         .ok_or_else(|| changed(key))
     }
 
+    /// Waits for the rename that an earlier leader may have sent to HDFS. If that came later, it would put the next file
+    /// of the old name over this one. A directory is renamed by a system call, which ends with its process.
+    pub(crate) async fn await_earlier_rename(&self, mount: MountId, key: &[u8]) -> Result<()> {
+        let store = &*self.side(mount, Side::Primary)?;
+        let writer = writer(store)?;
+        let is_native = writer.spares_later_versions(Request::Rename)
+            && !writer.spares_later_versions(Request::Delete);
+        if is_native && store.file_system_at(b"").await?.is_none() {
+            self.fence.inherit(mount, key).await?;
+            self.fence.give_way(mount, key).await;
+        }
+        Ok(())
+    }
+
     /// Whether the two stores have one and the same file under a key.
     async fn is_shared(&self, mount: MountId, key: &[u8]) -> Result<bool> {
         let primary = self.side(mount, Side::Primary)?.identity(key).await?;
