@@ -6,6 +6,7 @@ mod files;
 mod marks;
 mod parts;
 mod proof;
+mod relay;
 mod turns;
 
 pub use backups::BackupWriter;
@@ -30,7 +31,7 @@ use forebay_ufs::{Description, Request, StoreWriter, UnderStore, generation};
 use futures::{TryStreamExt as _, stream::BoxStream};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, Semaphore, mpsc};
 
 /// Mounts with two stores whose marks are remembered.
 const PAIRS: usize = 4_096;
@@ -43,6 +44,8 @@ pub(crate) struct Runner {
     pub(crate) fence: Arc<Fence>,
     /// By mount and generation.
     pairs: Cache<(MountId, u64), Arc<Mutex<marks::Pair>>>,
+    /// What is left of [`relay::ROOM`].
+    room: Semaphore,
     shutdown: Shutdown,
 }
 
@@ -79,6 +82,7 @@ impl Runner {
             workers: start.workers.clone(),
             fence: Fence::take_over(start)?,
             pairs: Cache::new(PAIRS),
+            room: Semaphore::new(relay::ROOM),
             shutdown: start.shutdown.clone(),
         })
     }
