@@ -7,7 +7,7 @@ use forebay_cache::{CachedFile, ScrubMark};
 use forebay_config::ScrubConfig;
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{
-    FileId, FileRef, PageIndex,
+    Code, FileId, FileRef, PageIndex,
     page::{bytes_of, page_count},
 };
 use std::{sync::Arc, time::Duration};
@@ -19,6 +19,9 @@ const STEP: PageIndex = 4;
 const MIN_READ: u64 = 64 << 10;
 /// How often the progress is recorded, and the clock is read between passes.
 const MARK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The pauses before the attempts of a repair.
+const REPAIR_PAUSES_S: [u64; 4] = [0, 1, 4, 16];
 
 pub(crate) struct Scrub {
     pub(crate) engine: Arc<Engine>,
@@ -93,6 +96,8 @@ impl Scrub {
                 limiter
                     .acquire(bytes.max(MIN_READ), self.config.bandwidth.0)
                     .await;
+                // Or maintenance may be freeing the blocks of a dropped page when its repair wants to write.
+                let _lease = self.engine.store.lease(file);
                 let (store, own) = (self.engine.store.clone(), file.clone());
                 match self
                     .engine
@@ -141,7 +146,20 @@ impl Scrub {
                 pin: file.is_pinned(),
                 ..Load::of(origin.clone())
             };
-            self.engine.clone().try_load(load).await;
+            for pause in REPAIR_PAUSES_S {
+                sleep(Duration::from_secs(pause)).await;
+                let Err(error) = self
+                    .engine
+                    .load(load.clone(), &BandwidthLimiter::default())
+                    .await
+                else {
+                    return;
+                };
+                tracing::warn!(file = %file.id(), %error, "cannot replace a damaged page");
+                if error.code == Code::Stale {
+                    return;
+                }
+            }
         }
     }
 

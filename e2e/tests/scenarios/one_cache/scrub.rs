@@ -6,7 +6,10 @@ use crate::{
     writing::PATIENCE,
 };
 use forebay_proto::v1;
-use forebay_testkit::cache_nodes::Hardware;
+use forebay_testkit::{
+    cache_nodes::Hardware,
+    s3::{Effect, Fault, Op},
+};
 use std::{fs::File, os::unix::fs::FileExt};
 
 #[test]
@@ -31,6 +34,12 @@ fn a_flipped_bit_is_found_and_a_pinned_page_is_fetched_again() {
     jobs::when(&cluster.at(0, ""), "warm-up", "done");
     cluster.fs(&["load", "/other"]);
 
+    assert_eq!(cluster.fetched(), 6 * MIB);
+
+    let _first_repair = cluster
+        .world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Get).times(1));
     let cache = walkdir::WalkDir::new(cluster.cache.nodes[0].dir.join("disk/cache"));
     for entry in cache.into_iter().flatten() {
         if entry.metadata().is_ok_and(|it| it.len() == 3 * MIB) {
@@ -44,8 +53,9 @@ fn a_flipped_bit_is_found_and_a_pinned_page_is_fetched_again() {
             file.write_all_at(&[byte[0] ^ 4], MIB + 5).unwrap();
         }
     }
-    eventually("both are found, and one is repaired", PATIENCE, || {
-        cluster.metric("corrupt_pages_total") == 2 && cluster.fetched() == 7 * MIB
+    eventually("both are found", PATIENCE, || {
+        cluster.metric("corrupt_pages_total") == 2
     });
+    eventually("one is repaired", PATIENCE, || cluster.fetched() == 7 * MIB);
     assert_eq!(cluster.read(&objects), MIB);
 }
