@@ -142,11 +142,17 @@ impl<C: PartialEq> MountSpec<C> {
 
     /// Whether an under store that was opened for one serves the other: it is the same, entered in the same way.
     pub fn same_store(&self, other: &MountSpec<C>) -> bool {
+        self.uri == other.uri
+            && self.store_options().eq(other.store_options())
+            && self.credentials == other.credentials
+    }
+
+    /// The options with which its stores are opened.
+    pub fn store_options(&self) -> impl Iterator<Item = (&String, &String)> {
         // Quotas change with every claim. Like cache settings, they are no reason to drop connections.
-        let matters = |key: &String| key != QUOTA && !key.starts_with(CACHE_PREFIX);
-        let [ours, theirs] =
-            [self, other].map(|spec| spec.options.iter().filter(|(key, _)| matters(key)));
-        self.uri == other.uri && ours.eq(theirs) && self.credentials == other.credentials
+        self.options
+            .iter()
+            .filter(|(key, _)| *key != QUOTA && !key.starts_with(CACHE_PREFIX))
     }
 }
 

@@ -120,17 +120,27 @@ fn open_with(
 
 /// Identifies the settings of a mount in heartbeats, so all versions must agree on it. Never 0.
 pub fn settings_digest<C>(spec: &MountSpec<C>, credentials: Option<&SealedId>) -> u64 {
-    let options = spec.options.iter().flat_map(|(key, value)| [key, value]);
-    let texts = options.chain([&spec.uri]).map(String::as_bytes);
+    digest(spec.options.iter(), &spec.uri, credentials)
+}
+
+fn digest<'a>(
+    options: impl Iterator<Item = (&'a String, &'a String)>,
+    uri: &'a String,
+    credentials: Option<&'a SealedId>,
+) -> u64 {
+    let texts = options
+        .flat_map(|(key, value)| [key, value])
+        .chain([uri])
+        .map(String::as_bytes);
     let parts = texts.chain(credentials.map(|id| &id.0[..]));
     parts
         .fold(0, |seed, part| xxh3_64_with_seed(part, seed))
         .max(1)
 }
 
-/// Changes whenever a mount gets other stores or options.
-pub fn generation<C>(spec: &MountSpec<C>) -> u64 {
-    settings_digest(spec, None)
+/// Changes whenever a mount gets other stores, or other options for them.
+pub fn generation<C: PartialEq>(spec: &MountSpec<C>) -> u64 {
+    digest(spec.store_options(), &spec.uri, None)
 }
 
 /// How long a comparison of metadata waits for the under store of a mount with these options.

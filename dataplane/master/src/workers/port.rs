@@ -52,7 +52,9 @@ impl Port {
                     .node_of(worker.id)
                     .and_then(|node| policy.access.nodes.get(&node));
                 let mut paths = isolated.iter().map(|mount| mount.spec.path.as_bytes());
-                node.is_some_and(|node| paths.all(|path| permits(&node.tickets, Need::Read, path)))
+                node.is_some_and(|node| {
+                    paths.all(|path| permits(&node.tickets, Need::Traverse, path))
+                })
             });
         }
         let at = self.next.fetch_add(1, Relaxed).checked_rem(live.len());

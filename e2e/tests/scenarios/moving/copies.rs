@@ -217,3 +217,19 @@ fn what_cannot_be_copied_is_refused_before_anything_changes() {
     }
     assert_eq!([cluster.old.keys(), cluster.new.keys()], [["t/a"], ["u/b"]]);
 }
+
+#[test]
+fn workers_copy_after_a_quota_has_changed() {
+    let cluster = Cluster::start(1);
+    cluster.old.put("f", "only");
+    cluster.mount("old", &[&cluster.old], &[]).unwrap();
+    for quota in ["quota=1GiB", "quota=2GiB"] {
+        cluster
+            .mount("new", &[&cluster.new], &[THROUGH, quota])
+            .unwrap();
+        for worker in 0..2 {
+            cluster.fs(&format!("cp /old/f /new/{quota}-{worker}"));
+        }
+    }
+    assert_eq!(cluster.new.keys().len(), 4);
+}
