@@ -1,12 +1,12 @@
 //! Writes to the store of the masters' backups. No mount has its keys, and none is used twice, so nothing needs a fence.
 
-use super::writer;
-use crate::error::{Error, Result, blocking};
+use super::{relay::upload, writer};
+use crate::error::{Result, blocking};
 use bytes::Bytes;
 use forebay_types::Code;
-use forebay_ufs::{Depth, PART_SIZE, Precondition::Absent, UnderStore};
-use futures::TryStreamExt as _;
-use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
+use forebay_ufs::{Depth, Description, PART_SIZE, Precondition::Absent, UnderStore};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
 pub struct BackupWriter<'a>(pub &'a dyn UnderStore);
 
@@ -18,46 +18,20 @@ impl BackupWriter<'_> {
 
     /// Stores a file of a checkpoint. That is a hard link, so it has no lasting fingerprint.
     pub async fn upload(&self, key: &[u8], file: &Path, size: u64) -> Result<()> {
-        let writer = writer(self.0)?;
-        let part = |start: u64| async move {
-            let (path, mut bytes) = (
-                file.to_owned(),
-                vec![0; PART_SIZE.min(size - start) as usize],
-            );
-            let read = blocking(move || {
-                File::open(path)?
-                    .read_exact_at(&mut bytes, start)
-                    .map(|()| Bytes::from(bytes))
-            });
-            read.await?.map_err(|error| {
-                Error::new(
-                    Code::Internal,
-                    format!("cannot read {}: {error}", file.display()),
-                )
-            })
+        let read = |range: Range<u64>| {
+            let end = range.end;
+            stream::iter(range.step_by(PART_SIZE as usize))
+                .then(move |start| read_piece(file, start, end))
+                .boxed()
         };
-        if size <= PART_SIZE {
-            return self.put(key, part(0).await?).await;
-        }
-        let upload = writer.create_upload(key).await?;
-        let stored = async {
-            let mut parts = Vec::new();
-            for (start, number) in (0..size).step_by(PART_SIZE as usize).zip(0..) {
-                parts.push(
-                    writer
-                        .upload_part(&upload, number, part(start).await?)
-                        .await?,
-                );
-            }
-            Result::Ok(writer.complete_upload(&upload, &parts, &Absent).await?)
-        };
-        let stored = stored.await.map(drop);
-        if stored.is_err()
-            && let Err(error) = writer.abort_upload(&upload).await
-        {
-            tracing::warn!(%error, "parts of a failed backup remain in the store");
-        }
-        stored
+        upload(
+            (&read, size),
+            &Description::default(),
+            (writer(self.0)?, key),
+            &Absent,
+        )
+        .await
+        .map(drop)
     }
 
     /// Deletes the backup in `dir`, of which `files` is a subdirectory.
@@ -80,4 +54,25 @@ impl BackupWriter<'_> {
         writer.remove_directory(files).await?;
         Ok(writer.remove_directory(dir).await?)
     }
+}
+
+async fn read_piece(file: &Path, start: u64, end: u64) -> forebay_ufs::Result<Bytes> {
+    let (path, mut bytes) = (
+        file.to_owned(),
+        vec![0; PART_SIZE.min(end - start) as usize],
+    );
+    let read = blocking(move || {
+        File::open(path)?
+            .read_exact_at(&mut bytes, start)
+            .map(|()| Bytes::from(bytes))
+    });
+    read.await
+        .map_err(io::Error::other)
+        .flatten()
+        .map_err(|error| {
+            forebay_ufs::Error::new(
+                Code::Internal,
+                format!("cannot read {}: {error}", file.display()),
+            )
+        })
 }

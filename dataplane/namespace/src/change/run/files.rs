@@ -401,7 +401,7 @@ impl Runner {
         }
     }
 
-    /// Copies a file of a volume: inside the store if it can, and through the leader otherwise. `uri`: that of the original's mount, if
+    /// Copies a file of a volume: inside the store if it can, and by a worker otherwise. `uri`: that of the original's mount, if
     /// it is at the same service.
     pub(crate) async fn copy(
         &self,
@@ -410,7 +410,7 @@ impl Runner {
         (mount, key): (MountId, &[u8]),
         replaces: Option<Fingerprint>,
     ) -> Result<Fingerprint> {
-        let (target, condition) = (self.mounts.store(mount)?, &replaces.into());
+        let (target, condition) = (self.mounts.store(mount)?, &replaces.clone().into());
         let (target, from, version) = (writer(&*target)?, &original.key[..], &original.fingerprint);
         let inside = if original.mount == mount {
             Some(target.copy(from, version, key, condition).await)
@@ -427,6 +427,10 @@ impl Runner {
             Some(copied) => return Ok(copied?),
             None => {}
         }
-        self.relay(original, (mount, key), condition).await
+        if self.spec(mount)?.is_isolated() || self.spec(original.mount)?.is_isolated() {
+            return self.relay(original, (mount, key), condition).await;
+        }
+        self.transfer(original.clone(), (mount, key), replaces)
+            .await
     }
 }
