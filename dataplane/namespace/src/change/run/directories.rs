@@ -93,7 +93,7 @@ impl Runner {
         let renamed = old
             .send(
                 || writer.unanswered(),
-                rename_directory(store, from, to, &delete).err_into(),
+                self.in_one_turn(mount, rename_directory(store, from, to, &delete).err_into()),
             )
             .await;
         target.end().await.and(renamed)

@@ -68,16 +68,80 @@ impl Runner {
         ))
     }
 
+    fn now_ms(&self) -> i64 {
+        self.journal.now_ns() / 1_000_000
+    }
+
+    /// Returns the mark, which is removed when it has expired.
+    async fn add_turn(
+        &self,
+        mount: MountId,
+        activity: Activity,
+        now: i64,
+        expired: Vec<String>,
+    ) -> Result<String> {
+        let store = self.side(mount, Side::Primary)?;
+        let mark = format!(
+            "{}-{}-{}",
+            activity.name(),
+            self.who(mount)?,
+            now + VALID_MS
+        );
+        marks::add(&*store, &mark).await?;
+        let own = mark.clone();
+        self.shutdown.spawn(async move {
+            for mark in expired {
+                marks::remove(&*store, &mark).await;
+            }
+            sleep(Duration::from_millis(VALID_MS as u64)).await;
+            marks::remove(&*store, &own).await;
+        });
+        Ok(mark)
+    }
+
+    /// Keeps the turn that a change has just entered until that ends, also if another cluster waits.
+    pub(super) async fn in_one_turn<T>(
+        &self,
+        mount: MountId,
+        change: impl Future<Output = T>,
+    ) -> T {
+        let keep = async {
+            while self.has_two_stores(mount) {
+                if let Err(error) = self.extend_turn(mount).await {
+                    tracing::debug!(%error, "the next request needs a new turn");
+                }
+                sleep(Duration::from_secs(1)).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            never = keep => never,
+            changed = change => changed,
+        }
+    }
+
+    /// No move can begin while one mark follows another without a gap.
+    async fn extend_turn(&self, mount: MountId) -> Result<()> {
+        let mut pair = self.pair(mount).await?;
+        let (Turn(taken), now) = (&mut pair.turns[Activity::Changing as usize], self.now_ms());
+        if let Some(before) =
+            taken.filter(|before| (USED_MS / 2..VALID_MS / 2).contains(&(now - before)))
+        {
+            self.add_turn(mount, Activity::Changing, now, Vec::new())
+                .await?;
+            *taken = (self.now_ms() - before < VALID_MS / 2).then_some(now);
+        }
+        Ok(())
+    }
+
     /// To be called before a request. `Busy`: it is the turn of another cluster.
     pub(crate) async fn enter(&self, mount: MountId, activity: Activity) -> Result<()> {
         if !self.has_two_stores(mount) {
             return Ok(());
         }
         let mut pair = self.pair(mount).await?;
-        let (Turn(taken), now) = (
-            &mut pair.turns[activity as usize],
-            self.journal.now_ns() / 1_000_000,
-        );
+        let (Turn(taken), now) = (&mut pair.turns[activity as usize], self.now_ms());
         if taken.is_some_and(|taken| (0..USED_MS).contains(&(now - taken))) {
             return Ok(());
         }
@@ -92,18 +156,9 @@ impl Runner {
         if has(&earlier, Activity::Moving) {
             return Err(busy(Activity::Moving));
         }
-        let mark = format!("{}-{who}-{}", activity.name(), now + VALID_MS);
-        marks::add(&*store, &mark).await?;
-        let (of, mut expired) = (store.clone(), earlier);
+        let mut expired = earlier;
         expired.retain(|mark| parse(mark).is_some_and(|(.., until)| until < now));
-        let own = mark.clone();
-        self.shutdown.spawn(async move {
-            for mark in expired {
-                marks::remove(&*of, &mark).await;
-            }
-            sleep(Duration::from_millis(VALID_MS as u64)).await;
-            marks::remove(&*of, &own).await;
-        });
+        let mark = self.add_turn(mount, activity, now, expired).await?;
         let all = marks::list(&*store).await?;
         if has(&all, Activity::Moving) {
             marks::remove(&*store, &mark).await;
