@@ -13,6 +13,7 @@ mod key_locks;
 pub mod leases;
 mod operations;
 pub(crate) mod plan;
+mod publication;
 pub(crate) mod run;
 mod undo_rename;
 
@@ -107,7 +108,8 @@ impl WriteThrough {
     pub fn concerns(&self, op: &Op, origin: Origin) -> bool {
         self.mounts.is_writable(self.mount_of(op))
             || self.keys.is_locked(&self.subtrees(&names(op))) || target(op).and_then(|name| self.key_of(name)).is_some_and(|(mount, key)| self.runner.doubts(mount, &key, origin.since))
-            // Last, because a rename holds its lock until the tree has the new keys.
+            || target(op).is_some_and(|(dir, _)| self.require_in_tree(dir).is_err())
+// Last, because a rename holds its lock until the tree has the new keys.
             || self.check_published(op).is_err()
     }
 
@@ -145,44 +147,6 @@ impl WriteThrough {
         let (mount, mut key) = self.subtrees(&[name]).pop()?;
         key.pop();
         Some((mount, key))
-    }
-
-    /// Fails with `Unconfirmed` if the operation publishes an upload that a request has hit. To be called in its turn.
-    async fn confirm(&self, op: &Op, since: u64) -> Result<()> {
-        let Op::Publish {
-            parent,
-            name,
-            content,
-            replaces,
-            ..
-        } = op
-        else {
-            return Ok(());
-        };
-        let Some((mount, key)) = self.key_of((*parent, name)) else {
-            return Ok(());
-        };
-        let replaced = replaces
-            .clone()
-            .or(self.file(*parent, name)?.map(|file| file.fingerprint));
-        self.runner
-            .confirm((mount, &key), content, replaced.as_ref(), since)
-            .await
-    }
-
-    /// The same for a file that a worker has uploaded in place of its FUSE host.
-    pub async fn confirm_orphan(
-        &self,
-        name: (Ino, &Name),
-        key: &[u8],
-        content: &Fingerprint,
-    ) -> Result<()> {
-        let mount = Self::mount(&self.directory(name.0)?)?;
-        let _turn = self.lock_key(mount, key).await;
-        let replaced = self.file(name.0, name.1)?.map(|file| file.fingerprint);
-        self.runner
-            .confirm((mount, key), content, replaced.as_ref(), 0)
-            .await
     }
 
     /// The source of the last move of a key between two stores, and its copy. Waits for one that is under way.
@@ -289,26 +253,6 @@ impl WriteThrough {
     /// The mount whose under store an operation changes. If the directory cannot be read, the journal says why.
     fn mount_of(&self, op: &Op) -> Option<MountId> {
         self.meta.dir_state(subject(op)?.0).ok()??.mount
-    }
-
-    /// Refuses a content that was uploaded to where its directory was before a rename.
-    fn check_published(&self, op: &Op) -> Result<()> {
-        if let Op::Publish {
-            parent,
-            name,
-            key: Some(key),
-            ..
-        } = op
-            && let Ok(Some(dir)) = self.meta.dir_state(*parent)
-            && self.mounts.is_writable(dir.mount)
-            && (key.strip_prefix(&dir.prefix[..]) != Some(name.as_bytes())
-                || require_renamed(&self.meta, dir.mount, &[key, b"/".as_slice()].concat())
-                    .is_err())
-        {
-            let text = format!("the directory of '{name}' was renamed while the file was written");
-            return Err(Error::new(Code::NotFound, text));
-        }
-        Ok(())
     }
 
     /// Refuses an operation that has to wait for a background rename, or would change the feed.

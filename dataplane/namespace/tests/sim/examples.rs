@@ -4,9 +4,10 @@ use crate::{
     scenario::{COPY, Stores, TIER},
     simulate,
     store::Profile,
+    users::ACCESS,
     writer::{Mode, write},
 };
-use forebay_types::{Code, SyncPolicy};
+use forebay_types::{Code, Details, Op, SyncPolicy};
 
 /// Each of the files holds its own path, such as `p/a`.
 fn stores(files: &str) -> Stores {
@@ -134,5 +135,38 @@ fn a_lookup_finds_the_dirty_file_of_another_node() {
             read
         );
         assert_eq!(both, (Ok(()), Ok(Some("new".to_owned()))));
+    });
+}
+
+#[test]
+fn an_upload_into_a_removed_directory_fails_and_shows_at_once() {
+    simulate(0, async || {
+        let stores = stores("p/other");
+        let cluster = stores.cluster("one", ["", ""], SyncPolicy::Never);
+        cluster.mkdir("/m/d").await.unwrap();
+        let ((parent, name), file) = (
+            cluster.place("/m/d").await.unwrap(),
+            cluster.place("/m/d/a").await.unwrap(),
+        );
+        cluster
+            .apply(Op::RemoveDir { parent, name }, 0)
+            .await
+            .unwrap();
+        stores.p.set("d/a", "late");
+        let publish = Op::Publish {
+            parent: file.0,
+            name: file.1,
+            access: ACCESS,
+            content: stores.p.open().stat(b"d/a").await.unwrap().fingerprint,
+            mtime_ns: 0,
+            details: Details::default(),
+            replaces: None,
+            key: Some("d/a".into()),
+        };
+        assert_eq!(
+            cluster.apply(publish, 0).await.unwrap_err().code,
+            Code::NotFound
+        );
+        assert_eq!(cluster.read("/m/d/a").await, Ok(Some("late".to_owned())));
     });
 }
