@@ -338,3 +338,17 @@ fn a_secondary_store_without_its_mark_does_not_count_as_empty() {
     );
     assert!(alone.unwrap_err().contains("lost its mark"));
 }
+
+#[test]
+fn nothing_is_deleted_through_a_link_within_the_store() {
+    let cluster = Cluster::start(1);
+    let top = cluster.mount_directory("d", "v3/f latest>v3", &[]);
+    assert_eq!(
+        fs::remove_dir_all(cluster.at("d/latest"))
+            .unwrap_err()
+            .kind(),
+        std::io::ErrorKind::PermissionDenied
+    );
+    assert!(top.join("v3/f").exists());
+    fs::remove_dir_all(cluster.at("d/v3")).unwrap();
+}

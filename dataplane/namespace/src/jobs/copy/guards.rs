@@ -135,9 +135,9 @@ impl Guards {
                     guards
                         .links
                         .extend(link.is_listed.then_some((from.mount, side, link.key)));
-                } else if link.target.is_none() {
+                } else {
                     let text = format!(
-                        "the link '{}' leads out of the store: use 'forebay fs cp', or mount that directory",
+                        "the link '{}' leads out of its directory: use 'forebay fs cp', or the path without the link",
                         link.key.escape_ascii()
                     );
                     return Err(Error::new(Code::PermissionDenied, text));

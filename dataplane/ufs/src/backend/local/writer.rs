@@ -110,16 +110,19 @@ impl LocalStore {
         self.target(prefix.strip_suffix(b"/").unwrap_or(prefix))
     }
 
-    /// Refuses to delete what a linked directory has outside the store.
-    fn require_inside(&self, path: &Path) -> Result<()> {
+    /// Refuses to delete through a linked directory: a mount shows no link, so `rm -r` would empty what it leads to.
+    fn require_direct(&self, path: &Path) -> Result<()> {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
         let real = |dir: &Path| dir.canonicalize().map_err(|error| at("find", dir, &error));
-        let parent = real(path.parent().unwrap_or(path))?;
-        if parent.starts_with(real(&self.root)?) || name.starts_with(PROBE_PREFIX.as_bytes()) {
+        let named = path.parent().unwrap_or(path);
+        let parent = real(named)?;
+        if parent.strip_prefix(real(&self.root)?) == named.strip_prefix(&self.root)
+            || name.starts_with(PROBE_PREFIX.as_bytes())
+        {
             return Ok(());
         }
         let text = format!(
-            "cannot delete {}: a link leads out of the store, to {}: delete it there, or mount that directory",
+            "cannot delete {}: a link leads to {}: delete it there, or mount that directory",
             path.display(),
             parent.display()
         );
@@ -285,7 +288,7 @@ impl StoreWriter for LocalStore {
             if !path.is_symlink() {
                 return Err(changed(&path));
             }
-            store.require_inside(&path)?;
+            store.require_direct(&path)?;
             fs::remove_file(&path).map_err(|error| at("delete", &path, &error))
         })
         .await
@@ -395,7 +398,7 @@ impl StoreWriter for LocalStore {
             None => Ok(()),
             Some(found) if found != expected => Err(changed(&path)),
             Some(_) => {
-                store.require_inside(&path)?;
+                store.require_direct(&path)?;
                 fs::remove_file(&path).map_err(|error| at("delete", &path, &error))?;
                 sync_directory_of(&path)
             }
@@ -465,7 +468,7 @@ impl StoreWriter for LocalStore {
         let path = self.directory(prefix)?;
         let remove = move |store: &LocalStore| {
             if path.exists() {
-                store.require_inside(&path)?;
+                store.require_direct(&path)?;
             }
             match remove_uploads(&path).and_then(|()| fs::remove_dir(&path)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
