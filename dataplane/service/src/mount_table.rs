@@ -42,6 +42,10 @@ impl MountTable {
         self.0.iter().rev().find(|mount| mount.point == point)
     }
 
+    pub fn points(&self) -> impl Iterator<Item = &Path> {
+        self.0.iter().map(|mount| &*mount.point)
+    }
+
     /// Whether `device` is mounted anywhere but at `point`.
     pub fn elsewhere(&self, device: &Device, point: &Path) -> bool {
         let mut mounts = self.0.iter();

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint, Side};
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, path::PathBuf, sync::Arc};
 
 /// An object of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -156,6 +156,11 @@ pub trait UnderStore: Send + Sync + 'static {
 
     /// The mounted file system that has a key now, or would get it. `None`: the store cannot be unmounted.
     async fn file_system_at(&self, _key: &[u8]) -> Result<Option<String>> {
+        Ok(None)
+    }
+
+    /// The path of a directory store, without links.
+    async fn real_root(&self) -> Result<Option<PathBuf>> {
         Ok(None)
     }
 

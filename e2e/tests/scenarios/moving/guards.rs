@@ -98,13 +98,18 @@ fn mv_takes_links_away_and_no_bytes_behind_them() {
 
 #[test]
 fn a_share_that_is_unmounted_during_a_move_gets_no_source_deleted() {
+    unmount_during("mv /old/d/sub/f /share/", "");
+    unmount_during("mv --merge /old/d /share", "sub");
+}
+
+fn unmount_during(words: &str, below: &str) {
     let cluster = Cluster::start(1);
     // A bare mount point need not be empty.
-    let point = cluster.directory("share", "left-over");
+    let point = cluster.directory("share", "sub/left-over").join(below);
     // The hardest case: the file system stays the same.
     mount_bind(cluster.directory("disk", ""), &point).unwrap();
     cluster.mount_directory("share", "", &[]);
-    cluster.old.put("f", "only");
+    cluster.old.put("d/sub/f", "only");
     cluster.mount("old", &[&cluster.old], &[THROUGH]).unwrap();
     let held = cluster
         .old
@@ -116,9 +121,9 @@ fn a_share_that_is_unmounted_during_a_move_gets_no_source_deleted() {
             unmount(&point, UnmountFlags::DETACH).unwrap();
             held.lift();
         });
-        cluster.refuses("mv /old/f /share/", "another file system");
+        cluster.refuses(words, "another file system");
     });
-    assert_eq!(cluster.old.keys(), ["f"]);
+    assert_eq!(cluster.old.keys(), ["d/sub/f"]);
 }
 
 #[test]

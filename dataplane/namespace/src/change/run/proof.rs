@@ -6,13 +6,19 @@ use crate::{
     sync::events::check_feed,
 };
 use bytes::Bytes;
+use forebay_service::mount_table::MountTable;
 use forebay_types::{
     Code, Fingerprint, MountSpec, MovePolicy, Side,
     mount_option::{LOCKS, LOCKS_CLUSTER},
 };
 use forebay_ufs::{Depth, PROBE_PREFIX, Precondition, UnderStore};
 use futures::TryStreamExt as _;
-use std::future::ready;
+use std::{
+    ffi::OsStr,
+    future::ready,
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+};
 
 /// `checks_locks`: also refuses `locks=cluster` where it would not protect a file. Only the store can stop a late
 /// upload of a node that has lost its lock.
@@ -97,11 +103,45 @@ pub(crate) async fn require_apart(written: Place<'_>, seen: Place<'_>, depth: De
 pub(crate) struct Anchor {
     key: Bytes,
     file_system: Option<String>,
+    /// The root of a directory store, and the mount points below it.
+    shares: (PathBuf, Vec<PathBuf>),
+}
+
+fn primary(store: &dyn UnderStore) -> &dyn UnderStore {
+    store
+        .side(Side::Primary)
+        .map_or(store, |primary| &**primary)
+}
+
+fn mount_table() -> Result<MountTable> {
+    MountTable::read().map_err(|error| {
+        Error::new(
+            Code::Internal,
+            format!("cannot read {}: {error}", MountTable::PATH),
+        )
+    })
+}
+
+fn unmounted() -> Error {
+    Error::new(
+        Code::CrossMount,
+        "the target is on another file system than before: mount its disk or share again",
+    )
 }
 
 impl Anchor {
     pub(crate) async fn of(target: &dyn UnderStore, key: Bytes) -> Result<Anchor> {
+        let mut shares = (PathBuf::new(), Vec::new());
+        if let Some(root) = primary(target).real_root().await? {
+            let below = mount_table()?
+                .points()
+                .filter(|point| point.starts_with(&root) && *point != root)
+                .map(Path::to_owned)
+                .collect();
+            shares = (root, below);
+        }
         Ok(Anchor {
+            shares,
             file_system: target.file_system_at(&key).await?,
             key,
         })
@@ -112,10 +152,7 @@ impl Anchor {
         if target.file_system_at(&self.key).await? == self.file_system {
             return Ok(());
         }
-        Err(Error::new(
-            Code::CrossMount,
-            "the target is on another file system than before: mount its disk or share again",
-        ))
+        Err(unmounted())
     }
 
     /// Fails unless a `copy` that was just seen under a key outlives the deletion of its `source`.
@@ -125,11 +162,7 @@ impl Anchor {
         copy: &Fingerprint,
         source: &Fingerprint,
     ) -> Result<()> {
-        let links = target
-            .side(Side::Primary)
-            .map_or(target, |primary| &**primary)
-            .links(key)
-            .await?;
+        let links = primary(target).links(key).await?;
         // In a file system, a fingerprint has the number of its inode.
         if self.file_system.is_some() && copy == source || links.iter().any(|link| link.key == key)
         {
@@ -137,6 +170,10 @@ impl Anchor {
                 Code::InvalidArgument,
                 "the target or a directory above it is a link or bind mount, and no copy: remove that, but no file behind it",
             ));
+        }
+        let path = self.shares.0.join(OsStr::from_bytes(key));
+        for point in self.shares.1.iter().filter(|point| path.starts_with(point)) {
+            mount_table()?.at(point).ok_or_else(unmounted)?;
         }
         self.require_mounted(target).await
     }

@@ -15,6 +15,9 @@ use std::{
     sync::Arc,
 };
 
+/// Most directories that [`require_distinct`] remembers, at up to 300 bytes each.
+const MAX_MERGED: usize = 1_000_000;
+
 /// Where the under store has a name.
 pub(super) struct Stored {
     pub(super) mount: MountId,
@@ -174,8 +177,15 @@ pub(super) async fn require_distinct(context: &Context, top: &Arc<Item>) -> Resu
         top.all(context.namespace.meta())
             .try_filter(|item| std::future::ready(item.attr.kind == FileKind::Directory))
     };
-    let (mut sources, mut items) = (HashSet::new(), directories());
+    let (mut sources, mut items, mut count) = (HashSet::new(), directories(), 0);
     while let Some(item) = items.try_next().await? {
+        count += 1;
+        if count > MAX_MERGED {
+            let text = format!(
+                "cannot merge more than {MAX_MERGED} directories into a directory store: copy them in parts"
+            );
+            return Err(Error::new(Code::TooLarge, text));
+        }
         sources.extend(identity(context, item.attr.ino).await?);
         // It may mend a broken link. The copy reports a failure.
         let _ = item.directory(context).await;

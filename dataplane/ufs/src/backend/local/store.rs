@@ -297,6 +297,11 @@ impl UnderStore for LocalStore {
             .await
     }
 
+    async fn real_root(&self) -> Result<Option<PathBuf>> {
+        let root = self.root.clone();
+        self.threads.run(move || Ok(root.canonicalize().ok())).await
+    }
+
     fn file_system(&self) -> Option<String> {
         self.file_system.lock().clone()
     }
