@@ -7,9 +7,9 @@
 use super::key_locks::{KeyGuard, KeyLocks, Subtree, of_object};
 use crate::{error::Result, locks::Locks, ports::Journal, term::Start};
 use bytes::Bytes;
-use forebay_meta::{Command, Meta};
+use forebay_meta::{Command, Meta, Reply};
 use forebay_service::Shutdown;
-use forebay_types::{Level, MountId};
+use forebay_types::{Level, MountId, RequestId};
 use parking_lot::Mutex;
 use std::{
     future::poll_fn,
@@ -22,8 +22,8 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::OwnedRwLockReadGuard,
-    time::{Instant, sleep_until, timeout_at},
+    sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -31,6 +31,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const SENT: Duration = Duration::from_secs(10);
 /// … and how long after that one without an answer may still take effect.
 pub const LATE: Duration = Duration::from_secs(15);
+/// How long an obsolete record waits for a commit that deletes it, too.
+const LINGER: Duration = Duration::from_millis(2);
 /// Keys share this many records of their last scope. A collision costs one request.
 const SLOTS: usize = 1 << 16;
 
@@ -45,6 +47,8 @@ pub(crate) struct Fence {
     ended: Box<[AtomicU64]>,
     /// Shared by the scopes that rely on the record of a key in the journal.
     records: Locks<(MountId, Bytes)>,
+    /// Records that no scope relies on any more.
+    obsolete: Mutex<Vec<(Command, OwnedRwLockWriteGuard<()>)>>,
     leads_until: Mutex<Instant>,
     /// Until then, requests of earlier leaders may take effect.
     takeover: Instant,
@@ -80,6 +84,7 @@ impl Fence {
             held_up: Arc::default(),
             ended: (0..SLOTS).map(|_| AtomicU64::new(first)).collect(),
             records: Locks::default(),
+            obsolete: Mutex::default(),
             leads_until: Mutex::new(now),
             takeover,
             shutdown: start.shutdown.clone(),
@@ -144,18 +149,44 @@ impl Fence {
         });
     }
 
-    fn close(&self, Open { key, guard, record }: Open) {
+    fn close(self: &Arc<Self>, Open { key, guard, record }: Open) {
         self.slot(key.0, &key.1)
             .fetch_max(self.meta.applied() + 1, SeqCst);
         drop(guard);
         if record.map(drop).is_some()
             && let Ok(last) = self.records.of(key.clone()).try_write_owned()
         {
-            let journal = self.journal.clone();
+            self.obsolete.lock().push((command(key, false), last));
+            let fence = self.clone();
             self.shutdown.spawn(async move {
-if let Err(error) = journal.propose(command(key, false)).await { tracing::debug!(%error, "the next leader will wait for a request that has ended"); }
-drop(last); });
+sleep(LINGER).await;
+if let Err(error) = fence.commit(None).await { tracing::debug!(%error, "the next leader will wait for a request that has ended"); }
+});
         }
+    }
+
+    /// Deletes the obsolete records in the entry of the journal that has a change. Returns the last reply.
+    pub(super) async fn commit(
+        &self,
+        change: Option<(RequestId, Command)>,
+    ) -> Result<Option<Reply>> {
+        let has_room = change
+            .as_ref()
+            .is_none_or(|(_, command)| command.is_small());
+        let obsolete = if has_room {
+            std::mem::take(&mut *self.obsolete.lock())
+        } else {
+            Vec::new()
+        };
+        let (mut commands, _unused): (Vec<_>, Vec<_>) = obsolete
+            .into_iter()
+            .map(|(command, guard)| ((None, command), guard))
+            .unzip();
+        commands.extend(change.map(|(request, command)| (Some(request), command)));
+        if commands.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.journal.propose_all(commands).await?.pop())
     }
 
     fn slot(&self, mount: MountId, key: &[u8]) -> &AtomicU64 {

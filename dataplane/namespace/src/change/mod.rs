@@ -398,9 +398,9 @@ impl WriteThrough {
     }
 
     async fn commit(&self, request: RequestId, command: Command) -> Result<Reply> {
-        let replies = self.journal.propose_all(vec![(Some(request), command)]);
+        let reply = self.runner.fence.commit(Some((request, command)));
         let lost = || Error::new(Code::Internal, "an operation without an outcome");
-        replies.await?.pop().ok_or_else(lost)
+        reply.await?.ok_or_else(lost)
     }
 
     /// Renames a large directory in the tree. An under store that can rename it with one request does so first.
