@@ -131,6 +131,8 @@ pub(crate) struct Cluster {
     pub(crate) fleet: Arc<Fleet>,
     /// The entries that made the cluster and its mounts.
     founding: usize,
+    /// A leader has ended during the rename of a directory.
+    pub(crate) has_cut_rename: Cell<bool>,
 }
 
 impl Cluster {
@@ -177,6 +179,7 @@ impl Cluster {
             open,
             fleet,
             founding,
+            has_cut_rename: Cell::new(false),
         };
         cluster.elect();
         cluster
@@ -270,6 +273,12 @@ impl Cluster {
 
     /// Applies an operation once, the way the calls of a master do.
     pub(crate) async fn apply(&self, op: Op, since: u64) -> Result<()> {
+        self.apply_noting(op, since, || ()).await
+    }
+
+    /// The same, and tells when it reaches another leader than the first.
+    pub(crate) async fn apply_noting(&self, op: Op, since: u64, is_cut: impl Fn()) -> Result<()> {
+        let (first, _) = self.leader.borrow().clone().unwrap();
         let Reply::Session(session) = self.state.borrow().run(Command::OpenSession {
             client: String::new(),
         }) else {
@@ -284,6 +293,9 @@ impl Cluster {
             Cell::new(false),
         );
         let reply = self.call(async |term| {
+            if !std::ptr::eq(term, Rc::as_ptr(&first)) {
+                is_cut();
+            }
             let (through, origin) = (
                 &term.context.through,
                 Origin {

@@ -1,7 +1,7 @@
 //! Single cases that few seeds draw.
 
 use crate::{
-    scenario::{COPY, Stores, TIER},
+    scenario::{COPY, MIGRATE, Stores, TIER},
     simulate,
     store::Profile,
     users::ACCESS,
@@ -169,4 +169,44 @@ fn an_upload_into_a_removed_directory_fails_and_shows_at_once() {
         );
         assert_eq!(cluster.read("/m/d/a").await, Ok(Some("late".to_owned())));
     });
+}
+
+#[test]
+fn a_second_cluster_lists_all_names_during_a_migration() {
+    for seed in 0..100 {
+        simulate(seed, async || {
+            let stores = stores("s/d/a s/d/b s/d/c");
+            let _mover = stores.cluster("one", [MIGRATE, ""], SyncPolicy::Always);
+            let other = stores.cluster("two", ["secondary=s3://s", ""], SyncPolicy::Always);
+            while !stores.s.files().is_empty() {
+                assert_eq!(other.list("/m/d/").await.unwrap().len(), 3, "seed {seed}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_directory_is_renamed_whole_while_another_cluster_waits_to_move() {
+    for seed in 0..5 {
+        simulate(seed, async || {
+            let stores = Stores::new(Profile::Minio, Profile::Minio);
+            for n in 0..100 {
+                stores.p.set(&format!("d/{n}"), "v");
+            }
+            let cluster = stores.cluster("one", ["secondary=s3://s", ""], SyncPolicy::Always);
+            cluster.remove("/m/d/0").await.unwrap();
+            let wait = async {
+                while !shown(&stores).contains("/m/e/") {
+                    crate::chance::up_to(100).await;
+                }
+                stores.cluster("two", [TIER, ""], SyncPolicy::Always)
+            };
+            let (renamed, _mover) = futures::join!(cluster.rename("/m/d/", "/m/e/"), wait);
+            assert_eq!(
+                (renamed, shown(&stores).contains("/m/d/")),
+                (Ok(()), false),
+                "seed {seed}"
+            );
+        });
+    }
 }

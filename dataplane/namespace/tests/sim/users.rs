@@ -78,7 +78,8 @@ impl Cluster {
     pub(crate) async fn rename(&self, from: &str, to: &str) -> Result<()> {
         let ((parent, name), (new_parent, new_name)) =
             (self.place(from).await?, self.place(to).await?);
-        self.apply(
+        let is_directory = from.ends_with('/');
+        self.apply_noting(
             Op::Rename {
                 parent,
                 name,
@@ -87,6 +88,7 @@ impl Cluster {
                 no_replace: false,
             },
             0,
+            || self.has_cut_rename.update(|has| has || is_directory),
         )
         .await
     }

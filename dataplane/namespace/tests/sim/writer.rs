@@ -176,6 +176,11 @@ impl Writer<'_> {
                 {
                     up_to(1_000).await;
                 }
+                // "The rename of a directory is no single step": it is uploaded, and a volume reports it as a problem.
+                Err(error) if error.code == Code::NotFound && self.cluster.has_cut_rename.get() => {
+                    dirty.lock().remove(&self.holder);
+                    return Err(error);
+                }
                 // It stays dirty.
                 Err(error) if error.code != Code::Stale => return Err(error),
                 committed => {
