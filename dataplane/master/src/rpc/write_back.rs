@@ -12,10 +12,9 @@ use forebay_namespace::{
     dirty::dirty,
     error::{Error, Result},
     ports::Journal as _,
-    tree::segments,
 };
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
-use forebay_types::{Code, Ino, MountId, Op, SetAttr};
+use forebay_types::{Code, MountId, Op, SetAttr};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -41,7 +40,9 @@ impl WriteBackService {
         let is_lost = meta.loss().is_some_and(|loss| parent < loss.first_ino)
             && meta.dir_state(parent)?.is_none();
         let parent = if is_lost {
-            directory_of(term, record.mount, &record.key)
+            term.stores
+                .through
+                .directory_of(record.mount, &record.key)
                 .await?
                 .ok_or_else(invalid)?
         } else {
@@ -76,27 +77,6 @@ impl WriteBackService {
         }
         Ok(())
     }
-}
-
-/// The directory of an object, which the tree gets from the store if necessary.
-async fn directory_of(term: &LeaderTerm, mount: MountId, key: &[u8]) -> Result<Option<Ino>> {
-    let (namespace, meta) = (&term.namespace, term.namespace.meta());
-    let Some(path) = term.mounts.path(mount) else {
-        return Ok(None);
-    };
-    let mut at = namespace.resolve(path.as_bytes()).await?.attr.ino;
-    let mut names = segments(&[b"/", key].concat())?;
-    names.pop();
-    for name in names {
-        if meta.lookup(at, &name)?.is_none() {
-            namespace.sync().compare_name(at, &name).await?;
-        }
-        let Some(found) = meta.lookup(at, &name)? else {
-            return Ok(None);
-        };
-        at = found.ino;
-    }
-    Ok(Some(at))
 }
 
 #[tonic::async_trait]

@@ -5,7 +5,7 @@ use crate::{
     error::{Error, Result},
     tree::{join, segments},
 };
-use forebay_types::{Code, FileKind, Fingerprint, Ino, MountId, Name, Op};
+use forebay_types::{Code, Fingerprint, Ino, MountId, Name, Op};
 
 impl WriteThrough {
     /// Refuses a content that was uploaded to where its directory was before a rename.
@@ -44,8 +44,11 @@ impl WriteThrough {
             return Ok(());
         };
         if self.require_in_tree(*parent).is_err() {
-            // The journal refuses the operation.
-            return self.reveal(mount, &key).await;
+            // The journal refuses the operation, but the upload has brought its directory back.
+            if let Some(dir) = self.directory_of(mount, &key).await? {
+                self.sync.compare_name(dir, name).await?;
+            }
+            return Ok(());
         }
         let replaced = replaces
             .clone()
@@ -70,23 +73,22 @@ impl WriteThrough {
             .await
     }
 
-    /// Shows an upload whose directory has left the tree, and is back in the store because of it.
-    async fn reveal(&self, mount: MountId, key: &[u8]) -> Result<()> {
-        let (path, mut dir) = (self.mounts.path(mount).unwrap_or_default(), Ino::ROOT);
-        for name in segments(&join(path.into(), key))? {
-            let directory = || {
-                Result::Ok(
-                    self.meta
-                        .lookup(dir, &name)?
-                        .filter(|found| found.kind == FileKind::Directory),
-                )
-            };
-            if directory()?.is_none() {
+    /// The directory of an object, which the tree gets from the store if necessary.
+    pub async fn directory_of(&self, mount: MountId, key: &[u8]) -> Result<Option<Ino>> {
+        let Some(path) = self.mounts.path(mount) else {
+            return Ok(None);
+        };
+        let (mut names, mut dir) = (segments(&join(path.into(), key))?, Ino::ROOT);
+        names.pop();
+        for name in names {
+            if self.meta.lookup(dir, &name)?.is_none() {
                 self.sync.compare_name(dir, &name).await?;
             }
-            let Some(found) = directory()? else { break };
+            let Some(found) = self.meta.lookup(dir, &name)? else {
+                return Ok(None);
+            };
             dir = found.ino;
         }
-        Ok(())
+        Ok(Some(dir))
     }
 }
