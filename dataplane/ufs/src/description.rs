@@ -20,6 +20,8 @@ pub struct Description {
     pub(crate) service: String,
     /// The bucket, or the path in HDFS.
     pub(crate) place: String,
+    /// The absolute key in a bucket.
+    pub(crate) key: bytes::Bytes,
     pub(crate) headers: Headers,
     /// These two are headers of the service.
     pub(crate) encryption: HeaderMap,

@@ -37,8 +37,8 @@ pub struct Copied {
 /// under the new one is nothing but, possibly, an empty directory.
 ///
 /// Returns the copies, of which there are none if the store has renamed the directory itself.
-/// `None`: there are more than [`MAX_RENAMED`] objects to copy, and nothing was changed. [`Code::Unsupported`]: the store
-/// cannot copy one of them. After an error, no copy is left.
+/// `None`: there are more than [`MAX_RENAMED`] objects to copy, or one that needs parts, and nothing was changed.
+/// [`Code::Unsupported`]: the store cannot copy one of them. After an error, no copy is left.
 pub async fn rename_directory(
     store: &dyn UnderStore,
     from: &[u8],
@@ -60,6 +60,12 @@ pub async fn rename_directory(
         }
     }
     writer.check_copyable(from).await?;
+    if objects
+        .iter()
+        .any(|object| object.fingerprint.size > writer.max_copy())
+    {
+        return Ok(None);
+    }
     // The marker of the directory itself. Those below are copied as any object.
     objects.retain(|object| object.key != from);
     writer.create_directory(to).await?;

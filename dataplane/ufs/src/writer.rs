@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use futures::stream::BoxStream;
+use std::ops::Range;
 
 /// Largest object that is stored by one request, and usual size of the parts of larger ones, in bytes.
 pub const PART_SIZE: u64 = 16 << 20;
@@ -112,6 +113,16 @@ pub trait StoreWriter: Send + Sync {
         Limits::NONE
     }
 
+    /// Most bytes that [`StoreWriter::copy`] takes.
+    fn max_copy(&self) -> u64 {
+        u64::MAX
+    }
+
+    /// Whether [`StoreWriter::copy_part`] is worth an attempt.
+    fn copies_parts_of(&self, _original: &Description) -> bool {
+        false
+    }
+
     /// The same store for the clients of an S3 gateway.
     fn object_api(&self) -> Option<&dyn ObjectApi> {
         None
@@ -200,6 +211,17 @@ pub trait StoreWriter: Send + Sync {
         content: Bytes,
     ) -> Result<Part> {
         self.upload_part(upload, number, content).await
+    }
+
+    /// Has the store fill a part, of at most [`StoreWriter::max_copy`] bytes, from a version of the upload's original.
+    async fn copy_part(
+        &self,
+        _upload: &Upload,
+        _number: u32,
+        _version: &Fingerprint,
+        _range: Range<u64>,
+    ) -> Result<Part> {
+        Err(Error::new(Code::Unsupported, "the store cannot copy parts"))
     }
 
     /// Completes the upload: the object consists of all parts, in their order. [`Code::NotFound`]: the store has dropped

@@ -15,7 +15,7 @@ use http::{
     HeaderMap, HeaderName,
     header::{ETAG, HeaderValue},
 };
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 /// A change to an object. Each service has its own request for it.
 #[derive(Clone, Copy)]
@@ -51,6 +51,14 @@ pub(crate) enum Change<'a> {
         upload: &'a Upload,
         number: u32,
         content: &'a dyn LargePart,
+    },
+    /// Fills a part from another object.
+    CopyPart {
+        upload: &'a Upload,
+        number: u32,
+        from: &'a [u8],
+        version: &'a Fingerprint,
+        range: &'a Range<u64>,
     },
     /// Makes an object of all parts. It has properties if the service has no request that starts an upload.
     CompleteUpload {
@@ -107,6 +115,7 @@ impl<'a> Change<'a> {
             Change::CreateUpload { .. }
             | Change::UploadPart { .. }
             | Change::UploadLargePart { .. }
+            | Change::CopyPart { .. }
             | Change::AbortUpload { .. } => None,
         }
     }

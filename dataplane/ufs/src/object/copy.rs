@@ -8,12 +8,12 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    writer::Precondition,
+    writer::{Part, Precondition, Upload},
 };
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use http::{HeaderMap, header::ETAG};
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// How long a copy may go on after the response, and how often the store is asked about it.
@@ -44,12 +44,69 @@ impl ObjectStore {
         })
     }
 
+    /// Compares the source and the target of a copy at the same time.
+    pub(super) async fn look_at<'a>(
+        &self,
+        (from, version): (Bytes, &'a Fingerprint),
+        (to, condition): (&Bytes, &'a Precondition),
+    ) -> Result<(Source<'a>, Expected<'a>)> {
+        let (source, replaces) = futures::join!(
+            self.source(from, version),
+            self.expect(Purpose::Replace, to, condition)
+        );
+        Ok((source?, replaces?))
+    }
+
+    /// From an absolute key to one of the mount.
+    pub(super) async fn look_and_copy(
+        &self,
+        from: (Bytes, &Fingerprint),
+        to: &[u8],
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let to = self.bucket.absolute(to);
+        let (source, replaces) = self.look_at(from, (&to, condition)).await?;
+        self.copy_object(&source, &to, (condition, &replaces)).await
+    }
+
+    pub(super) async fn copy_range(
+        &self,
+        upload: &Upload,
+        number: u32,
+        version: &Fingerprint,
+        range: &Range<u64>,
+    ) -> Result<Part> {
+        let (key, unable) = (self.bucket.absolute(&upload.key), || {
+            Error::new(Code::Unsupported, "the store cannot copy parts")
+        });
+        let from = &upload.original.as_ref().ok_or_else(unable)?.key;
+        let written = self
+            .bucket
+            .write(
+                &key,
+                &Change::CopyPart {
+                    upload,
+                    number,
+                    from,
+                    version,
+                    range,
+                },
+            )
+            .await;
+        let written = written
+            .map_err(|refused| refused.error)?
+            .ok_or_else(unable)?;
+        // A store that takes it for an empty upload sends no document.
+        let id = self.document(&key, &written)?.etag.ok_or_else(unable)?;
+        Ok(Part { number, id })
+    }
+
     /// Copies to an absolute key.
     pub(super) async fn copy_object(
         &self,
         source: &Source<'_>,
         to: &Bytes,
-        condition: &Precondition,
+        (condition, replaces): (&Precondition, &Expected<'_>),
     ) -> Result<Fingerprint> {
         let route = self.bucket.route();
         let (writes, size) = (route.writes(), source.version.size);
@@ -62,7 +119,7 @@ impl ObjectStore {
             from: &source.key,
             version: source.version,
             source: &source.headers,
-            replaces: &self.expect(Purpose::Replace, to, condition).await?,
+            replaces,
             properties: &self
                 .properties(&source.key, Origin::Copy(&source.headers))
                 .await?,

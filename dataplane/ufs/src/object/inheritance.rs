@@ -53,6 +53,7 @@ impl ObjectStore {
         Ok(Description {
             service: self.service.clone(),
             place: self.bucket.root.clone(),
+            key: key.clone(),
             tags: self.tags(key, &head).await?,
             ..writes.properties().describe(&head)
         })

@@ -203,7 +203,7 @@ fn flaw(change: &Change<'_>, written: &Written) -> Option<String> {
     let document = || change_document(&written.document).unwrap_or_default();
     let is_complete = match change {
         Change::CreateUpload { .. } => document().upload.is_some(),
-        Change::CompleteUpload { .. } | Change::Copy { .. } => {
+        Change::CompleteUpload { .. } | Change::Copy { .. } | Change::CopyPart { .. } => {
             document().etag.is_some() || (is_blank && written.headers.contains_key(ETAG))
         }
         Change::Put { .. }

@@ -27,7 +27,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
 use http::{HeaderMap, header::ETAG};
-use std::sync::atomic::Ordering::Relaxed;
+use std::{ops::Range, sync::atomic::Ordering::Relaxed};
 
 pub(super) fn new_mark() -> String {
     format!("{:032x}", rand::random::<u128>())
@@ -170,6 +170,16 @@ impl ObjectStore {
 impl StoreWriter for ObjectStore {
     fn limits(&self) -> Limits {
         self.bucket.route().writes().limits()
+    }
+
+    fn max_copy(&self) -> u64 {
+        self.bucket.route().writes().max_copy()
+    }
+
+    fn copies_parts_of(&self, original: &Description) -> bool {
+        // Only a service with a limit has the request.
+        self.max_copy() < u64::MAX
+            && (&original.service, &original.place) == (&self.service, &self.bucket.root)
     }
 
     fn object_api(&self) -> Option<&dyn ObjectApi> {
@@ -352,6 +362,16 @@ impl StoreWriter for ObjectStore {
         .await
     }
 
+    async fn copy_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        version: &Fingerprint,
+        range: Range<u64>,
+    ) -> Result<Part> {
+        self.copy_range(upload, number, version, &range).await
+    }
+
     async fn complete_upload(
         &self,
         upload: &Upload,
@@ -411,8 +431,7 @@ impl StoreWriter for ObjectStore {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let source = self.source(self.bucket.absolute(from), expected).await?;
-        self.copy_object(&source, &self.bucket.absolute(to), condition)
+        self.look_and_copy((self.bucket.absolute(from), expected), to, condition)
             .await
     }
 
@@ -424,7 +443,9 @@ impl StoreWriter for ObjectStore {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let (old, new) = (self.bucket.absolute(from), self.bucket.absolute(to));
-        let source = self.source(old.clone(), expected).await?;
+        let (source, replaces) = self
+            .look_at((old.clone(), expected), (&new, condition))
+            .await?;
         if self
             .bucket
             .route()
@@ -434,7 +455,9 @@ impl StoreWriter for ObjectStore {
         {
             return Ok(moved);
         }
-        let copy = self.copy_object(&source, &new, condition).await?;
+        let copy = self
+            .copy_object(&source, &new, (condition, &replaces))
+            .await?;
         delete_original(self, from, expected).await.map(|()| copy)
     }
 
@@ -476,9 +499,7 @@ impl StoreWriter for ObjectStore {
             ));
         }
         let from = [source.prefix.as_bytes(), from].concat().into();
-        let source = self.source(from, expected).await?;
-        self.copy_object(&source, &self.bucket.absolute(to), condition)
-            .await
+        self.look_and_copy((from, expected), to, condition).await
     }
 
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {

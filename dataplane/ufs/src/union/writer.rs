@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint, Side};
 use futures::future::try_join;
+use std::ops::Range;
 
 /// What the stores have under a key.
 pub(super) struct Present {
@@ -122,6 +123,20 @@ impl StoreWriter for Union {
             .map_or(Limits::NONE, StoreWriter::limits)
     }
 
+    fn max_copy(&self) -> u64 {
+        Side::BOTH
+            .iter()
+            .filter_map(|side| self.writer_of(*side).ok())
+            .map(StoreWriter::max_copy)
+            .fold(u64::MAX, u64::min)
+    }
+
+    fn copies_parts_of(&self, original: &Description) -> bool {
+        self.primary
+            .writer()
+            .is_some_and(|writer| writer.copies_parts_of(original))
+    }
+
     fn object_api(&self) -> Option<&dyn ObjectApi> {
         self.primary
             .writer()?
@@ -224,6 +239,18 @@ impl StoreWriter for Union {
     async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
         self.writer_of(Side::Primary)?
             .upload_part(upload, number, content)
+            .await
+    }
+
+    async fn copy_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        version: &Fingerprint,
+        range: Range<u64>,
+    ) -> Result<Part> {
+        self.writer_of(Side::Primary)?
+            .copy_part(upload, number, version, range)
             .await
     }
 

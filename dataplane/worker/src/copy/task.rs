@@ -7,7 +7,7 @@ use super::{
 use crate::{
     engine::Engine,
     source::{REQUEST_MEMORY, from_ufs},
-    upload::{PARTS, writer_of},
+    upload::{PARTS, incomplete::Incomplete, writer_of},
 };
 use forebay_client::{Error, Result, Upload};
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
@@ -16,6 +16,10 @@ use forebay_ufs::{Description, PART_SIZE, Part, StoreWriter, UnderStore};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::try_join, stream};
 use std::{io::Write as _, ops::Range, sync::Arc};
 use tokio::sync::OnceCell;
+
+/// Bytes of the parts that a store copies by itself, and how many it gets at a time.
+const COPIED_PART: u64 = 128 << 20;
+const COPIED_PARTS: usize = 8;
 
 /// Ranges of the source with their CRC32C.
 type Sums = Vec<(Range<u64>, u32)>;
@@ -189,6 +193,22 @@ impl Task<'_> {
 
     async fn store(&self) -> Result<Fingerprint> {
         let writer = self.store.as_deref().map(writer_of).transpose()?;
+        if let Some(writer) = writer
+            && self.all().end > PART_SIZE
+            && writer.copies_parts_of(self.original().await?)
+        {
+            match self.store_inside(writer).boxed().await {
+                Err(error)
+                    if matches!(
+                        error.code,
+                        Code::Unsupported | Code::PermissionDenied | Code::InvalidArgument
+                    ) =>
+                {
+                    tracing::debug!(%error, "a copy passes through this worker");
+                }
+                stored => return stored,
+            }
+        }
         let (stored, sums) = match writer {
             None => self.store_scratch().await?,
             Some(writer) if self.all().end <= PART_SIZE => self.store_whole(writer).await?,
@@ -199,9 +219,18 @@ impl Task<'_> {
         if self.matches(&stored, sums).await? {
             return Ok(stored);
         }
+        self.discard(writer, &stored).await
+    }
+
+    /// Deletes a wrong copy, and fails.
+    async fn discard(
+        &self,
+        writer: Option<&dyn StoreWriter>,
+        stored: &Fingerprint,
+    ) -> Result<Fingerprint> {
         if let Some(writer) = writer {
             writer
-                .delete(&self.to.key, &stored)
+                .delete(&self.to.key, stored)
                 .await
                 .map_err(|error| from_ufs(&error))?;
         }
@@ -227,11 +256,79 @@ impl Task<'_> {
         ))
     }
 
-    async fn store_parts(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
-        let part_size = writer
+    fn part_size(&self, writer: &dyn StoreWriter) -> Result<u64> {
+        writer
             .limits()
             .part_size(self.all().end)
-            .map_err(|error| from_ufs(&error))?;
+            .map_err(|error| from_ufs(&error))
+    }
+
+    /// No byte leaves the store, so none is read back.
+    async fn store_inside(&self, writer: &dyn StoreWriter) -> Result<Fingerprint> {
+        let FileRef {
+            key, fingerprint, ..
+        } = &self.source.file;
+        let ranges = steps(self.all(), self.part_size(writer)?.max(COPIED_PART));
+        let started = self.start_upload(writer).await?;
+        let upload = &started.upload;
+        let parts = async {
+            let copy = |(range, number)| async move {
+                self.ask(Kind::Part, &range).await?;
+                writer
+                    .copy_part(upload, number, fingerprint, range)
+                    .await
+                    .map_err(|error| from_ufs(&error))
+            };
+            let parts = stream::iter(ranges.zip(0..))
+                .map(copy)
+                .buffered(COPIED_PARTS)
+                .try_collect()
+                .boxed()
+                .await?;
+            // Some stores ignore the conditions of parts.
+            if let Some(store) = &self.source.store
+                && store
+                    .version(key)
+                    .await
+                    .map_err(|error| from_ufs(&error))?
+                    .as_ref()
+                    != Some(fingerprint)
+            {
+                return Err(Error::new(
+                    Code::Stale,
+                    "it has changed while it was copied",
+                ));
+            }
+            Ok(parts)
+        };
+        let parts = parts.await;
+        let stored = self.end_upload(writer, started, parts).await?;
+        self.ask(Kind::Stored, &self.all()).await?;
+        if stored.size == fingerprint.size {
+            Ok(stored)
+        } else {
+            self.discard(Some(writer), &stored).await
+        }
+    }
+
+    async fn store_parts(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
+        let ranges = steps(self.all(), self.part_size(writer)?);
+        let (started, mut sums) = (self.start_upload(writer).await?, Sums::new());
+        let parts = stream::iter(ranges.zip(0..))
+            .map(|(range, number)| self.store_part(writer, &started.upload, number, range));
+        let parts = parts
+            .buffered(PARTS)
+            .map_ok(|(part, sum)| {
+                sums.push(sum);
+                part
+            })
+            .try_collect()
+            .boxed()
+            .await;
+        Ok((self.end_upload(writer, started, parts).await?, sums))
+    }
+
+    async fn start_upload(&self, writer: &dyn StoreWriter) -> Result<Incomplete> {
         let created = writer
             .create_upload_with(&self.to.key, self.original().await?)
             .await;
@@ -239,20 +336,26 @@ impl Task<'_> {
             created.map_err(|error| from_ufs(&error))?,
             self.side.unwrap_or(Side::Primary),
         );
-        let started = self
+        Ok(self
             .engine
             .record_upload((self.to.mount, self.spec), side, created)
-            .await;
-        let upload = &started.upload;
+            .await)
+    }
+
+    /// Completes an upload, or aborts it after an error.
+    async fn end_upload(
+        &self,
+        writer: &dyn StoreWriter,
+        started: Incomplete,
+        parts: Result<Vec<Part>>,
+    ) -> Result<Fingerprint> {
         let stored = async {
-            let parts = stream::iter(steps(self.all(), part_size).zip(0..));
-            let parts = parts.map(|(range, number)| self.store_part(writer, upload, number, range));
-            let (parts, sums): (Vec<_>, Sums) = parts.buffered(PARTS).try_collect().boxed().await?;
+            let parts = parts?;
             self.ask(Kind::Ready, &self.all()).await?;
-            let stored = writer
-                .complete_upload(upload, &parts, &self.to.replaces.clone().into())
-                .await;
-            Ok((stored.map_err(|error| from_ufs(&error))?, sums))
+            writer
+                .complete_upload(&started.upload, &parts, &self.to.replaces.clone().into())
+                .await
+                .map_err(|error| from_ufs(&error))
         };
         let stored = stored.await;
         match stored {

@@ -270,16 +270,8 @@ impl Runner {
                     tracing::warn!(kept = %kept.escape_ascii(), "the secondary store has a version of a file that the mount never showed: it is kept");
                 }
                 Step::Rename(_, version, replaces) => {
-                    if self.has_two_stores(mount) {
-                        create_parent(store, to).await?;
-                    }
-                    let renamed = scope
-                        .send(
-                            missed,
-                            writer
-                                .rename(key, &version, to, &replaces.into())
-                                .err_into(),
-                        )
+                    let renamed = self
+                        .rename_in(scope, side, reference(mount, key, version), to, replaces)
                         .await?;
                     if side == Side::Secondary && self.direction(mount)? == Side::Secondary {
                         self.supersede(mount, to, renamed.clone()).await?;
@@ -294,14 +286,61 @@ impl Runner {
                 }
                 Step::Transfer(version, replaces) => {
                     placed = Some(
-                        self.transfer(reference(mount, key, version), (mount, to), Some(replaces))
-                            .await?,
+                        self.transfer(
+                            reference(mount, key, version),
+                            (mount, to),
+                            Some(replaces),
+                            None,
+                        )
+                        .await?,
                     );
                 }
                 Step::Supersede(version) => self.supersede(mount, to, version).await?,
             }
         }
         Ok(placed)
+    }
+
+    /// Renames an object within one store.
+    async fn rename_in(
+        &self,
+        scope: &Scope,
+        side: Side,
+        file: FileRef,
+        to: &[u8],
+        replaces: Option<Fingerprint>,
+    ) -> Result<Fingerprint> {
+        let (mount, key, version) = (file.mount, &file.key, &file.fingerprint);
+        let (store, side) = (
+            &*self.side(mount, side)?,
+            self.has_two_stores(mount).then_some(side),
+        );
+        let writer = writer(store)?;
+        let missed = || writer.unanswered();
+        if side.is_some() {
+            create_parent(store, to).await?;
+        }
+        if version.size <= writer.max_copy() {
+            return scope
+                .send(
+                    missed,
+                    writer.rename(key, version, to, &replaces.into()).err_into(),
+                )
+                .await;
+        }
+        let copy = self
+            .in_one_turn(
+                mount,
+                self.transfer(file.clone(), (mount, to), replaces, side),
+            )
+            .await?;
+        match scope
+            .send(missed, writer.delete(key, version).err_into())
+            .await
+        {
+            Err(error) if error.code != Code::Stale => Err(error),
+            _ => Ok(copy),
+        }
     }
 
     /// Where the policy of a mount moves files, or a migration would.
@@ -394,6 +433,7 @@ impl Runner {
                     reference(mount, &object.key, object.fingerprint.clone()),
                     (mount, key),
                     None,
+                    None,
                 )
                 .await
             }
@@ -430,7 +470,7 @@ impl Runner {
         if self.spec(mount)?.is_isolated() || self.spec(original.mount)?.is_isolated() {
             return self.relay(original, (mount, key), condition).await;
         }
-        self.transfer(original.clone(), (mount, key), replaces)
+        self.transfer(original.clone(), (mount, key), replaces, None)
             .await
     }
 }

@@ -24,7 +24,7 @@ use crate::{
     term::Start,
 };
 use forebay_meta::Meta;
-use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind};
+use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, Fingerprint, MountId, MountSpec, Side};
 use forebay_ufs::{Description, Request, StoreWriter, UnderStore, generation};
@@ -138,14 +138,22 @@ impl Runner {
         Ok(self.workers.copy(task, permits))
     }
 
-    /// Has a worker copy an object that its store cannot copy.
+    /// Has a worker copy an object that its store cannot copy with one request. `side`: within that one of two stores.
     async fn transfer(
         &self,
         source: FileRef,
         (mount, key): (MountId, &[u8]),
         replaces: Option<Fingerprint>,
+        side: Option<Side>,
     ) -> Result<Fingerprint> {
+        let store = match side {
+            None => Store::Both,
+            Some(Side::Primary) => Store::Primary,
+            Some(Side::Secondary) => Store::Secondary,
+        };
         let task = CopyTask {
+            source_store: store.into(),
+            store: store.into(),
             source: Some(source.into()),
             mount: mount.0,
             key: key.to_vec().into(),
@@ -155,7 +163,17 @@ impl Runner {
         let (permits, permitted) = mpsc::channel(1);
         let (mut events, mut permits, mut copy) =
             (self.start(task, permitted)?, Some(permits), None);
+        let mut joining = None;
         while let Some(event) = events.try_next().await? {
+            if event.kind() == Kind::Ready {
+                // Parts can be joined when their source is gone.
+                joining
+                    .insert(self.fence.open(mount, key).recorded().await?)
+                    .sent();
+            } else if let Some(scope) = joining.take() {
+                scope.answered();
+            }
+
             if event.kind() == Kind::Ended {
                 (copy, permits) = (event.copy, None);
             } else if let Some(permits) = &permits {

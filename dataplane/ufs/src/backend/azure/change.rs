@@ -151,7 +151,9 @@ impl WriteProtocol for Azure {
             Change::PutLarge { mark, .. } => put()
                 .with_header(BLOB_TYPE, "BlockBlob")?
                 .with_header(MARK, mark)?,
-            Change::CreateUpload { .. } | Change::AbortUpload { .. } => return Ok(None),
+            Change::CreateUpload { .. } | Change::CopyPart { .. } | Change::AbortUpload { .. } => {
+                return Ok(None);
+            }
             Change::UploadPart {
                 upload,
                 number,

@@ -43,6 +43,7 @@ pub(super) static NAMES: Names = Names {
     max_metadata: 2 << 10,
     has_identifiers: false,
 };
+const COPY_RANGE: HeaderName = HeaderName::from_static("x-amz-copy-source-range");
 const COPY_IF_MATCH: HeaderName = HeaderName::from_static("x-amz-copy-source-if-match");
 
 impl WriteProtocol for S3 {
@@ -110,7 +111,7 @@ impl WriteProtocol for S3 {
         change: &Change<'_>,
     ) -> Result<Option<Draft>> {
         let mut draft = DIALECT.request(&self.service.bucket, endpoint, key, change)?;
-        if let Change::Copy { version, .. } = change {
+        if let Change::Copy { version, .. } | Change::CopyPart { version, .. } = change {
             draft = draft.with_header(COPY_IF_MATCH, &version.etag)?;
         }
         if let Some(Expected::Unchecked(condition)) = change.expected() {
@@ -144,6 +145,13 @@ impl Dialect {
                 upload,
             )
         };
+        // The store answers when it has copied everything.
+        let copy = |draft: Draft, from, bytes: u64| {
+            draft.with_patience(1 + (bytes >> 26) as u32).with_header(
+                self.copy_source.clone(),
+                &Draft::path(&format!("/{bucket}/"), from),
+            )
+        };
         match *change {
             Change::Put { content, mark, .. } => object(Method::PUT)
                 .with_body(content.clone())
@@ -167,14 +175,17 @@ impl Dialect {
                 .with_header(CONTENT_TYPE, "application/xml"),
             Change::Move { .. } => Err(Error::new(Code::Unsupported, "the store cannot rename")),
             Change::AbortUpload { upload } => Ok(of_upload(object(Method::DELETE), upload)),
-            Change::Copy { from, version, .. } => {
-                let source = Draft::path(&format!("/{bucket}/"), from);
-                let mut draft =
-                    object(Method::PUT).with_header(self.copy_source.clone(), &source)?;
-                // The store answers when it has copied everything.
-                draft.patience = 1 + (version.size >> 28) as u32;
-                Ok(draft)
-            }
+            Change::Copy { from, version, .. } => copy(object(Method::PUT), from, version.size),
+            Change::CopyPart {
+                upload,
+                number,
+                from,
+                range,
+                ..
+            } => copy(part(upload, number), from, range.end - range.start)?.with_header(
+                COPY_RANGE,
+                &format!("bytes={}-{}", range.start, range.end - 1),
+            ),
             Change::Delete { .. } => Ok(object(Method::DELETE)),
         }
     }
