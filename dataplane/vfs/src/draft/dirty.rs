@@ -36,7 +36,7 @@ impl Draft {
     }
 
     /// Gives the worker the file as it is now. Returns `false` if the under store has to have it instead.
-    pub(super) async fn report(&self, durability: Durability) -> bool {
+    pub(crate) async fn report(&self, durability: Durability) -> bool {
         let _alone = self.reporting.lock().await;
         let (file, record, revision, before) = {
             let state = self.state.lock();

@@ -31,6 +31,14 @@ impl Volume {
         Some(Reader::of_draft(self, draft))
     }
 
+    /// Leaves an open draft with the worker, if its mount allows that.
+    pub(super) async fn make_dirty(&self, draft: &Draft) {
+        if draft.check_locks().is_ok() && draft.report(Durability::Crash).await {
+            self.queue.grown.notify_one();
+            self.context.changed(draft.id).await;
+        }
+    }
+
     /// Makes a draft as safe as its mount promises: dirty with `write=back`, else published.
     pub(super) async fn save(&self, draft: &Arc<Draft>, durability: Durability) -> Result<()> {
         draft.expect_unseen_writes();

@@ -50,6 +50,9 @@ impl Volume {
             .await
             .transpose()?;
         if let Some(draft) = &moved.draft {
+            if !draft.is_dirty() && draft.record().stored.is_none() {
+                self.make_dirty(draft).await;
+            }
             let is_local = async || self.rename_dirty(draft, to, no_replace, &replaced).await;
             // The under store can rename only what it has. Its refusal settles an upload that had no answer.
             let is_local = is_local().await?
