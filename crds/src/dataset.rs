@@ -2,7 +2,7 @@
 
 use crate::{Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity};
 use forebay_ufs_spec::{
-    COPIES, DIR_MODE, FILE_MODE, LOCKS, LOCKS_CLUSTER, WRITE, WRITE_BACK, WRITE_THROUGH,
+    COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, WRITE, WRITE_BACK, WRITE_THROUGH,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -144,6 +144,14 @@ pub struct Write {
     /// that enforces conditional uploads. Defaults to `local`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locks: Option<LockScope>,
+    /// Glob patterns of logs, relative to each mount, such as `**/*.log`: at most 16. In either mode, these files are
+    /// uploaded every 15 s while they change, open or not, and readers on other nodes follow their appends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 16),
+        inner(length(min = 1, max = 256), pattern("^[^;]*$"))
+    )]
+    pub live: Vec<String>,
     /// Maximum total size of the files in each mount, such as `10Ti`. Writes beyond it fail with `EDQUOT`. Defaults to no
     /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -188,7 +196,13 @@ impl Write {
         // The default is left out, because the option needs a higher feature level.
         let locks = (self.locks == Some(LockScope::Cluster))
             .then(|| (LOCKS.key.to_owned(), LOCKS_CLUSTER.to_owned()));
-        options.into_iter().chain(copies).chain(locks).collect()
+        let live = (!self.live.is_empty()).then(|| (LIVE.key.to_owned(), self.live.join(";")));
+        options
+            .into_iter()
+            .chain(copies)
+            .chain(locks)
+            .chain(live)
+            .collect()
     }
 }
 

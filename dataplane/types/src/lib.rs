@@ -13,6 +13,7 @@ pub mod credential;
 pub mod duration;
 pub mod error;
 pub mod file;
+mod globs;
 pub mod id;
 pub mod input;
 pub mod level;
@@ -39,6 +40,7 @@ pub use content::ContentId;
 pub use credential::{Credentials, Sealed, SealedId};
 pub use error::Code;
 pub use file::{FileId, FileRef, Fingerprint};
+pub use globs::LiveFiles;
 pub use id::{ContentVersion, Ino, MountId, SessionId, WorkerId};
 pub use level::Level;
 pub use lock::{

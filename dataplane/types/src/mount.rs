@@ -3,8 +3,8 @@
 use crate::{
     Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
-        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LOCKS, LOCKS_CLUSTER, QUOTA,
-        SECONDARY, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LINKS, LINKS_COPY, LIVE, LOCKS,
+        LOCKS_CLUSTER, QUOTA, SECONDARY, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -96,6 +96,26 @@ impl<C: PartialEq> MountSpec<C> {
     pub fn writes_back(&self) -> bool {
         let mode = self.options.get(WRITE);
         mode.is_some_and(|mode| mode == WRITE_BACK)
+    }
+
+    /// The globs of its [live files](crate::LiveFiles).
+    pub fn live(&self) -> Option<&str> {
+        self.options
+            .get(LIVE)
+            .map(|text| text.trim())
+            .filter(|text| !text.is_empty())
+    }
+
+    /// Whether any of its files can be dirty.
+    pub fn has_dirty_files(&self) -> bool {
+        self.writes_back() || self.live().is_some()
+    }
+
+    /// Whether `link` makes a copy.
+    pub fn copies_links(&self) -> bool {
+        self.options
+            .get(LINKS)
+            .is_some_and(|value| value == LINKS_COPY)
     }
 
     /// With `write=back`, the number of workers that keep a file until the under store has it.

@@ -16,6 +16,14 @@ pub const WRITE: &str = "write";
 pub const COPIES: &str = "copies";
 /// Whether file locks exclude programs on other nodes.
 pub const LOCKS: &str = "locks";
+/// Globs of the files that are uploaded while they are open, with `;` between them.
+pub const LIVE: &str = "live";
+/// What `link` does.
+pub const LINKS: &str = "links";
+/// How read-only mounts list symbolic links.
+pub const SYMLINKS: &str = "symlinks";
+/// Retries of a request to the store.
+pub const RETRIES: &str = "retries";
 /// Limits on what programs write.
 pub const QUOTA: &str = "quota";
 /// Keeps data and credentials on the nodes that use them.
@@ -71,10 +79,17 @@ pub const LOCKS_LOCAL: &str = "local";
 /// The value of [`LOCKS`] with which a lock counts on all nodes.
 pub const LOCKS_CLUSTER: &str = "cluster";
 
+/// The value of [`LINKS`] with which `link` copies a file.
+pub const LINKS_COPY: &str = "copy";
+
+/// The value of [`SYMLINKS`] with which listings have links.
+pub const SYMLINKS_SHOW: &str = "show";
+
 /// Whether an option cannot differ between the two stores of a mount.
 pub fn is_of_whole_mount(key: &str) -> bool {
     [
-        FILE_MODE, DIR_MODE, UID, GID, COPIES, LOCKS, QUOTA, ISOLATED, EVENTS, SECONDARY,
+        FILE_MODE, DIR_MODE, UID, GID, COPIES, LOCKS, LIVE, LINKS, SYMLINKS, QUOTA, ISOLATED,
+        EVENTS, SECONDARY,
     ]
     .contains(&key)
         || key.starts_with(CACHE_PREFIX)

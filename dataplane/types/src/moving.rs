@@ -2,17 +2,15 @@
 
 use crate::{
     ByteSize, MountSpec, duration,
+    globs::globs,
     mount_option::{
         MOVE_BANDWIDTH, MOVE_DELETE_SOURCE_AFTER, MOVE_INCLUDE, MOVE_OLDER_THAN, MOVE_PREFIX,
         MOVE_TO, SECONDARY_PREFIX,
     },
 };
-use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
+use globset::GlobSet;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ffi::OsStr, fmt, os::unix::ffi::OsStrExt as _, time::Duration};
-
-/// Most bytes of all globs of a policy.
-const MAX_INCLUDE: usize = 32 << 10;
 
 /// One of the stores of a mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,29 +185,6 @@ fn value<C, T>(
     (!text.is_empty())
         .then(|| parse(text).ok_or_else(invalid))
         .transpose()
-}
-
-/// A glob that ends in `/` stands for everything below.
-fn globs(text: &str) -> Option<GlobSet> {
-    if text.len() > MAX_INCLUDE {
-        return None;
-    }
-    let mut set = GlobSetBuilder::new();
-    for glob in text
-        .split(';')
-        .map(str::trim)
-        .filter(|glob| !glob.is_empty())
-    {
-        let below = if glob.ends_with('/') { "**" } else { "" };
-        let glob = format!("{}{below}", glob.trim_start_matches('/'));
-        set.add(
-            GlobBuilder::new(&glob)
-                .literal_separator(true)
-                .build()
-                .ok()?,
-        );
-    }
-    set.build().ok()
 }
 
 #[cfg(test)]

@@ -5,9 +5,9 @@ use crate::{
     moving,
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, FILE_MODE, GID,
-        IDLE_TIMEOUT, ISOLATED, LIST_PARALLEL, LISTING, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT,
-        RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE,
-        cache, endpoint, identity, of_new_objects,
+        IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS, NETWORKS, QUOTA,
+        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS, SYNC_TIMEOUT,
+        TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -31,6 +31,9 @@ pub static STORE: StoreSpec = StoreSpec {
         WRITE,
         COPIES,
         LOCKS,
+        LIVE,
+        LINKS,
+        SYMLINKS,
         QUOTA,
         STORAGE_CLASS,
         of_new_objects(

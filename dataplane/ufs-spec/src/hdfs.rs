@@ -4,9 +4,9 @@ use crate::{
     events::EVENTS,
     moving,
     option::{
-        CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED,
-        LIST_PARALLEL, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, cache,
+        CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS,
+        LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
+        SYMLINKS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -31,6 +31,9 @@ pub static STORE: StoreSpec = StoreSpec {
         WRITE.since(Level::V0_3),
         COPIES.since(Level::V0_3),
         LOCKS,
+        LIVE,
+        LINKS,
+        SYMLINKS,
         QUOTA.since(Level::V0_3),
         FILE_MODE,
         DIR_MODE,

@@ -22,8 +22,8 @@ pub use forebay_types::mount_option::{
     LOCKS_CLUSTER, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
 };
 pub use option::{
-    ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, LOCKS, NETWORKS, QUOTA,
-    SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
+    ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, LIVE, LOCKS, NETWORKS,
+    QUOTA, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
 

@@ -3,7 +3,9 @@
 use crate::{
     events::EVENTS,
     moving,
-    option::{COPIES, DIR_MODE, FILE_MODE, GID, LOCKS, QUOTA, UID, WRITE, cache},
+    option::{
+        COPIES, DIR_MODE, FILE_MODE, GID, LINKS, LIVE, LOCKS, QUOTA, SYMLINKS, UID, WRITE, cache,
+    },
     store::{Capabilities, StoreSpec},
 };
 
@@ -17,6 +19,9 @@ pub static STORE: StoreSpec = StoreSpec {
         WRITE,
         COPIES,
         LOCKS,
+        LIVE,
+        LINKS,
+        SYMLINKS,
         QUOTA,
         FILE_MODE,
         DIR_MODE,

@@ -164,7 +164,7 @@ pub const SYNC_TIMEOUT: StoreOption = StoreOption::new(
 );
 
 pub(crate) const RETRIES: StoreOption = StoreOption::new(
-    "retries",
+    mount_option::RETRIES,
     ValueType::Number(0, 100),
     DefaultValue::Value("6"),
     "Maximum number of retries of a request after transient failures",
@@ -257,6 +257,32 @@ pub const LOCKS: StoreOption = StoreOption::new(
 )
 .not_in_datasets()
 .since(Level::V0_3);
+
+/// Logs. Masters and workers read it.
+pub const LIVE: StoreOption = StoreOption::new(
+    mount_option::LIVE,
+    ValueType::Form("at most 16 globs such as `logs/**;**/*.log`"),
+    DefaultValue::Described("no file"),
+    "Files that are uploaded every 15 s while they change, open or not, and whose appends readers on other nodes follow",
+)
+.not_in_datasets()
+.since(Level::V0_4);
+
+pub(crate) const LINKS: StoreOption = StoreOption::new(
+    mount_option::LINKS,
+    ValueType::OneOf(&["off", mount_option::LINKS_COPY]),
+    DefaultValue::Value("off"),
+    "With `copy`, `link` copies a file in the store, and fails if the new name exists",
+)
+.since(Level::V0_4);
+
+pub(crate) const SYMLINKS: StoreOption = StoreOption::new(
+    mount_option::SYMLINKS,
+    ValueType::OneOf(&["files", mount_option::SYMLINKS_SHOW]),
+    DefaultValue::Value("files"),
+    "With `show`, read-only mounts list a symbolic link as `NAME` instead of the file `NAME.rclonelink`",
+)
+.since(Level::V0_4);
 
 /// Limits on what programs write. Masters read it.
 pub const QUOTA: StoreOption = StoreOption::new(

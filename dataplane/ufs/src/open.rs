@@ -10,8 +10,8 @@ use crate::{
 };
 use forebay_seal::{SealError, SealKey};
 use forebay_types::{
-    Code, Credentials, MountSpec, MovePolicy, Sealed, SealedId, Side, caching::CacheSettings,
-    mount_option::is_of_whole_mount,
+    Code, Credentials, LiveFiles, MountSpec, MovePolicy, Sealed, SealedId, Side,
+    caching::CacheSettings, mount_option::is_of_whole_mount,
 };
 use forebay_ufs_spec::{DefaultValue, SYNC_TIMEOUT};
 use std::{
@@ -51,6 +51,7 @@ impl UnderStores {
         };
         let primary = open(Side::Primary, &spec.uri)?;
         MovePolicy::of(spec).map_err(invalid)?;
+        LiveFiles::of(spec).map_err(invalid)?;
         let Some(uri) = spec.secondary() else {
             return Ok(primary);
         };

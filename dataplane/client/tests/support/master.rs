@@ -461,6 +461,10 @@ impl Metadata for FakeMaster {
         Err(status(Code::Unsupported, "not needed"))
     }
 
+    async fn behavior(&self, _: Request<v1::BehaviorRequest>) -> Answer<v1::BehaviorResponse> {
+        Err(status(Code::Unsupported, "not needed"))
+    }
+
     async fn report_stale(&self, file: Request<v1::FileRef>) -> Answer<v1::ReportStaleResponse> {
         self.is_current(file).await?;
         Ok(Response::new(v1::ReportStaleResponse::default()))

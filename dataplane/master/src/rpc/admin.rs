@@ -179,7 +179,19 @@ impl Admin for AdminService {
                 reason: explain(problem.reason).to_owned(),
             })
             .collect();
-        Ok(Response::new(v1::ProblemsResponse { problems, total }))
+        let throttled = term
+            .mounts
+            .rows()
+            .into_iter()
+            .filter(|(id, _)| term.workers().is_throttled(*id));
+        let throttled = throttled
+            .map(|(_, mount)| mount.spec.path.clone())
+            .collect();
+        Ok(Response::new(v1::ProblemsResponse {
+            problems,
+            total,
+            throttled,
+        }))
     }
 
     async fn report(

@@ -32,7 +32,10 @@ use forebay_proto::{
     v1::{self, metadata_server::Metadata},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, Ino, Level, MountId, Name, SessionId};
+use forebay_types::{
+    Code, FileRef, Ino, Level, MountId, Name, SessionId, Side,
+    mount_option::{RETRIES, SYMLINKS, SYMLINKS_SHOW},
+};
 use forebay_ufs::generation;
 use futures::{StreamExt, future, stream};
 use std::{sync::Arc, time::Duration};
@@ -248,6 +251,36 @@ impl Metadata for MetadataService {
             .await_file(dir, &name, asked.holder)
             .await?;
         Ok(Response::new(v1::AwaitFileResponse { exists }))
+    }
+
+    async fn behavior(
+        &self,
+        request: Request<v1::BehaviorRequest>,
+    ) -> Result<Response<v1::BehaviorResponse>, Status> {
+        self.metrics.call("Behavior");
+        let (node, ino) = (node_of(&request), Ino(request.get_ref().ino));
+        let term = self.leadership.confirmed_term().await?;
+        self.admit(node, ino).await?;
+        let meta = term.namespace.meta();
+        let id = match meta.file_ref(ino).map_err(Error::from)? {
+            Some(file) => Some(file.mount),
+            None => meta
+                .dir_state(ino)
+                .map_err(Error::from)?
+                .and_then(|dir| dir.mount),
+        };
+        let Some((id, mount)) = id.and_then(|id| Some((id, meta.mount(id)?))) else {
+            return Ok(Response::new(v1::BehaviorResponse::default()));
+        };
+        let options = &mount.spec.options;
+        Ok(Response::new(v1::BehaviorResponse {
+            copies_links: mount.spec.copies_links(),
+            shows_symlinks: options
+                .get(SYMLINKS)
+                .is_some_and(|value| value == SYMLINKS_SHOW),
+            limits_retries: options.keys().any(|key| Side::of(key).1 == RETRIES),
+            is_throttled: term.workers().is_throttled(id),
+        }))
     }
 
     async fn report_stale(

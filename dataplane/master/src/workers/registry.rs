@@ -452,6 +452,16 @@ impl Workers {
             .collect()
     }
 
+    /// Whether the store of a mount asks a worker to slow down.
+    pub(crate) fn is_throttled(&self, mount: MountId) -> bool {
+        let (known, now) = (self.known.lock(), Instant::now());
+        known
+            .values()
+            .filter(|w| w.is_live(now))
+            .flat_map(|w| &w.mounts)
+            .any(|m| m.mount == mount.0 && m.is_throttled)
+    }
+
     /// Resolves when each worker has sent a heartbeat since the call, or counts as dead.
     pub(crate) async fn reported(&self) {
         let start = Instant::now();

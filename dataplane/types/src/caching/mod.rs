@@ -112,6 +112,11 @@ impl CacheSettings {
                 "invalid option {CACHE_MAX_REPLICAS}: use at least {CACHE_MIN_REPLICAS}"
             ));
         }
+        if settings.media == Media::MEMORY && mount.live().is_some() {
+            return Err(format!(
+                "{CACHE_MEDIA}=MEM excludes live, which keeps files on a disk: remove one of them"
+            ));
+        }
         if settings.media == Media::MEMORY && mount.writes_back() {
             return Err(format!(
                 "{CACHE_MEDIA}=MEM excludes write=back, where fsync promises a disk: use write=through"

@@ -9,6 +9,7 @@
 //! masters, [`watch`] follows the stream, [`progress`] knows how far; [`view`] is what they share.
 
 mod absent;
+mod behavior;
 mod bounded;
 mod cache;
 mod change_log;

@@ -1,6 +1,7 @@
 //! What this process knows of the namespace: shared by questions and the `Watch` stream.
 
 use super::{
+    behavior::Behaviors,
     cache::{MetaCache, Trust},
     change_log::{MetadataChange, UNKNOWN_INDEX},
     leased::LeasedDirectories,
@@ -38,6 +39,7 @@ pub(super) struct View {
     pub(super) reachability: Reachability,
     pub(super) progress: Progress,
     pub(super) leased: LeasedDirectories,
+    pub(super) behaviors: Behaviors,
     invalidations: broadcast::Sender<Invalidation>,
 }
 
@@ -45,6 +47,7 @@ impl View {
     /// Nothing is known yet; `cache_bytes` bounds the cache.
     pub(super) fn new(master: Master, cache_bytes: u64) -> View {
         View {
+            behaviors: Behaviors::default(),
             master,
             cache: MetaCache::new(cache_bytes),
             reachability: Reachability::default(),

@@ -32,7 +32,7 @@ fn may_be_dirty(dataset: &Dataset) -> bool {
         .spec
         .write
         .as_ref()
-        .is_some_and(|write| write.mode == WriteMode::Back)
+        .is_some_and(|write| write.mode == WriteMode::Back || !write.live.is_empty())
         || dataset
             .status
             .as_ref()

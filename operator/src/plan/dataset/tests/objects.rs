@@ -343,6 +343,7 @@ fn the_placement_needs_reports_of_workers() {
 fn a_dataset_that_pods_may_change_gets_another_volume() {
     let mut case = Case::default();
     case.dataset.spec.write = Some(Write {
+        live: Vec::new(),
         mode: WriteMode::Through,
         copies: None,
         locks: Some(LockScope::Cluster),

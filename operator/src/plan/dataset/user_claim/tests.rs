@@ -96,6 +96,7 @@ fn a_claim_gets_a_volume_of_its_own() {
 fn claims_of_a_writable_dataset_choose_whether_they_write() {
     let mut dataset = dataset("team", &[]);
     dataset.spec.write = Some(Write {
+        live: Vec::new(),
         mode: WriteMode::Through,
         copies: None,
         locks: None,
@@ -219,6 +220,7 @@ fn a_storage_class_gives_each_claim_a_directory_that_it_can_change() {
     let refused = decide("ReadWriteMany", &dataset);
     assert_eq!(reason(&refused), Some(Reason::ModeNotSupported));
     dataset.spec.write = Some(Write {
+        live: Vec::new(),
         mode: WriteMode::Through,
         copies: None,
         locks: None,

@@ -1,0 +1,49 @@
+//! What the options of a mount mean for its clients.
+
+use super::Namespace;
+use forebay_client::Result;
+use forebay_proto::v1::{BehaviorRequest, BehaviorResponse};
+use forebay_types::{Code, Ino};
+use quick_cache::sync::Cache;
+use std::time::{Duration, Instant};
+
+/// Inodes whose last answer is remembered, and how long that counts.
+const REMEMBERED: usize = 4_096;
+const VALID: Duration = Duration::from_secs(5);
+
+pub(super) struct Behaviors(Cache<Ino, (Instant, BehaviorResponse)>);
+
+impl Default for Behaviors {
+    fn default() -> Behaviors {
+        Behaviors(Cache::new(REMEMBERED))
+    }
+}
+
+impl Namespace {
+    /// That of the mount of an inode. Without masters, it is the last answer, or that of a mount without options.
+    pub async fn behavior(&self, ino: Ino) -> Result<BehaviorResponse> {
+        let (view, known) = (&self.view, self.view.behaviors.0.get(&ino));
+        if let Some((_, answer)) = known.filter(|(at, _)| at.elapsed() < VALID) {
+            return Ok(answer);
+        }
+        let ask = || {
+            let mut metadata = view.master.metadata();
+            async move { metadata.behavior(BehaviorRequest { ino: ino.0 }).await }
+        };
+        let answer = tokio::select! {
+            biased;
+            () = view.reachability.lost() => return Ok(known.unzip().1.unwrap_or_default()),
+            answer = Box::pin(view.master.retrying("options", ask)) => answer,
+        };
+        let answer = match answer {
+            // Masters before version 0.4.
+            Err(error) if error.code == Code::Unsupported => BehaviorResponse {
+                limits_retries: true,
+                ..BehaviorResponse::default()
+            },
+            answer => answer?.into_inner(),
+        };
+        view.behaviors.0.insert(ino, (Instant::now(), answer));
+        Ok(answer)
+    }
+}
