@@ -325,12 +325,11 @@ impl<B: Backing> Fs<B> {
                 let ino = draft.map_or_else(|| self.node_of(&attr), |draft| Ino(draft.0));
                 Some((Attr { ino, ..attr }, draft.is_some()))
             }
-            None if self.is_writable() => {
+            None => {
                 let link = links::find(self.volume(), dir, name).await?;
                 valid = valid.min(link.valid);
                 link.value.map(|attr| (attr, false))
             }
-            None => None,
         };
         let value = value.map(|(attr, is_draft)| Found { attr, is_draft });
         Ok(Leased { value, valid })
@@ -366,8 +365,7 @@ impl<B: Backing> Fs<B> {
             return Vec::new();
         };
         let (leased, now) = (writing.leased.lock(), Instant::now());
-        let names = [name].into_iter().chain(links::shown_name(name));
-        names
+        links::names_of(name)
             .filter(|name| leased.may_have((parent, name), now))
             .collect()
     }
@@ -465,11 +463,11 @@ impl<B: Backing> Fs<B> {
     async fn listing(&self, ino: Ino) -> Result<Arc<Listing>> {
         let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
         let listing = self.volume().read_dir(ino, |draft| Ino(draft.0)).await?;
-        Ok(if self.is_writable() {
-            links::show(listing)
-        } else {
-            listing
-        })
+        let shown = links::show(listing.clone());
+        let is_shown = self.is_writable()
+            || Arc::ptr_eq(&shown, &listing)
+            || self.namespace().behavior(ino).await?.shows_symlinks;
+        Ok(if is_shown { shown } else { listing })
     }
 
     /// Closes a directory.

@@ -1,7 +1,7 @@
-//! Symbolic links in mounts that can be written.
+//! Symbolic links.
 //!
 //! Under stores have none. As rclone does it, a link is a file whose content is the target, and whose name has a suffix.
-//! The masters and all other mounts show that file.
+//! The masters show that file, and so do the listings of read-only mounts without `symlinks=show`.
 
 use super::failure::{Failure, Result};
 use crate::inodes::link_ino;
@@ -96,6 +96,11 @@ pub(super) async fn remove_other(
         volume.remove((*dir, other)).await?;
     }
     Ok(())
+}
+
+/// The names under which the kernel may know a file.
+pub(crate) fn names_of(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    [name].into_iter().chain(shown_name(name))
 }
 
 /// The name of the link that a file with this name would be.

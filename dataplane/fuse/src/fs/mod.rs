@@ -14,7 +14,7 @@ mod file_system;
 mod files;
 mod flocks;
 mod leased_names;
-mod links;
+pub(crate) mod links;
 mod locks;
 mod mount_root;
 mod names;

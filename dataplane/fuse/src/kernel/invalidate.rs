@@ -13,7 +13,10 @@ use super::{
         expire_name, forget_attributes, forget_content, forget_name, raise_epoch, send_all,
     },
 };
-use crate::{fs::Fs, keeper::KeeperClient};
+use crate::{
+    fs::{Fs, links::names_of},
+    keeper::KeeperClient,
+};
 use forebay_types::{Ino, Name};
 use forebay_vfs::Invalidation;
 use std::{
@@ -210,7 +213,10 @@ impl Invalidator {
             return leased.map(|name| expire_name(parent, name)).collect();
         }
         let is_known = forget_attributes(&self.mount.device, parent);
-        Vec::from_iter(is_known.then(|| forget_name(parent, name)))
+        names_of(name)
+            .filter(|_| is_known)
+            .map(|name| forget_name(parent, name))
+            .collect()
     }
 
     /// Sends notifications that may wait for requests.
