@@ -99,6 +99,13 @@ impl Details {
         }
     }
 
+    /// Without what identifies the file.
+    #[must_use]
+    pub fn of_copy(mut self) -> Details {
+        self.serial = None;
+        self
+    }
+
     /// Adds them to the attributes of their inode.
     pub fn apply(&self, attr: &mut Attr) {
         attr.serial = self.serial.unwrap_or(attr.ino);

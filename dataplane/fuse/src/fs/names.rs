@@ -10,6 +10,7 @@ use super::{
 use crate::inodes::{Backing, is_link, master_ino};
 use forebay_types::{Access, Attr, Code, Ino, Special};
 use forebay_vfs::{Data, NewFile, Place, Target};
+use std::sync::Once;
 
 /// A directory and a name, as the kernel knows them.
 type Entry<'a> = (Ino, &'a [u8]);
@@ -119,7 +120,7 @@ impl<B: Backing> Fs<B> {
         if request.is_repeated()
             && let Ok(made) = self.made(entry).await
         {
-            return Ok(made);
+            return self.own_link(node, made).await;
         }
         let place = (dir, links::stored_as(&name, is_link(node))?);
         let link = |target: Target| self.volume().link(target, place.clone());
@@ -129,11 +130,31 @@ impl<B: Backing> Fs<B> {
                 return Err(Failure::of(Code::Stale, failure.message));
             }
             Err(failure) if failure.errno == Code::Unsupported.errno() => {
-                return Err(Failure::only_in_scratch("hard links"));
+                // Git tries it for each object.
+                static LOGGED: Once = Once::new();
+                LOGGED.call_once(|| tracing::warn!("{failure}"));
+                return Err(Failure::new(libc::EPERM, failure.message));
             }
-            linked => request.unless_done(linked, Code::AlreadyExists)?,
+            Err(failure)
+                if request.is_repeated() && failure.errno == Code::AlreadyExists.errno() =>
+            {
+                return self.own_link(node, self.made(entry).await?).await;
+            }
+            linked => linked?,
         }
         self.made(entry).await
+    }
+
+    /// Fails unless what a repeated `link` finds is its own: programs on several nodes compete for names that way.
+    async fn own_link(&self, node: Ino, found: Attr) -> Result<Attr> {
+        let own = self.getattr(node).await?.value;
+        if own.serial == found.serial || (own.size, own.mtime_ns) == (found.size, found.mtime_ns) {
+            return Ok(found);
+        }
+        Err(Failure::of(
+            Code::AlreadyExists,
+            "another file has the name",
+        ))
     }
 
     /// Removes an empty directory.

@@ -1,8 +1,8 @@
 //! What an operation of a client means for an under store: the names that it concerns, and whether it was made before.
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use forebay_meta::{Meta, Reply};
-use forebay_types::{Ino, Name, Op};
+use forebay_types::{Code, Ino, Name, Op};
 
 /// What a client says about an operation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,20 +19,20 @@ pub struct Origin {
 pub(super) fn subject(op: &Op) -> Option<(Ino, &Name)> {
     match op {
         Op::Mkdir { parent, name, .. }
+        | Op::Link { parent, name, .. }
         | Op::Rename { parent, name, .. }
         | Op::Remove { parent, name }
         | Op::RemoveDir { parent, name } => Some((*parent, name)),
         Op::Create { .. }
         | Op::SetAttr { .. }
         | Op::SetXattr { .. }
-        | Op::Link { .. }
         | Op::Exchange { .. }
         | Op::FormerPublish(..)
         | Op::Publish { .. } => None,
     }
 }
 
-/// The name that a rename gives, or that has got new content.
+/// The name that a rename or link gives, or that has got new content.
 pub(super) fn target(op: &Op) -> Option<(Ino, &Name)> {
     match op {
         Op::Rename {
@@ -40,6 +40,7 @@ pub(super) fn target(op: &Op) -> Option<(Ino, &Name)> {
             new_name: name,
             ..
         }
+        | Op::Link { parent, name, .. }
         | Op::Publish { parent, name, .. } => Some((*parent, name)),
         _ => None,
     }
@@ -69,6 +70,11 @@ pub(super) fn made_before(meta: &Meta, op: &Op) -> Result<Option<Reply>> {
             Some(_) => None,
             None => find(*new_parent, new_name)?.map(Reply::Attr),
         },
+        Op::Link { parent, name, .. } if find(*parent, name)?.is_some() => {
+            let text =
+                format!("'{name}' exists, and may be the link that an earlier leader has made");
+            return Err(Error::new(Code::Unconfirmed, text));
+        }
         // Programs use directories as locks: only one of them may be told that it has created it.
         Op::Mkdir { .. }
         | Op::Create { .. }

@@ -322,6 +322,7 @@ impl WriteThrough {
     fn command(&self, op: Op, change: Option<&Change>) -> Command {
         let moved = match change {
             None | Some(Change::Postponed) => return Command::Op(op),
+            Some(Change::Copied(publish)) => return Command::Op(Op::clone(publish)),
             Some(Change::Made) => None,
             Some(Change::Renamed(rename, _)) if self.keeps_inodes() => {
                 return Command::Renamed(rename.clone());

@@ -11,7 +11,7 @@ use crate::{
     sync::renames::Renaming,
 };
 use forebay_meta::{Moved, ObjectCopy, StoreRename};
-use forebay_types::{Code, FileKind, Ino, Name, Op};
+use forebay_types::{Access, Attr, Code, Details, FileKind, Ino, Name, Op};
 use forebay_ufs::{Copied, MAX_RENAMED};
 use std::sync::Arc;
 
@@ -24,6 +24,8 @@ pub(super) enum Change {
     Made,
     /// A rename was made. Comparisons leave the old name alone until the guard is dropped.
     Renamed(StoreRename, Arc<Renaming>),
+    /// A link was made by a copy, which this operation publishes.
+    Copied(Box<Op>),
     /// The directory to rename is too large, and the under store was left as it is.
     Postponed,
 }
@@ -38,6 +40,7 @@ impl WriteThrough {
         }
         match op {
             Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
+            Op::Link { ino, parent, name } => self.link(*ino, *parent, name).await,
             Op::Remove { parent, name } => self.remove(*parent, name).await,
             Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
             Op::Rename {
@@ -53,7 +56,6 @@ impl WriteThrough {
             Op::Create { .. }
             | Op::SetAttr { .. }
             | Op::SetXattr { .. }
-            | Op::Link { .. }
             | Op::Exchange { .. }
             | Op::FormerPublish(..)
             | Op::Publish { .. } => Ok(None),
@@ -80,6 +82,60 @@ impl WriteThrough {
         check_key(&*self.mounts.store(mount)?, &prefix)?;
         self.runner.create_directory(mount, &prefix).await?;
         Ok(Some(Change::Made))
+    }
+
+    async fn link(&self, ino: Ino, parent: Ino, name: &Name) -> Result<Option<Change>> {
+        self.check_unclaimed(parent, name)?;
+        let above = self.directory(parent)?;
+        let mount = Self::mount(&above)?;
+        let (Some(file), Some(attr), Some(place)) = (
+            self.meta.file_ref(ino)?,
+            self.meta.attr(ino)?,
+            self.meta.parent(ino)?,
+        ) else {
+            return Ok(None);
+        };
+        if file.mount != mount
+            || self.meta.lookup(parent, name)?.is_some()
+            || self
+                .meta
+                .mount(mount)
+                .is_none_or(|it| !it.spec.copies_links())
+        {
+            return Ok(None);
+        }
+        let key = [&above.prefix, name.as_bytes()].concat();
+        check_key(&*self.mounts.store(mount)?, &key)?;
+        let content = match self.runner.link(&file, &key).await {
+            Err(error) if error.code == Code::Stale => {
+                // The journal says which of the two has changed.
+                self.sync.compare_name(place.0, &place.1).await?;
+                self.sync.compare_name(parent, name).await?;
+                return Ok(None);
+            }
+            copied => copied?,
+        };
+        let Attr {
+            mode,
+            uid,
+            gid,
+            mtime_ns,
+            ..
+        } = attr;
+        let details = Details {
+            ctime_ns: Some(self.journal.now_ns()),
+            ..self.meta.details(ino)?.unwrap_or_default().of_copy()
+        };
+        Ok(Some(Change::Copied(Box::new(Op::Publish {
+            parent,
+            name: name.clone(),
+            access: Access { mode, uid, gid },
+            content,
+            mtime_ns,
+            details,
+            replaces: None,
+            key: Some(key.into()),
+        }))))
     }
 
     async fn remove(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {

@@ -5,6 +5,7 @@ use crate::{
     draft::{Draft, DraftId, Durability, Place, now_ns, turns},
     namespace::{Leased, Listing},
 };
+use bytes::Bytes;
 use forebay_client::{Error, Result, session::Author};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX};
 use futures::{StreamExt as _, stream};
@@ -293,7 +294,7 @@ impl Volume {
         self.context.changed(draft.id).await;
     }
 
-    /// Gives a file another name, which only scratch mounts allow; or a draft without a name its first one.
+    /// Gives a file another name, which is a copy unless it is in a scratch mount; or a draft without a name its first one.
     pub async fn link(&self, target: Target, (parent, name): Place) -> Result<()> {
         let draft = match target {
             Target::Draft(id) => Some(self.draft(id)?),
@@ -302,9 +303,12 @@ impl Volume {
         if let Some(draft) = draft.as_ref().filter(|draft| draft.place().is_none()) {
             return self.name_draft(draft, (parent, name)).await;
         }
-        if !self.mount_of(parent).await?.1 {
-            let text = "only scratch mounts have hard links";
-            return Err(Error::new(Code::Unsupported, text));
+        let (mount, prefix) = self.vfs().keys_in(parent).await?;
+        if prefix != SCRATCH_PREFIX {
+            let key = [&prefix, name.as_bytes()].concat().into();
+            return self
+                .link_by_copy(target, (parent, name), (mount, &key))
+                .await;
         }
         let attr = self.attr(target).await?.value;
         let file = [Named {
@@ -317,6 +321,39 @@ impl Volume {
             name,
         };
         self.change_links(&[parent], link, &file, None).await
+    }
+
+    async fn link_by_copy(
+        &self,
+        target: Target,
+        (parent, name): Place,
+        at: (MountId, &Bytes),
+    ) -> Result<()> {
+        if !self.namespace().behavior(parent).await?.copies_links {
+            let text = format!(
+                "cannot link '{name}': stores have no hard links, but the mount option links=copy makes copies instead"
+            );
+            return Err(Error::new(Code::Unsupported, text));
+        }
+        self.context.check_locks(parent)?;
+        let mut attr = self.attr(target).await?.value;
+        self.quotas.charge_key(at, attr.size, attr.size).await?;
+        if let Target::Draft(id) = target {
+            let draft = self.draft(id)?;
+            let committed = self.queue.commit_now(&draft).await;
+            self.settled(&draft).await;
+            attr.ino = committed.map(|()| draft.ino())?;
+        }
+        self.apply_in(
+            &[parent],
+            Op::Link {
+                ino: attr.ino,
+                parent,
+                name,
+            },
+        )
+        .await
+        .map(drop)
     }
 
     async fn name_draft(&self, draft: &Arc<Draft>, place: Place) -> Result<()> {

@@ -441,6 +441,22 @@ impl Runner {
         }
     }
 
+    /// Copies a file to a free key of its mount. `Stale`: either has changed.
+    pub(crate) async fn link(&self, file: &FileRef, key: &[u8]) -> Result<Fingerprint> {
+        self.enter(file.mount, Activity::Changing).await?;
+        let store = self.mounts.store(file.mount)?;
+        let (writer, scope) = (
+            writer(&*store)?,
+            self.scope(file.mount, key, Request::Delete).await?,
+        );
+        scope
+            .send(
+                || writer.unanswered(),
+                self.copy(file, None, (file.mount, key), None),
+            )
+            .await
+    }
+
     /// Copies a file of a volume: inside the store if it can, and by a worker otherwise. `uri`: that of the original's mount, if
     /// it is at the same service.
     pub(crate) async fn copy(

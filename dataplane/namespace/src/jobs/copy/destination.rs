@@ -8,9 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_meta::Reply;
-use forebay_types::{
-    Access, Attr, Code, Details, FileKind, Fingerprint, Ino, MountId, MountSpec, Name, Op,
-};
+use forebay_types::{Access, Attr, Code, FileKind, Fingerprint, Ino, MountId, MountSpec, Name, Op};
 use std::sync::Arc;
 
 /// A directory to which names may be added.
@@ -143,10 +141,7 @@ impl Destination<'_> {
             access: self.access(original)?,
             content,
             mtime_ns: original.mtime_ns,
-            details: Details {
-                serial: None,
-                ..details.unwrap_or_default()
-            },
+            details: details.unwrap_or_default().of_copy(),
             replaces,
             key: Some(key),
         };
