@@ -35,6 +35,9 @@ pub(crate) async fn run(
         print_json(&files, &answer);
         return complete;
     }
+    for path in &answer.throttled {
+        println!("{path}: {THROTTLED}");
+    }
     if total > 0 {
         print_files(&files, total);
     }
@@ -43,11 +46,13 @@ pub(crate) async fn run(
             println!();
         }
         print_keys(&answer);
-    } else if total == 0 && complete.is_ok() {
+    } else if total == 0 && complete.is_ok() && answer.throttled.is_empty() {
         println!("no failed uploads, and no problems found in the directories listed so far");
     }
     complete
 }
+
+const THROTTLED: &str = "the store asks to slow down, and reads wait: lower the option connections, or raise the limits of the store";
 
 fn state(file: &UnsentFile) -> &'static str {
     if file.id.is_some() {
@@ -58,6 +63,10 @@ fn state(file: &UnsentFile) -> &'static str {
 }
 
 fn print_json(files: &[(Address, UnsentFile)], keys: &ProblemsResponse) {
+    for path in &keys.throttled {
+        let line = serde_json::json!({ "path": path, "state": "throttled", "reason": THROTTLED });
+        println!("{line}");
+    }
     for (worker, file) in files {
         let line = serde_json::json!({
             "path": shown(&file.path), "state": state(file), "size": file.size,

@@ -147,6 +147,9 @@ impl Registrant for Reporter {
         for (mount, ids) in activity.secondaries.by_mount(exists) {
             mounts.entry(mount).or_default().secondaries.extend(ids);
         }
+        for mount in self.engine.sources.throttled() {
+            mounts.entry(mount).or_default().is_throttled = true;
+        }
         for (id, spec) in &view.topology.mounts {
             mounts.entry(*id).or_default().settings =
                 settings_digest(spec, spec.credentials.as_ref());

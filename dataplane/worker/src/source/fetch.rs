@@ -222,7 +222,7 @@ impl Fetch {
             // A failure makes all waiting requests of the lane skip it and ask the under store. That spares them a network
             // that is silent, but would cost the store all that the other workers have when one is merely gone.
             let is_lane_down = match step.lane() {
-                Lane::Origin => true,
+                Lane::Origin => error.code != Code::Busy,
                 Lane::Home | Lane::Cached => permit.silence() >= SLOW_FAILURE,
                 Lane::Relay(_) => false,
             };
@@ -233,7 +233,12 @@ impl Fetch {
             }
         }
         match step {
-            Step::Origin => return Err(error),
+            Step::Origin => {
+                if error.code == Code::Busy {
+                    self.sources.note_throttled(self.file.mount, &error);
+                }
+                return Err(error);
+            }
             _ if error.code == Code::Stale => return Err(error),
             _ if is_crowded => {
                 self.sources.crowded.insert(self.file.id, Instant::now());

@@ -46,6 +46,8 @@ pub use route::Reach;
 const CROWDED_FOR: Duration = Duration::from_mins(1);
 /// … and this many are remembered.
 const CROWDED_FILES: usize = 1024;
+/// A store counts as throttled for this long after a read has failed for that reason.
+const THROTTLED_FOR: Duration = Duration::from_secs(30);
 /// A worker that has failed is avoided for this long.
 const PEER_PENALTY: Duration = Duration::from_secs(5);
 /// How long to wait for the mount of a file to appear in the topology.
@@ -73,6 +75,7 @@ pub struct Sources {
     /// Workers to avoid, per mount: one that waits for the under store of a mount still serves the
     /// others.
     avoid: Mutex<HashMap<(WorkerId, MountId), Instant>>,
+    throttled: Mutex<HashMap<MountId, Instant>>,
     /// By [`Lane::index`].
     limiters: Vec<RequestLimiter>,
     /// When the homes of files were busy.
@@ -111,6 +114,7 @@ impl Sources {
             view: watch::Sender::default(),
             workers: WorkerPool::new(dialer),
             avoid: Mutex::default(),
+            throttled: Mutex::default(),
             limiters: lanes
                 .chain((1..=RELAY_LANES).map(Lane::Relay))
                 .map(limiter)
@@ -216,6 +220,24 @@ impl Sources {
             return [Step::Origin].into();
         }
         route::route(&topology.homes(file.id, offset), self.own, reach, now_s)
+    }
+
+    fn note_throttled(&self, mount: MountId, error: &Error) {
+        if self
+            .throttled
+            .lock()
+            .insert(mount, Instant::now())
+            .is_none()
+        {
+            tracing::warn!(%mount, %error, "the store asks to slow down");
+        }
+    }
+
+    /// The mounts whose stores ask to slow down.
+    pub(crate) fn throttled(&self) -> Vec<MountId> {
+        let mut throttled = self.throttled.lock();
+        throttled.retain(|_, at| at.elapsed() < THROTTLED_FOR);
+        throttled.keys().copied().collect()
     }
 
     fn is_avoided(&self, worker: WorkerId, mount: MountId) -> bool {

@@ -1,0 +1,82 @@
+//! Lets reads wait while a store asks to slow down: a program that maps a file dies of any error.
+
+use crate::{data::Data, handle::ReadHandle, vfs::Vfs};
+use forebay_client::{
+    Error, Result,
+    call::{jittered, share},
+};
+use forebay_types::Code;
+use std::{ops::Range, time::Duration};
+use tokio::time::{Instant, sleep};
+
+const PATIENCE: Duration = Duration::from_mins(10);
+/// Between two attempts, each of which has the retries of a worker.
+const PAUSE: Duration = Duration::from_secs(2);
+/// A failure continues the wait of an open file if it follows another this soon: the kernel repeats a read that has failed.
+const GAP: Duration = Duration::from_mins(1);
+
+/// The first and the last of the failures in a row.
+#[derive(Debug, Default)]
+pub(crate) struct Wait(Option<(Instant, Instant)>);
+
+impl Wait {
+    /// Records a failure, and returns whether to go on.
+    fn goes_on(&mut self, now: Instant) -> bool {
+        let first = self
+            .0
+            .filter(|(_, last)| now - *last < GAP)
+            .map_or(now, |(first, _)| first);
+        self.0 = Some((first, now));
+        now - first < PATIENCE
+    }
+}
+
+impl Vfs {
+    /// As [`Vfs::read`]. It holds nothing while it waits.
+    pub async fn read_patiently(&self, handle: &ReadHandle, range: Range<u64>) -> Result<Data> {
+        let mut has_waited = false;
+        loop {
+            match self.read(handle, range.clone()).await {
+                Ok(data) => {
+                    if has_waited {
+                        *handle.wait.lock() = Wait::default();
+                    }
+                    return Ok(data);
+                }
+                Err(error) => Box::pin(self.wait_out(handle, error)).await?,
+            }
+            has_waited = true;
+        }
+    }
+
+    async fn wait_out(&self, handle: &ReadHandle, error: Error) -> Result<()> {
+        if !error.code.is_transient() {
+            return Err(error);
+        }
+        let mount = self
+            .namespace()
+            .behavior(handle.file().id.ino)
+            .await
+            .unwrap_or_default();
+        // A worker on another node is silent during its retries.
+        let is_throttled = error.code == Code::Busy || mount.is_throttled;
+        if !is_throttled || mount.limits_retries || !handle.wait.lock().goes_on(Instant::now()) {
+            return Err(error);
+        }
+        sleep(jittered(PAUSE, share())).await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_ends_after_ten_minutes_and_a_later_one_starts_anew() {
+        let (mut wait, start) = (Wait::default(), Instant::now());
+        let mut goes_on = |seconds| wait.goes_on(start + Duration::from_secs(seconds));
+        assert!((0..600).step_by(30).all(&mut goes_on));
+        assert_eq!([600, 630, 700].map(goes_on), [false, false, true]);
+    }
+}
