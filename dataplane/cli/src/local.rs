@@ -362,7 +362,7 @@ fn plan(mut args: LocalArgs) -> Result<Plan, Failure> {
     } else {
         mount_arg::mounts(&args.mounts)?
     };
-    for mount in mounts.iter_mut().filter(|mount| mount.writes_back()) {
+    for mount in mounts.iter_mut().filter(|mount| mount.has_dirty_files()) {
         mount
             .options
             .entry(COPIES.key.to_owned())

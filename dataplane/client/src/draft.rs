@@ -11,6 +11,7 @@ use forebay_types::{
 
 /// A file that programs of this node write, as another process continues with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct DraftRecord {
     /// The mount that it is in.
     pub mount: MountId,
@@ -29,6 +30,8 @@ pub struct DraftRecord {
     pub conflict: bool,
     /// An upload has begun whose answer is not known, so the under store may have this content or an earlier one.
     pub maybe_stored: bool,
+    /// The option `live` applies to it.
+    pub is_live: bool,
 }
 
 impl From<DraftRecord> for DraftRow {
@@ -45,6 +48,7 @@ impl From<DraftRecord> for DraftRow {
             adopted: record.adopted,
             conflict: record.conflict,
             maybe_stored: record.maybe_stored,
+            live: record.is_live,
             ..DraftRow::default()
         }
     }
@@ -69,6 +73,7 @@ impl DraftRecord {
             adopted: false,
             conflict: false,
             maybe_stored: false,
+            is_live: file.live.is_some(),
         }
     }
 
@@ -115,6 +120,7 @@ impl DraftRecord {
             adopted: row.adopted,
             conflict: row.conflict,
             maybe_stored: row.maybe_stored,
+            is_live: row.live,
         })
     }
 }

@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 pub struct Author {
     pub since: u64,
     pub holder: u64,
+    pub extends: u64,
 }
 
 /// A session; clones are the same one.
@@ -125,6 +126,7 @@ impl Session {
                         with_directory: author.is_some(),
                         since: author.map_or(0, |it| it.since),
                         holder: author.map_or(0, |it| it.holder),
+                        extends: author.map_or(0, |it| it.extends),
                         ..operation_to_wire(id, op.clone())
                     };
                     let calls = self.shared.master.calls();

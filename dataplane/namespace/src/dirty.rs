@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The dirty files that may be below a path. `fresh`: including all that were closed before the call.
 pub async fn dirty(context: &Context, path: &[u8], fresh: bool) -> Option<DirtyFiles> {
     let mounts = writable_around(&context.mounts, path);
-    if mounts.iter().any(|(_, mount)| mount.spec.writes_back()) {
+    if mounts.iter().any(|(_, mount)| mount.spec.has_dirty_files()) {
         if fresh {
             context.workers.reported().await;
         } else {

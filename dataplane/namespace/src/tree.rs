@@ -8,6 +8,7 @@ use super::sync::{Sync, events::require_outside_feed};
 use crate::{
     change::{background_rename::require_renamed, prefix_in, run::check_key},
     error::{Error, Result},
+    live::Live,
     ports::Journal,
 };
 use forebay_meta::{DirEntry, Meta, Placed};
@@ -59,6 +60,7 @@ pub struct Namespace {
     journal: Arc<dyn Journal>,
     large_listings: Arc<Semaphore>,
     signer: Arc<OnceLock<Signer>>,
+    live: Arc<Live>,
 }
 
 impl Namespace {
@@ -75,6 +77,7 @@ impl Namespace {
             journal,
             large_listings: Arc::new(Semaphore::new(LARGE_LISTINGS)),
             signer: Arc::default(),
+            live: Arc::default(),
         }
     }
 
@@ -231,11 +234,13 @@ impl Namespace {
 
     /// Signs references before they leave the master, if the cluster has an access policy.
     pub(super) fn sign<'a>(&self, files: impl IntoIterator<Item = &'a mut FileRef>) {
-        let Some(policy) = self.meta.policy() else {
-            return;
-        };
-        let signer = self.signer.get_or_init(|| Signer::new(&policy.signing_key));
+        let signer = self
+            .meta
+            .policy()
+            .map(|policy| self.signer.get_or_init(|| Signer::new(&policy.signing_key)));
         for file in files {
+            file.live = self.live.of(&self.meta, file);
+            let Some(signer) = signer else { continue };
             // Workers may still cache files of a mount that is gone, and it may have been isolated.
             let mount = self.meta.mount(file.mount);
             file.is_isolated = mount.is_none_or(|mount| mount.spec.is_isolated());
@@ -271,7 +276,7 @@ impl Namespace {
         } else {
             &state.prefix
         };
-        Ok(FileRef::new(
+        let file = FileRef::new(
             FileId {
                 ino: Ino(0),
                 version: ContentVersion(0),
@@ -279,7 +284,11 @@ impl Namespace {
             mount,
             [prefix, name.as_bytes()].concat().into(),
             Fingerprint::default(),
-        ))
+        );
+        Ok(FileRef {
+            live: self.live.of(&self.meta, &file),
+            ..file
+        })
     }
 
     /// The same as [`Namespace::file`] for a client that is going to replace the content under that key.
@@ -312,6 +321,7 @@ impl Namespace {
         };
         let mut genuine = old.clone();
         self.sign([&mut file, &mut genuine]);
+        genuine.live = old.live;
         Ok((genuine == *old).then_some(file))
     }
 

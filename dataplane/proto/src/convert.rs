@@ -167,6 +167,7 @@ impl From<types::FileRef> for v1::FileRef {
             key: f.key,
             fingerprint: Some(f.fingerprint.into()),
             is_isolated: f.is_isolated,
+            live: f.live.map(|ino| ino.0),
             signature: f.signature,
         }
     }
@@ -193,6 +194,7 @@ impl TryFrom<v1::FileRef> for types::FileRef {
             key: f.key,
             fingerprint: fp.into(),
             is_isolated: f.is_isolated,
+            live: f.live.map(Ino),
             signature: f.signature,
         })
     }

@@ -37,6 +37,8 @@ fn message(file: &FileRef) -> Vec<u8> {
         fingerprint,
         is_isolated,
         signature: _,
+        // Workers do not read it.
+        live: _,
     } = file;
     let fields = (id, mount, key, fingerprint, is_isolated);
     postcard::to_allocvec(&fields).expect("numbers and texts can be encoded")

@@ -103,6 +103,7 @@ impl Details {
     #[must_use]
     pub fn of_copy(mut self) -> Details {
         self.serial = None;
+        self.xattrs.set_live(None);
         self
     }
 

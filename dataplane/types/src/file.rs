@@ -54,6 +54,8 @@ pub struct FileRef {
     pub is_isolated: bool,
     /// The masters' signature of all other fields; empty in a cluster without an access policy.
     pub signature: Bytes,
+    /// Set for a live file. Of two versions with the same value, the longer one starts with the other. It is not signed.
+    pub live: Option<Ino>,
 }
 
 impl FileRef {
@@ -65,6 +67,7 @@ impl FileRef {
             key,
             fingerprint,
             is_isolated: false,
+            live: None,
             signature: Bytes::new(),
         }
     }

@@ -1,6 +1,6 @@
 //! Extended attributes, as in `xattr(7)`. Only the namespace `user` is supported.
 
-use crate::Code;
+use crate::{Code, Ino};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -67,6 +67,21 @@ impl Xattrs {
     /// Bytes that each attribute takes beside its name and value.
     const OVERHEAD: usize = 10;
 
+    /// Holds [`FileRef::live`](crate::FileRef::live). Only masters see it.
+    const LIVE: &[u8] = b"forebay.live";
+
+    pub fn live(&self) -> Option<Ino> {
+        Some(Ino(u64::from_le_bytes(
+            self.get(Self::LIVE)?.try_into().ok()?,
+        )))
+    }
+
+    pub fn set_live(&mut self, first: Option<Ino>) {
+        self.0.remove(Self::LIVE);
+        self.0
+            .extend(first.map(|ino| (Self::LIVE.to_vec(), ino.0.to_le_bytes().to_vec())));
+    }
+
     /// Whether an inode can have an attribute with this name. Forebay's own attributes are not stored.
     pub fn allows(name: &[u8]) -> bool {
         let is_free = |rest: &[u8]| !rest.is_empty() && !rest.starts_with(b"forebay.");
@@ -79,11 +94,14 @@ impl Xattrs {
 
     /// Names and values, in the order of names.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.0.iter().map(|(name, value)| (&name[..], &value[..]))
+        self.0
+            .iter()
+            .map(|(name, value)| (&name[..], &value[..]))
+            .filter(|(name, _)| *name != Self::LIVE)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.iter().next().is_none()
     }
 
     /// What counts towards [`Xattrs::MAX_BYTES`].

@@ -1,7 +1,9 @@
 //! Open files.
 
+use crate::{throttling::Wait, vfs::OpenFile};
 use forebay_client::LeaseId;
 use forebay_types::FileRef;
+use parking_lot::Mutex;
 use std::{
     fs::File,
     sync::{
@@ -19,6 +21,9 @@ pub struct ReadHandle {
     stale: AtomicBool,
     /// The worker no longer answers for the cached file.
     is_distrusted: AtomicBool,
+    /// Of a live file: a version that starts with this one.
+    later: Mutex<Option<Arc<OpenFile>>>,
+    pub(crate) wait: Mutex<Wait>,
 }
 
 /// Where the bytes of an open file come from.
@@ -48,6 +53,8 @@ impl ReadHandle {
             source,
             stale: AtomicBool::new(false),
             is_distrusted: AtomicBool::new(false),
+            later: Mutex::default(),
+            wait: Mutex::default(),
         }
     }
 
@@ -55,6 +62,25 @@ impl ReadHandle {
     /// caller knows it by its former number only.
     pub fn file(&self) -> &FileRef {
         &self.file
+    }
+
+    /// With the appends that it has followed.
+    pub fn size(&self) -> u64 {
+        self.later().map_or(self.file.size(), |file| file.size())
+    }
+
+    pub(crate) fn later(&self) -> Option<Arc<OpenFile>> {
+        self.later.lock().clone()
+    }
+
+    /// Returns `false` if it has a longer version by now.
+    pub(crate) fn continue_with(&self, file: OpenFile) -> bool {
+        let mut later = self.later.lock();
+        let is_later = file.size() >= later.as_ref().map_or(self.file.size(), |file| file.size());
+        if is_later {
+            *later = Some(Arc::new(file));
+        }
+        is_later
     }
 
     /// Where its bytes come from.

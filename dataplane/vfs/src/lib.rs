@@ -18,9 +18,11 @@
 mod ahead;
 mod data;
 mod draft;
+mod following;
 mod handle;
 pub mod namespace;
 mod single_flight;
+mod throttling;
 mod vfs;
 pub mod volume;
 

@@ -15,6 +15,7 @@ use forebay_rpc::Dialer;
 use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use std::{
+    fmt,
     fs::File,
     future::pending,
     ops::Range,
@@ -72,6 +73,10 @@ impl OpenFile {
         self.vfs.read(self.handle(), range).await
     }
 
+    pub(crate) async fn read_patiently(&self, range: Range<u64>) -> Result<Data> {
+        self.vfs.read_patiently(self.handle(), range).await
+    }
+
     /// As [`Vfs::fill`].
     pub(crate) async fn fill(&self, range: Range<u64>) -> Result<Option<&Arc<File>>> {
         self.vfs.fill(self.handle(), range).await
@@ -80,6 +85,12 @@ impl OpenFile {
     /// Leaves the file open.
     fn keep(mut self) -> ReadHandle {
         self.handle.take().expect("taken only here")
+    }
+}
+
+impl fmt::Debug for OpenFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.handle.fmt(f)
     }
 }
 
@@ -453,6 +464,8 @@ impl Vfs {
                 Ok(Some(file))
             }
             Ok(Ensured::NotCached) => Ok(None),
+            // A second request would add to the load of a store that asks to slow down.
+            Err(error) if error.code == Code::Busy => Err(error),
             Err(error) if error.code == Code::Stale => Err(self.stale_handle(handle)),
             Err(error) => {
                 tracing::debug!(%error, file = %handle.file().id, "fill failed; reading past the cache");

@@ -320,16 +320,13 @@ impl<B: Backing> Fs<B> {
 
     async fn find(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Found>>> {
         let Leased { value, mut valid } = self.volume().lookup(dir, name).await?;
-        let value = match value {
-            Some(Entry { attr, draft }) => {
-                let ino = draft.map_or_else(|| self.node_of(&attr), |draft| Ino(draft.0));
-                Some((Attr { ino, ..attr }, draft.is_some()))
-            }
-            None => {
-                let link = links::find(self.volume(), dir, name).await?;
-                valid = valid.min(link.valid);
-                link.value.map(|attr| (attr, false))
-            }
+        let value = if let Some(Entry { attr, draft }) = value {
+            let ino = draft.map_or_else(|| self.node_of(&attr), |draft| Ino(draft.0));
+            Some((Attr { ino, ..attr }, draft.is_some()))
+        } else {
+            let link = links::find(self.volume(), dir, name).await?;
+            valid = valid.min(link.valid);
+            link.value.map(|attr| (attr, false))
         };
         let value = value.map(|(attr, is_draft)| Found { attr, is_draft });
         Ok(Leased { value, valid })
@@ -410,7 +407,8 @@ impl<B: Backing> Fs<B> {
             self.inodes().forget(node);
             if let Some(open) = self.inodes().get(node) {
                 // A reader must see the size of what it reads.
-                shown.value.size = open.file().size();
+                self.vfs.follow(open.handle()).await;
+                shown.value.size = open.handle().size();
                 shown.valid = Duration::ZERO;
             }
         }
@@ -432,7 +430,7 @@ impl<B: Backing> Fs<B> {
         }
         let size_read = |old| match self.drafts.reader(old) {
             Some(draft) => self.drafts.writer(old).is_none().then(|| draft.size()),
-            None if self.inodes().is_open(old) => Some(self.inodes().get(old)?.file().size()),
+            None if self.inodes().is_open(old) => Some(self.inodes().get(old)?.handle().size()),
             None => None,
         };
         let shown = (writing.serials).show((attr.ino, attr.serial, attr.size), size_read);

@@ -98,6 +98,7 @@ impl<B: Backing> Reading<B> {
         let handle = self.vfs.open_confirmed(ino).await?;
         if let Some((cached, lease)) = handle.whole_file()
             && let Some(register) = register
+            && handle.file().live.is_none()
             && self.passthrough.load(Ordering::Relaxed)
         {
             match register(cached) {
@@ -140,7 +141,10 @@ impl<B: Backing> Reading<B> {
     /// Reads from an open file; cut at the end of the file.
     pub(super) async fn read(&self, node: Ino, range: Range<u64>) -> Result<Data> {
         let inode = self.get(node).await?.ok_or_else(|| not_open(node))?;
-        let data = self.vfs.read(inode.handle(), range).await?;
+        let data = match inode.file().live {
+            None => self.vfs.read_patiently(inode.handle(), range).await?,
+            Some(_) => Box::pin(self.vfs.read_following(inode.handle(), range)).await?,
+        };
         self.metrics.bytes_read.inc_by(data.len() as u64);
         Ok(data)
     }

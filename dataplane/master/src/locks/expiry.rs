@@ -94,7 +94,7 @@ impl Expiry {
             return Ok(());
         }
         let mounts = self.mounts.rows();
-        if mounts.iter().any(|(_, mount)| mount.spec.writes_back()) {
+        if mounts.iter().any(|(_, mount)| mount.spec.has_dirty_files()) {
             self.workers.reported().await;
         }
         for (incarnation, since_ns, holder) in expired {

@@ -135,6 +135,7 @@ impl Calls {
                 is_repeated: operation.repeated,
                 since: operation.since,
                 holder: operation.holder,
+                extends: (operation.extends != 0).then_some(Ino(operation.extends)),
             };
             let with_directory = operation.with_directory;
             match operation_from_wire(operation) {

@@ -13,6 +13,8 @@ pub struct Origin {
     pub since: u64,
     /// A holder of write leases that has seen to its own files.
     pub holder: u64,
+    /// Of the publication of a live file: an inode with whose content it starts.
+    pub extends: Option<Ino>,
 }
 
 /// The name that an operation creates, moves or removes in the under store.

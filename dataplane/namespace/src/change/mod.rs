@@ -34,6 +34,7 @@ use self::{
 use crate::{
     error::{Error, Result},
     jobs::table::Jobs,
+    live::continue_from,
     locks::Locks,
     mounts::Mounts,
     ports::Journal,
@@ -106,7 +107,7 @@ impl WriteThrough {
 
     /// Whether an operation has to change an under store, must wait for one that does, or is refused because of its keys.
     pub fn concerns(&self, op: &Op, origin: Origin) -> bool {
-        self.mounts.is_writable(self.mount_of(op))
+        self.mounts.is_writable(self.mount_of(op)) || origin.extends.is_some()
             || self.keys.is_locked(&self.subtrees(&names(op))) || target(op).and_then(|name| self.key_of(name)).is_some_and(|(mount, key)| self.runner.doubts(mount, &key, origin.since))
             || target(op).is_some_and(|(dir, _)| self.require_in_tree(dir).is_err())
 // Last, because a rename holds its lock until the tree has the new keys.
@@ -340,7 +341,7 @@ impl WriteThrough {
         self.meta.level() >= Level::V0_3 && self.renamer.levels.hosts_know(Level::V0_3)
     }
 
-    async fn run(&self, request: RequestId, op: Op, origin: Origin) -> Result<Reply> {
+    async fn run(&self, request: RequestId, mut op: Op, origin: Origin) -> Result<Reply> {
         if !self.meta.is_first(&request)? {
             return self.commit(request, Command::Op(op)).await;
         }
@@ -384,6 +385,9 @@ impl WriteThrough {
             && let Some(reply) = made_before(&self.meta, &op)?
         {
             return Ok(reply);
+        }
+        if let Some(ino) = origin.extends {
+            continue_from(&self.meta, ino, &mut op)?;
         }
         let command = self.command(op, made.as_ref());
         let reply = self.commit(request, command).await?;

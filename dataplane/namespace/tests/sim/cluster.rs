@@ -301,7 +301,7 @@ impl Cluster {
                 Origin {
                     is_repeated: is_repeated.replace(true),
                     since,
-                    holder: 0,
+                    ..Origin::default()
                 },
             );
             if through.concerns(&op, origin) {

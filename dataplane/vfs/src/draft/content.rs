@@ -128,7 +128,11 @@ impl Draft {
     /// Reads; cut at the end of the file.
     pub(crate) async fn read(&self, range: Range<u64>) -> Result<Data> {
         if let Some((ino, original)) = self.unfetched() {
-            return self.open_original(ino, &original).await?.read(range).await;
+            return self
+                .open_original(ino, &original)
+                .await?
+                .read_patiently(range)
+                .await;
         }
         let range = range.start..range.end.min(self.attr().size);
         if range.is_empty() {
@@ -189,11 +193,20 @@ impl Draft {
     }
 
     fn write_now(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
+        let is_append = self.is_live()
+            && change
+                .file
+                .metadata()
+                .is_ok_and(|file| file.len() <= offset);
         let written = write_at(&change.file, offset, bytes, FOLIO);
         let end = offset.saturating_add(bytes.len() as u64);
         let mut state = self.state.lock();
         state.content.streaming.wrote(offset..end);
-        state.change(Event::Wrote);
+        state.change(if is_append {
+            Event::Appended
+        } else {
+            Event::Wrote
+        });
         written.map_err(|error| failed("write", &error))
     }
 
@@ -357,7 +370,7 @@ impl Draft {
         self.context.reserve_copy(to, size).await?;
         let pieces = stream::iter((0..size).step_by(PIECE as usize));
         let pieces = pieces.map(|offset| async move {
-            let piece = original.read(offset..offset + PIECE).await?;
+            let piece = original.read_patiently(offset..offset + PIECE).await?;
             let write = || {
                 let written = write_at(to, offset, &piece, EDITED_FOLIO);
                 ready(written.map_err(|error| failed("write", &error)))

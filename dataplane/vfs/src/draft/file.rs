@@ -136,6 +136,17 @@ impl State {
         (attr.mtime_ns, attr.ctime_ns) = (now, now);
     }
 
+    /// Makes the dirty copy of a live file stand for its latest revision, so that it is not uploaded twice.
+    pub(super) fn advance_dirty(&mut self) {
+        let (latest, is_due) = (
+            self.progress.latest(),
+            self.record.is_live && self.is_safe(),
+        );
+        if let Some(dirty) = self.dirty.as_mut().filter(|_| is_due) {
+            dirty.revision = latest;
+        }
+    }
+
     pub(super) fn replace_content(&mut self, file: Arc<File>) {
         self.content = Content::new(file);
         self.apply(Event::Replaced);
@@ -279,6 +290,19 @@ impl Draft {
 
     pub(crate) fn xattrs(&self) -> Xattrs {
         self.state.lock().record.xattrs.clone()
+    }
+
+    pub(crate) fn is_live(&self) -> bool {
+        self.state.lock().record.is_live
+    }
+
+    /// Whether it is a live file with changes that no upload is going to have.
+    pub(crate) fn is_live_and_behind(&self) -> bool {
+        let state = self.state.lock();
+        state.record.is_live
+            && state.is_changed()
+            && !state.is_safe()
+            && state.progress.stage == Stage::Written
     }
 
     /// Whether its mount has no under store.

@@ -80,6 +80,7 @@ impl Draft {
         let claim = self.context.claim(&place).await?;
         let mut state = self.state.lock();
         (state.record.place, state.record.key) = (Some(place), file.key);
+        state.record.is_live = file.live.is_some();
         state.record.attr.ctime_ns = now_ns();
         if let Some(claim) = claim {
             claim.keep();
@@ -124,6 +125,7 @@ impl Draft {
             record.place = Some(to.clone());
             (record.attr.ino, record.attr.ctime_ns) = (target.attr.ino, now_ns());
             (record.key, record.stored) = (target.key, target.stored);
+            record.is_live = target.is_live;
         }
         if !self.report(Durability::Crash).await {
             self.state.lock().record = before;
@@ -187,6 +189,7 @@ impl Draft {
             (record.attr.ino, record.attr.ctime_ns) = (ino, now_ns());
             record.place = Some(place);
             (record.key, record.stored) = (file.key, Some(file.fingerprint));
+            record.is_live = file.live.is_some();
         }
         self.announce(ino);
         if self.is_dirty() {

@@ -137,7 +137,10 @@ impl Draft {
                 return Ok(());
             }
             if self.is_safe() {
-                self.continue_with(&file, self.copy_of(&file).await?);
+                let copy = self.copy_of(&file).await?;
+                // The changes in place are in its file.
+                self.state.lock().advance_dirty();
+                self.continue_with(&file, copy);
             }
             let mut state = self.state.lock();
             state.record.maybe_stored = true;
@@ -338,8 +341,18 @@ impl Draft {
         if let Some(before) = &before {
             times.publishing(&before.value);
         }
+        let has_only_grown =
+            record.is_live && !record.conflict && self.state.lock().progress.has_only_grown();
+        let extends = if has_only_grown { record.attr.ino.0 } else { 0 };
         let published = namespace
-            .apply_as(publish, Author { since, holder: 0 })
+            .apply_as(
+                publish,
+                Author {
+                    since,
+                    holder: 0,
+                    extends,
+                },
+            )
             .await;
         if record.attr.links > 1 {
             // Its other names lead to the new inode, too.

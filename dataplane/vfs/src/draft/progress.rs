@@ -38,6 +38,8 @@ pub(super) enum Custody {
 pub(super) enum Event {
     /// Bytes or the size have changed.
     Wrote,
+    /// The same, and all earlier bytes are known to be as they were.
+    Appended,
     /// The size was set to 0.
     Emptied,
     /// A program has learned that the latest revision cannot be saved.
@@ -65,6 +67,7 @@ pub(super) struct Progress {
     latest: Revision,
     published: Revision,
     emptied: Revision,
+    rewritten: Revision,
 }
 
 impl Progress {
@@ -79,6 +82,7 @@ impl Progress {
             latest: Revision::default(),
             published: Revision::default(),
             emptied: Revision::default(),
+            rewritten: Revision::default(),
         }
     }
 
@@ -95,8 +99,11 @@ impl Progress {
         let is_latest = |revision| revision == self.latest;
         let is_local = matches!(self.stage, Stage::Written | Stage::Refused(_));
         match event {
-            Event::Wrote | Event::Emptied => {
+            Event::Wrote | Event::Appended | Event::Emptied => {
                 (self.latest, self.stage) = (Revision(self.latest.0 + 1), Stage::Written);
+                if event != Event::Appended {
+                    self.rewritten = self.latest;
+                }
                 if event == Event::Emptied {
                     self.emptied = self.latest;
                 }
@@ -140,6 +147,11 @@ impl Progress {
     /// Whether this revision, or a later one, is published.
     pub(super) fn has_published(&self, revision: Revision) -> bool {
         revision <= self.published
+    }
+
+    /// Whether it starts with the published version.
+    pub(super) fn has_only_grown(&self) -> bool {
+        self.rewritten <= self.published
     }
 
     /// Whether it was emptied since it was published.

@@ -52,6 +52,7 @@ mod attributes;
 mod drafts;
 mod files;
 mod holder;
+mod live;
 mod locks;
 mod names;
 pub mod objects;

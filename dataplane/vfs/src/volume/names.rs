@@ -150,8 +150,8 @@ impl Volume {
             .apply_as(
                 op,
                 Author {
-                    since: 0,
                     holder: self.holder.id,
+                    ..Author::default()
                 },
             )
             .await?;

@@ -137,7 +137,7 @@ impl Queue {
         let files = waiting.iter().take(Due::MOST_FILES);
         let files = files.map(|(draft, id, _)| OwnedFile {
             id: *id,
-            is_open: draft.writers() > 0,
+            is_open: draft.writers() > 0 || draft.is_live(),
             failure: failures.remove(&draft.id),
         });
         ask.files = files.collect();

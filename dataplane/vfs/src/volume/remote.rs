@@ -94,7 +94,7 @@ impl RemoteDraft {
                 publish,
                 Author {
                     since: self.since,
-                    holder: 0,
+                    ..Author::default()
                 },
             )
             .await

@@ -78,7 +78,7 @@ impl Volume {
 
     /// Commits dirty files whenever the worker says that it is their turn, or another node needs them. Never ends.
     pub async fn run(&self) {
-        tokio::join!(self.queue.run(), self.hold_leases());
+        tokio::join!(self.queue.run(), self.hold_leases(), self.save_live());
     }
 
     /// Commits all dirty files, also open ones, and tries each once. [`Volume::run`] must have ended.

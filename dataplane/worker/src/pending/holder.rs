@@ -108,7 +108,7 @@ impl Engine {
             .mount;
         let mount = self.present(mount);
         let mounted = self.sources.mounted(mount).await?;
-        if !mounted.spec().writes_back()
+        if !mounted.spec().has_dirty_files()
             || mounted.spec().is_isolated()
             || row.origin == self.sources.own.0
         {

@@ -105,7 +105,10 @@ impl Engine {
             .entries
             .get(&id)
             .map(|entry| entry.row.clone());
-        if !spec.writes_back() || spec.is_isolated() || self.pending.lock().is_draining {
+        // With `write=through`, an `fsync` waits for the store in any case.
+        let may_be_dirty =
+            spec.writes_back() || !keep.is_durable && mounted.live.contains(&keep.record.key);
+        if !may_be_dirty || spec.is_isolated() || self.pending.lock().is_draining {
             return Ok(false);
         }
         // Gets its credentials while the masters are reachable.

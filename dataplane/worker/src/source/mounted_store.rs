@@ -4,7 +4,7 @@
 use crate::activity::Activity;
 use forebay_client::{Error, Master, Result};
 use forebay_proto::v1::CredentialsRequest;
-use forebay_types::{Code, MountId, Sealed, SealedId, ShownMount, error::chain};
+use forebay_types::{Code, LiveFiles, MountId, Sealed, SealedId, ShownMount, error::chain};
 use forebay_ufs::{UnderStore, UnderStores};
 use futures::{
     FutureExt,
@@ -32,6 +32,7 @@ type Attempt = (Instant, Shared<BoxFuture<'static, Opened>>);
 pub struct MountedStore {
     pub(super) id: MountId,
     pub(crate) generation: u64,
+    pub(crate) live: LiveFiles,
     spec: ShownMount,
     open: OpenStore,
     attempt: Mutex<Option<Attempt>>,
@@ -51,6 +52,7 @@ impl MountedStore {
         MountedStore {
             id,
             generation: forebay_ufs::generation(&spec),
+            live: LiveFiles::of(&spec).unwrap_or_default(),
             spec,
             open,
             attempt: Mutex::default(),

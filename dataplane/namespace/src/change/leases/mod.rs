@@ -160,10 +160,10 @@ impl Leases {
             .then_some((state.mount?, state.prefix.to_vec()))
     }
 
-    fn writes_back(&self, mount: MountId) -> bool {
+    fn has_dirty_files(&self, mount: MountId) -> bool {
         self.meta
             .mount(mount)
-            .is_some_and(|mount| mount.spec.writes_back())
+            .is_some_and(|mount| mount.spec.has_dirty_files())
     }
 
     /// Returns whether the directory needs a lease.
@@ -214,7 +214,7 @@ impl Leases {
         self.is_held(dir)
             || self
                 .subtree(dir)
-                .is_some_and(|(mount, _)| self.writes_back(mount))
+                .is_some_and(|(mount, _)| self.has_dirty_files(mount))
     }
 
     /// Takes the report of a holder.
@@ -277,7 +277,7 @@ impl Leases {
         // Links are never dirty.
         let may_be_dirty = self
             .subtree(dir)
-            .is_some_and(|(mount, _)| self.writes_back(mount))
+            .is_some_and(|(mount, _)| self.has_dirty_files(mount))
             && !name.as_bytes().ends_with(Name::LINK_SUFFIX);
         if may_be_dirty && self.meta.lookup(dir, name)?.is_none() {
             timeout(
@@ -296,7 +296,11 @@ impl Leases {
         let find = || [taken.moved, taken.removed].map(|dir| self.subtree(dir?));
         let found = find();
         let subtrees: Vec<_> = found.iter().flatten().cloned().collect();
-        if self.unknown_ns.is_some() && subtrees.iter().any(|(mount, _)| self.writes_back(*mount)) {
+        if self.unknown_ns.is_some()
+            && subtrees
+                .iter()
+                .any(|(mount, _)| self.has_dirty_files(*mount))
+        {
             sleep_until(self.started + SILENCE).await;
         }
         let closed = self.closed.block(subtrees.clone());
@@ -354,7 +358,7 @@ impl Leases {
         let lost = self.lost_ns.lock().get(mount).copied();
         let Some((before_ns, is_reported)) = lost
             .or(self.unknown_ns.map(|ns| (ns, false)))
-            .filter(|_| self.writes_back(*mount))
+            .filter(|_| self.has_dirty_files(*mount))
         else {
             return Ok(());
         };

@@ -1,0 +1,52 @@
+//! Tells clients which files are live, and which of their versions continue each other (decision 67).
+
+use crate::error::Result;
+use forebay_meta::Meta;
+use forebay_types::{FileRef, Ino, Level, LiveFiles, Op};
+use quick_cache::sync::Cache;
+use std::sync::Arc;
+
+/// Values of the option that stay compiled.
+const REMEMBERED: usize = 1_024;
+
+pub(crate) struct Live(Cache<String, Arc<LiveFiles>>);
+
+impl Default for Live {
+    fn default() -> Live {
+        Live(Cache::new(REMEMBERED))
+    }
+}
+
+impl Live {
+    /// The value of [`FileRef::live`].
+    pub(crate) fn of(&self, meta: &Meta, file: &FileRef) -> Option<Ino> {
+        let spec = meta.mount(file.mount)?.spec;
+        let files = self
+            .0
+            .get_or_insert_with(spec.live()?, || LiveFiles::of(&*spec).map(Arc::new))
+            .ok()?;
+        files
+            .contains(&file.key)
+            .then(|| first(meta, file.id.ino).unwrap_or(file.id.ino))
+    }
+}
+
+fn first(meta: &Meta, ino: Ino) -> Result<Ino> {
+    Ok(meta
+        .details(ino)?
+        .and_then(|details| details.xattrs.live())
+        .unwrap_or(ino))
+}
+
+/// Records in a publication that its content starts with that of the inode `extends`.
+pub(crate) fn continue_from(meta: &Meta, extends: Ino, op: &mut Op) -> Result<()> {
+    if let Op::Publish { parent, name, content, details, .. } = op
+&& meta.level() >= Level::V0_4
+&& let Some(present) = meta.lookup(*parent, name)?
+// A comparison may have found the upload first. Any other version may have appends of its own.
+&& (present.ino == extends || present.serial == present.ino && meta.file_ref(present.ino)?.is_some_and(|file| file.fingerprint == *content))
+    {
+        details.xattrs.set_live(Some(first(meta, extends)?));
+    }
+    Ok(())
+}
