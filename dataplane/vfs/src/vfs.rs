@@ -29,6 +29,9 @@ use tokio_util::sync::CancellationToken;
 /// How often the node's worker is asked for a file while no master answers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Bytes that are read ahead past the cache of a worker in this process.
+const AHEAD_IN_PROCESS: u64 = 128 << 20;
+
 /// How long a master may take to name the hosts of a file.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -138,18 +141,19 @@ impl Vfs {
         memory: u64,
         stop: CancellationToken,
     ) -> Result<Vfs> {
-        // A worker in this process does all the reading, with its own memory.
-        let for_reading = if matches!(worker, NodeWorker::InProcess(_)) {
-            0
-        } else {
-            memory / 2
+        let (for_reading, ahead) = match worker {
+            NodeWorker::InProcess(_) => (0, AHEAD_IN_PROCESS),
+            _ => (memory / 2, memory / 2),
         };
-        let ahead = forebay_client::ReadAhead::new(for_reading);
+        let ahead = forebay_client::ReadAhead::new(ahead);
         let remote = Arc::new(RemoteReader::new(dialer, master.addresses(), &ahead));
         let namespace = Namespace::connect(master, memory - for_reading, stop.clone()).await?;
         let local: Option<Arc<dyn LocalWorker>> = match worker {
             NodeWorker::None => None,
-            NodeWorker::InProcess(worker) => Some(worker),
+            NodeWorker::InProcess(worker) => {
+                remote.use_own(worker.clone());
+                Some(worker)
+            }
             NodeWorker::Running(socket) => {
                 Some(SocketWorker::connect(&socket, remote.clone(), stop).await?)
             }
@@ -476,8 +480,8 @@ impl Vfs {
 
     async fn read_uncached(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
         match &self.local {
-            Some(local) => local.read(file, range).await,
-            None => self.remote.read(file, range).await,
+            Some(local) if !self.remote.has_own() => local.read(file, range).await,
+            _ => self.remote.read(file, range).await,
         }
     }
 

@@ -33,6 +33,8 @@ use tokio_util::task::AbortOnDropHandle;
 /// Files with at most this many unverified bytes are verified during open; larger ones in the
 /// background.
 const VERIFY_AT_OPEN: u64 = 64 << 20;
+/// Reads up to this offset do not load a model.
+const HEADER: u64 = 2 << 20;
 /// Pages verified per call in the background.
 const VERIFY_STEP: u32 = 64;
 /// Files queued for background verification at most.
@@ -203,7 +205,9 @@ impl Engine {
                 self.verify_later(file.clone());
             }
         }
-        let prefetch = (!whole).then(|| self.prefetch(file, file_ref)).flatten();
+        let prefetch = (!whole)
+            .then(|| self.prefetch(file, file_ref, false))
+            .flatten();
         let leased = LeasedFile::new(Some(lease), file_ref.clone(), owner, fill, prefetch);
         let lease = self.leases.insert(leased);
         Ok(LocalFile {
@@ -238,7 +242,7 @@ impl Engine {
 
     /// Waits until the bytes of `range` are in the descriptor.
     pub(crate) async fn ensure(
-        &self,
+        self: &Arc<Self>,
         owner: u64,
         lease: LeaseId,
         range: Range<u64>,
@@ -246,6 +250,11 @@ impl Engine {
         let Some(leased) = self.leases.get(owner, lease) else {
             return Err(Error::new(Code::NotFound, format!("no lease {}", lease.0)));
         };
+        if let Some(file) = leased.file().filter(|_| range.end > HEADER) {
+            leased
+                .prefetch
+                .get_or_init(|| self.prefetch(file, &leased.file_ref, true));
+        }
         match leased.fill(&self.filler) {
             Some(fill) => fill.ensure(range, Access::LOCAL).await,
             None => Ok(Ensured::Present),

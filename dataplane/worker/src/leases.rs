@@ -32,7 +32,7 @@ pub(crate) struct LeasedFile {
     owner: u64,
     fill: OnceLock<FillHandle>,
     /// Ends when the file is closed.
-    _prefetch: Option<AbortOnDropHandle<()>>,
+    pub(crate) prefetch: OnceLock<Option<AbortOnDropHandle<()>>>,
 }
 
 impl LeasedFile {
@@ -48,7 +48,7 @@ impl LeasedFile {
             file_ref: Arc::new(file_ref),
             owner,
             fill: fill.map(OnceLock::from).unwrap_or_default(),
-            _prefetch: prefetch,
+            prefetch: prefetch.map(Some).map(OnceLock::from).unwrap_or_default(),
         }
     }
 

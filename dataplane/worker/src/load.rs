@@ -153,10 +153,13 @@ impl Engine {
         self: &Arc<Self>,
         file: &CachedFile,
         file_ref: &FileRef,
+        is_past_header: bool,
     ) -> Option<AbortOnDropHandle<()>> {
         let (treatment, pages) = (file.treatment(), page_count(file.size()));
         let fits = || file.size() <= file.tier_size() / WHOLE_SHARE;
-        let whole = (treatment.prefetch == Prefetch::Whole && fits()).then_some(0..pages);
+        let is_wanted = treatment.prefetch == Prefetch::Whole
+            || treatment.prefetch == Prefetch::AfterHeader && is_past_header;
+        let whole = (is_wanted && fits()).then_some(0..pages);
         let footer = treatment.has_footer.then(|| pages.saturating_sub(1)..pages);
         let wanted: Vec<_> = footer.into_iter().chain(whole).collect();
         if wanted.is_empty() || pages <= 1 {

@@ -48,7 +48,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         "cat /sys/class/bdi/$(grep ' /data ' /proc/self/mountinfo | cut -d' ' -f3)/read_ahead_kb";
     let read_ahead = kubectl.run(&["exec", "privileges", "--", "sh", "-c", read_ahead])?;
     ensure!(
-        read_ahead.trim() == "4096",
+        read_ahead.trim() == "512",
         "the read-ahead is {read_ahead} KiB"
     );
     // Other scenarios have workers on this node, too.

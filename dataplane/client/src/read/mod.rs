@@ -7,8 +7,8 @@ mod streams;
 pub use budget::ReadAhead;
 
 use crate::{
-    Error, Result, TopologyCache, WorkerInfo, WorkerPool, call::error_of, master::Master,
-    placement::EXTENT_SIZE,
+    Error, Result, TopologyCache, WorkerInfo, WorkerPool, call::error_of, local::LocalWorker,
+    master::Master, placement::EXTENT_SIZE,
 };
 use budget::{MountUsage, Reservation};
 use bytes::{Bytes, BytesMut};
@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashMap},
     ops::Range,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use streams::Streams;
@@ -52,6 +52,8 @@ pub struct RemoteReader {
 }
 
 struct Inner {
+    /// A worker in this process, which is asked in place of the homes.
+    own: OnceLock<Arc<dyn LocalWorker>>,
     topology: TopologyCache,
     workers: WorkerPool,
     budget: ReadAhead,
@@ -87,6 +89,7 @@ impl RemoteReader {
         let dialer = dialer.for_one_cluster();
         RemoteReader {
             inner: Arc::new(Inner {
+                own: OnceLock::new(),
                 topology: TopologyCache::new(Master::new(&dialer, masters)),
                 workers: WorkerPool::new(&dialer),
                 budget: budget.clone(),
@@ -95,6 +98,15 @@ impl RemoteReader {
             _alive: ended.clone().drop_guard(),
             ended,
         }
+    }
+
+    /// Reads through a worker in this process from now on.
+    pub fn use_own(&self, worker: Arc<dyn LocalWorker>) {
+        self.inner.own.get_or_init(|| worker);
+    }
+
+    pub fn has_own(&self) -> bool {
+        self.inner.own.get().is_some()
     }
 
     /// The bytes of a range (cut at the end of the file), from the best home that answers.
@@ -145,7 +157,7 @@ impl Inner {
         let window = ahead.streams.observe(range);
         let FileReadAhead { streams, pages, .. } = ahead;
         pages.retain(|page, _| streams.wants(&bytes_of(*page..page + 1, file.size())));
-        let runs = match window {
+        let mut runs = match window {
             0 => Vec::new(),
             _ => self.start(
                 file,
@@ -154,6 +166,16 @@ impl Inner {
                 pages_of(range.start..range.end + window, file.size()),
             ),
         };
+        // Otherwise each read would add one page to the window, with a request of its own.
+        let can_wait = |run: &mut Run| {
+            let bytes = bytes_of(run.pages.clone(), file.size());
+            bytes.start >= range.end
+                && bytes.end < file.size()
+                && bytes.end - bytes.start < window / 4
+        };
+        for page in runs.pop_if(can_wait).into_iter().flat_map(|run| run.pages) {
+            pages.remove(&page);
+        }
         let pending = pages_of(range.clone(), file.size())
             .map(|page| pages.get(&page).map(|(pending, _)| pending.clone()))
             .collect();
@@ -236,6 +258,9 @@ impl Inner {
         is_continued: bool,
         mut take: impl FnMut(Bytes),
     ) -> Result<()> {
+        if let Some(own) = self.own.get() {
+            return own.read(file, range).await.map(take);
+        }
         let mut at = range.start;
         let end = Instant::now() + RETRY_LIMIT;
         let [mut pause, longest] = PAUSES;

@@ -140,7 +140,7 @@ impl CacheSettings {
         };
         let rule = self.rule(key, size);
         let usual = if has_suffix(&MAPPED) {
-            Prefetch::Whole
+            Prefetch::AfterHeader
         } else {
             Prefetch::Auto
         };

@@ -28,6 +28,8 @@ pub enum Prefetch {
     Auto,
     /// The whole file, while it is open.
     Whole,
+    /// The same once more than its header is read. Formats have it, and rules do not.
+    AfterHeader,
 }
 
 const PRIORITIES: [(&str, Priority); 3] = [

@@ -52,8 +52,8 @@ fn formats_are_known_by_suffix_and_rules_override_them() {
         let treatment = settings.treatment(key.as_bytes(), 1);
         (treatment.prefetch, treatment.has_footer)
     };
-    assert_eq!(of("m.safetensors"), (Prefetch::Whole, false));
-    assert_eq!(of("m.GGUF"), (Prefetch::Whole, false));
+    assert_eq!(of("m.safetensors"), (Prefetch::AfterHeader, false));
+    assert_eq!(of("m.GGUF"), (Prefetch::AfterHeader, false));
     assert_eq!(of("sliced/m.gguf"), (Prefetch::Auto, false));
     assert_eq!(of("t/p.parquet"), (Prefetch::Auto, true));
     assert_eq!(of("t/p.orc"), (Prefetch::Auto, true));

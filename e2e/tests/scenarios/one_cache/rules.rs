@@ -88,7 +88,7 @@ fn a_quota_evicts_low_priorities_first() {
 }
 
 #[test]
-fn footers_and_models_are_fetched_without_being_read() {
+fn footers_are_fetched_when_opened_and_models_when_a_tensor_is_read() {
     let world = World::new();
     let names = ["t.parquet", "t.orc", "m.safetensors", "m.gguf", "other.bin"];
     for name in names {
@@ -96,6 +96,9 @@ fn footers_and_models_are_fetched_without_being_read() {
     }
     let cluster = Cluster::start(world, 1, 256 * MIB, &[]);
     let _open = names.map(|name| File::open(cluster.at(0, name)).unwrap());
+    for model in &names[2..4] {
+        read_range(&cluster.at(0, model), 10 * MIB, 1).unwrap();
+    }
     let wanted = [MIB, MIB, 20 * MIB, 20 * MIB, 0];
     eventually("they are fetched", PATIENCE, || {
         names.map(|name| cached(&cluster, &format!("/{name}"))) == wanted
