@@ -99,10 +99,15 @@ impl Details {
         }
     }
 
+    /// Of a directory: whether a program has set its attributes since the last change of a file, which is published late.
+    pub fn was_set_after(&self, file: &Attr) -> bool {
+        self.ctime_ns.is_some_and(|set_ns| set_ns >= file.ctime_ns)
+    }
+
     /// Without what identifies the file.
     #[must_use]
-    pub fn of_copy(mut self) -> Details {
-        self.serial = None;
+    pub fn of_copy(mut self, now_ns: i64) -> Details {
+        (self.serial, self.ctime_ns) = (None, Some(now_ns));
         self.xattrs.set_live(None);
         self
     }

@@ -59,6 +59,16 @@ impl WriteBackService {
                 .through
                 .confirm_orphan((parent, &name), &record.key, content)
                 .await?;
+            // The comparison would replace the time that a program has given the directory.
+            if meta
+                .details(parent)?
+                .is_some_and(|dir| dir.was_set_after(&record.attr))
+            {
+                term.stores
+                    .through
+                    .publish_if_stored((parent, &name), &record.attr, content)
+                    .await?;
+            }
         }
         term.namespace.sync().compare_name(parent, &name).await?;
         term.namespace.sync().announce(parent, &name);

@@ -15,7 +15,7 @@ use crate::{
         inode::{InodeRow, Owner, Place},
     },
 };
-use forebay_types::{Access, Code, Details, FileKind, Fingerprint, Ino, Name, Op, SetAttr};
+use forebay_types::{Access, Code, Details, FileKind, Fingerprint, Ino, Level, Name, Op, SetAttr};
 use std::iter::{once, repeat};
 
 pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
@@ -95,7 +95,18 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             if owner.is_scratch() {
                 scratch::admit(txn, (dir, name), &row, replaces.as_ref())?;
             }
-            publish(txn, (dir, name), row)
+            let before = txn.known_inode(dir)?;
+            let is_late = txn.state.level >= Level::V0_4
+                && !owner.is_scratch()
+                && before
+                    .extension
+                    .as_ref()
+                    .is_some_and(|it| it.details.was_set_after(&row.attr(Ino(0))));
+            let published = publish(txn, (dir, name), row)?;
+            if is_late {
+                txn.put_inode(dir, InodeRow::clone(&before));
+            }
+            Ok(published)
         }
     }
 }

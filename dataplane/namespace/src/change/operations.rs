@@ -11,7 +11,7 @@ use crate::{
     sync::renames::Renaming,
 };
 use forebay_meta::{Moved, ObjectCopy, StoreRename};
-use forebay_types::{Access, Attr, Code, Details, FileKind, Ino, Name, Op};
+use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Op};
 use forebay_ufs::{Copied, MAX_RENAMED};
 use std::sync::Arc;
 
@@ -122,10 +122,11 @@ impl WriteThrough {
             mtime_ns,
             ..
         } = attr;
-        let details = Details {
-            ctime_ns: Some(self.journal.now_ns()),
-            ..self.meta.details(ino)?.unwrap_or_default().of_copy()
-        };
+        let details = self
+            .meta
+            .details(ino)?
+            .unwrap_or_default()
+            .of_copy(self.journal.now_ns());
         Ok(Some(Change::Copied(Box::new(Op::Publish {
             parent,
             name: name.clone(),

@@ -5,7 +5,8 @@ use crate::{
     error::{Error, Result},
     tree::{join, segments},
 };
-use forebay_types::{Code, Fingerprint, Ino, MountId, Name, Op};
+use forebay_meta::Command;
+use forebay_types::{Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs};
 
 impl WriteThrough {
     /// Refuses a content that was uploaded to where its directory was before a rename.
@@ -71,6 +72,39 @@ impl WriteThrough {
         self.runner
             .confirm((mount, key), content, replaced.as_ref(), 0)
             .await
+    }
+
+    /// Publishes a file with these attributes, if the store has that content under its name.
+    pub async fn publish_if_stored(
+        &self,
+        (parent, name): (Ino, &Name),
+        attr: &Attr,
+        content: &Fingerprint,
+    ) -> Result<()> {
+        let _turn = self.lock(&[(parent, name)], &[]).await;
+        if let Some((mount, key)) = self.key_of((parent, name))
+            && self.mounts.store(mount)?.version(&key).await?.as_ref() == Some(content)
+        {
+            let Attr {
+                mode,
+                uid,
+                gid,
+                mtime_ns,
+                ..
+            } = *attr;
+            let publish = Op::Publish {
+                parent,
+                name: name.clone(),
+                access: Access { mode, uid, gid },
+                content: content.clone(),
+                mtime_ns,
+                details: Details::of(attr, Xattrs::default()),
+                replaces: None,
+                key: Some(key.into()),
+            };
+            self.journal.propose(Command::Op(publish)).await?;
+        }
+        Ok(())
     }
 
     /// The directory of an object, which the tree gets from the store if necessary.

@@ -76,10 +76,10 @@ impl DirectoryTimes {
         all.insert(dir.ino, times);
     }
 
-    /// The modification time that a program has set, if the last file that is being published has to restore it.
+    /// The modification time that a program has set.
     pub(super) fn to_restore(&self, dir: Ino) -> Option<i64> {
         let times = self.0.lock().peek(&dir).copied()?;
-        (times.is_set && times.publishing == 1).then_some(times.mtime_ns)
+        times.is_set.then_some(times.mtime_ns)
     }
 
     /// `ctime_ns`: what the masters have now, if that is known.
@@ -134,7 +134,11 @@ mod tests {
         times.set(&set, true);
         times.publishing(&set);
         times.publishing(&dir(60));
-        assert_eq!(times.to_restore(Ino(5)), None, "left to the last one");
+        assert_eq!(
+            times.to_restore(Ino(5)),
+            Some(1),
+            "the other may have looked already"
+        );
         times.published(Ino(5), Some(60));
         assert_eq!((shown(70), times.to_restore(Ino(5))), (1, Some(1)));
     }

@@ -370,7 +370,10 @@ impl Draft {
         if !is_published {
             return times.published(dir, None);
         }
-        if let mtime_ns @ Some(_) = times.to_restore(dir) {
+        if let mtime_ns @ Some(_) = times.to_restore(dir)
+// Masters keep it by themselves, unless they are of version 0.3, or have found the upload first.
+&& namespace.attr(dir).await.ok().map(|dir| dir.value.mtime_ns) != mtime_ns
+        {
             let set = SetAttr {
                 mtime_ns,
                 ..SetAttr::default()

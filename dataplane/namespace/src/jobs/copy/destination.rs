@@ -141,7 +141,9 @@ impl Destination<'_> {
             access: self.access(original)?,
             content,
             mtime_ns: original.mtime_ns,
-            details: details.unwrap_or_default().of_copy(),
+            details: details
+                .unwrap_or_default()
+                .of_copy(self.context.journal.now_ns()),
             replaces,
             key: Some(key),
         };
