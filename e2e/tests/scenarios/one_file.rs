@@ -172,15 +172,7 @@ fn put_respects_quotas() {
             .output()
     };
     put(600 << 10, "/first").unwrap();
-    let mut refused = String::new();
-    // The masters reuse a count for twenty times as long as it took, and so may not know of the first file yet.
-    eventually("the first file counts", PATIENCE, || {
-        match put(600 << 10, "/second") {
-            Ok(_) => drop(world.fs_at_master(&["rm", "/second"]).output().unwrap()),
-            Err(error) => refused = error.to_string(),
-        }
-        !refused.is_empty()
-    });
+    let refused = put(600 << 10, "/second").unwrap_err().to_string();
     assert!(refused.contains("quota exceeded"), "{refused}");
     assert_eq!(world.stored("second"), None);
     put(900 << 10, "/first").unwrap();

@@ -83,6 +83,7 @@ impl QuotaCounter {
             } else if !request.recount.is_empty() || !request.key.starts_with(&prefix) {
                 (None, false)
             } else if let Some(last) = self.last.get(&directory)
+                && !request.is_first
                 && last.ended.elapsed() < last.took * REUSE_FACTOR
             {
                 (Some(last.bytes), true)

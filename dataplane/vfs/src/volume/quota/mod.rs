@@ -148,7 +148,9 @@ impl Quotas {
         let (quotas, key) = (self.clone(), key.clone());
         tokio::spawn(async move {
             let is_complete = recount.is_empty();
+            let is_first = quotas.of(mount).due(&key).is_none();
             let request = QuotasRequest {
+                is_first,
                 mount: mount.0,
                 key: key.clone(),
                 recount,
