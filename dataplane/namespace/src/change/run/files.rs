@@ -91,15 +91,16 @@ impl Runner {
                 (first, key, &primary.fingerprint),
                 (second, key, &secondary.fingerprint),
             );
+            let record = self.meta.relocation(mount, key)?;
             if !is_expected {
                 is_expected = found.secondary.as_ref() == expected && are_same.await?;
                 found.is_copied = is_expected;
-            } else if plan::may_be_unseen(
-                &primary,
-                &secondary,
-                self.meta.relocation(mount, key)?.as_ref(),
-            ) {
+            } else if plan::may_be_unseen(&primary, &secondary, record.as_ref()) {
                 found.is_unseen = !are_same.await?;
+            } else if record
+                .is_some_and(|it| it.to == Side::Primary && it.state == RelocationState::Copying)
+            {
+                found.is_copied = are_same.await?;
             }
         }
         if is_expected {
