@@ -1,6 +1,6 @@
 #!/bin/bash
 # python-image.sh NAME:TAG OUT.tar: stands in for the public image of that name, without a daemon: this machine's python3
-# with its standard library; unless it is slim, also a shell, and either pip and git, or boto3, or Java and Spark.
+# with its standard library; unless it is slim, also a shell, and either pip and git, or boto3, or Java and Spark, or PyTorch.
 # spark-forebay also has the jar that FOREBAY_JAR names.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
@@ -22,6 +22,17 @@ fi
 case $1 in
   *-slim) ;;
   *boto3*) "$K/build.sh" boto3; files+=("$BIN/boto3/.=$site") ;;
+  *pytorch*)
+    "$K/build.sh" torch
+    mkdir "$t/torch"
+    tar -C "$BIN/torch" --exclude={python3.1,include,terminfo,icu,'*.a','*lance*','pyarrow*','transformers*','pandas*'} \
+      -c bin/{python3.12,torch_shm_manager} lib | tar -C "$t/torch" -x
+    # image.sh would make a copy of each link.
+    links+=$(find "$t/torch" -type l -printf ' %l:/opt/conda/%P' -delete)
+    libc=$(dirname "$(ldd /bin/bash | awk '/libc\.so/ {print $3}')")
+    files+=("$t/torch=/opt/conda") programs+=("$libc"/lib{pthread.so.0,dl.so.2,rt.so.1,util.so.1})
+    links+=" /opt/conda/bin/python3.12:/usr/bin/python"
+    ;;
   *spark*)
     "$K/build.sh" spark
     java=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")

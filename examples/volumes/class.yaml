@@ -4,7 +4,7 @@ apiVersion: forebay.io/v1alpha1
 kind: Dataset
 metadata: {name: volumes, namespace: default}
 spec:
-  write: {mode: back}
+  write: {mode: back, live: ["**/*.log", "**/*.tfevents.*"]}
   mounts:
   - uri: s3://bucket/volumes
     options: {endpoint: "http://minio.default:9000"}

@@ -7,6 +7,7 @@ mod clear_text;
 mod console;
 mod deletion;
 mod disks;
+mod distributed;
 mod drafts;
 mod edits;
 mod examples;
@@ -91,12 +92,20 @@ pub(crate) const FROM_FIRST_RELEASE: Scenario = Scenario {
 };
 
 /// Those that take too long for every run, and run only if they are named.
-pub(crate) const ON_REQUEST: &[Scenario] = &[Scenario {
-    name: "spark",
-    claim: "nine of ten tasks of Spark's second scan run on the node that caches their file",
-    shares: false,
-    run: spark::run,
-}];
+pub(crate) const ON_REQUEST: &[Scenario] = &[
+    Scenario {
+        name: "spark",
+        claim: "nine of ten tasks of Spark's second scan run on the node that caches their file",
+        shares: false,
+        run: spark::run,
+    },
+    Scenario {
+        name: "distributed",
+        claim: "two ranks resume from their last checkpoint after the loss of a node, and a pod follows their logs",
+        shares: false,
+        run: distributed::run,
+    },
+];
 
 /// All others. Those that share the cluster run first, then the others one by one, each group in this order.
 pub(crate) const SCENARIOS: &[Scenario] = &[

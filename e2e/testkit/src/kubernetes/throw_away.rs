@@ -212,7 +212,8 @@ impl ThrowAway {
     pub fn python(&self, name: &str) -> anyhow::Result<()> {
         let image = tempfile::Builder::new().suffix(".tar").tempfile()?;
         let tar = image.path().display();
-        let made = format!("./python-image.sh library/{name} {tar}");
+        let owner = if name.contains('/') { "" } else { "library/" };
+        let made = format!("./python-image.sh {owner}{name} {tar}");
         run(&self.dir, self.nodes, &made)?;
         self.import(image.path())
     }
