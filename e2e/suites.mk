@@ -133,7 +133,8 @@ programs: test-build
 	@scripts/install-deps programs
 	python3 -m venv $(TOOLS)/python
 	$(TOOLS)/python/bin/pip install --quiet --disable-pip-version-check -r e2e/programs/requirements.txt
-	PATH="$(TOOLS)/python/bin:$$PATH" $(IGNORED) --test scenarios programs::
+	e2e/cluster/build.sh torch
+	TORCH_PYTHON=$(CACHE)/kubernetes/torch/bin/python PATH="$(TOOLS)/python/bin:$$PATH" $(IGNORED) --test scenarios programs::
 
 # The under stores on real servers and emulators. The keys are no secrets: that of Azurite is published.
 test-stores: test-build hadoop-jar

@@ -44,6 +44,7 @@ mod scratch;
 mod store;
 mod store_faults;
 mod streaming;
+mod training;
 mod world;
 mod write_back;
 mod write_disk;

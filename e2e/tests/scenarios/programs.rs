@@ -1,6 +1,6 @@
 //! Real programs write through the mount: the scripts in `e2e/programs`, by `make programs`.
 
-use crate::store::Store;
+use crate::{store::Store, world::World};
 use std::{fs, path::Path, process::Command};
 use walkdir::WalkDir;
 
@@ -67,9 +67,47 @@ fn checkpoints_are_saved_and_renamed() {
     run(&["python3"], "checkpoints.py");
 }
 
+/// The wheel on PyPI is a CUDA build of several gigabytes, so it is that of conda-forge.
+fn torch_python() -> String {
+    std::env::var("TORCH_PYTHON").expect("make programs sets it")
+}
+
 #[test]
-#[ignore = "needs the system's Python with PyTorch"]
+#[ignore = "needs PyTorch"]
 fn pytorch_replaces_its_checkpoint() {
-    // The wheel on PyPI is a CUDA build of several gigabytes.
-    run(&["/usr/bin/python3"], "training.py");
+    run(&[&torch_python()], "training.py");
+}
+
+#[test]
+#[ignore = "needs PyTorch and the libraries around it"]
+fn a_read_only_mount_loads_what_training_libraries_have_written() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("programs/libraries.py");
+    for mode in ["write=through", "write=back"] {
+        let world = World::new();
+        for (step, options) in [
+            (
+                "write",
+                &["-o", mode, "-o", "links=copy", "-o", "live=logs/"][..],
+            ),
+            ("read", &[]),
+        ] {
+            let local = world.local("1GiB", options);
+            let status = Command::new(torch_python())
+                .arg(&script)
+                .arg(step)
+                .env("HF_HUB_OFFLINE", "1")
+                // Wheels would load the C++ library of the system, which is too old for PyTorch.
+                .env(
+                    "LD_LIBRARY_PATH",
+                    Path::new(&torch_python()).with_file_name("../lib"),
+                )
+                .current_dir(world.mount_point())
+                .status();
+            assert!(
+                status.unwrap().success() && local.stop().unwrap().success(),
+                "{mode} {step}"
+            );
+        }
+        assert!(world.server.stats().put < 150, "fewer uploads than points");
+    }
 }

@@ -19,12 +19,12 @@ use s3s::{
     dto::{
         AbortMultipartUploadInput, AbortMultipartUploadOutput, Bucket, CommonPrefix,
         CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CopyObjectInput,
-        CopyObjectOutput, CopyObjectResult, CopySource, CreateMultipartUploadInput,
+        CopyObjectOutput, CopyObjectResult, CopyPartResult, CopySource, CreateMultipartUploadInput,
         CreateMultipartUploadOutput, DeleteObjectInput, DeleteObjectOutput, ETag, ETagCondition,
         EncodingType, GetObjectInput, GetObjectOutput, HeadBucketInput, HeadBucketOutput,
         HeadObjectInput, HeadObjectOutput, ListBucketsInput, ListBucketsOutput, ListObjectsV2Input,
         ListObjectsV2Output, Metadata, Object, PutObjectInput, PutObjectOutput, StreamingBlob,
-        UploadPartInput, UploadPartOutput,
+        UploadPartCopyInput, UploadPartCopyOutput, UploadPartInput, UploadPartOutput,
     },
 };
 use std::{io, sync::Arc, time::Duration};
@@ -393,6 +393,38 @@ impl S3 for Service {
         Ok(S3Response::new(UploadPartOutput {
             e_tag: Some(ETag::Strong(format!("part-{number}"))),
             ..UploadPartOutput::default()
+        }))
+    }
+
+    async fn upload_part_copy(
+        &self,
+        req: S3Request<UploadPartCopyInput>,
+    ) -> S3Result<S3Response<UploadPartCopyOutput>> {
+        let input = req.input;
+        self.admit(Op::Put, &input.key).await?;
+        let range = input.copy_source_range.and_then(|text| {
+            let (first, last) = text.strip_prefix("bytes=")?.split_once('-')?;
+            Some(first.parse().ok()?..last.parse::<u64>().ok()? + 1)
+        });
+        let (CopySource::Bucket { bucket, key, .. }, Some(range)) = (input.copy_source, range)
+        else {
+            return Err(S3ErrorCode::InvalidArgument.into());
+        };
+        let source = self.backend.open(&bucket, &key).map_err(refusal)?;
+        check(&source.meta, input.copy_source_if_match.as_ref(), None)?;
+        if !self
+            .uploads
+            .add_copy(&input.upload_id, input.part_number, (source.content, range))
+        {
+            return Err(S3ErrorCode::NoSuchUpload.into());
+        }
+        let copied = CopyPartResult {
+            e_tag: Some(ETag::Strong(format!("part-{}", input.part_number))),
+            ..CopyPartResult::default()
+        };
+        Ok(S3Response::new(UploadPartCopyOutput {
+            copy_part_result: Some(copied),
+            ..UploadPartCopyOutput::default()
         }))
     }
 

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use s3s::dto::Metadata;
 use std::{
     collections::{BTreeMap, HashMap},
+    ops::Range,
     sync::atomic::{AtomicU64, Ordering},
 };
 
@@ -15,6 +16,8 @@ pub(super) struct Upload {
     pub(super) metadata: Option<Metadata>,
     /// By number.
     parts: BTreeMap<i32, Bytes>,
+    /// The parts that are ranges of another object.
+    copied: BTreeMap<i32, (Content, Range<u64>)>,
 }
 
 impl Upload {
@@ -27,6 +30,14 @@ impl Upload {
 
     /// The parts, one after the other.
     pub(super) fn content(&self) -> Content {
+        if let Some((source, _)) = self.copied.values().next() {
+            let end = self
+                .copied
+                .values()
+                .try_fold(0, |at, (_, range)| (range.start == at).then_some(range.end));
+            assert_eq!(end, Some(source.size()), "only whole objects are copied");
+            return source.clone();
+        }
         let parts: Vec<&[u8]> = self.parts.values().map(|part| &part[..]).collect();
         match self.parts.values().next() {
             Some(first) if parts.iter().all(|part| std::ptr::eq(*part, first.as_ref())) => {
@@ -53,8 +64,10 @@ impl Uploads {
     /// Returns the id of a new upload.
     pub(super) fn start(&self, metadata: Option<Metadata>) -> String {
         let id = self.ids.fetch_add(1, Ordering::Relaxed).to_string();
-        let parts = BTreeMap::new();
-        let upload = Upload { metadata, parts };
+        let upload = Upload {
+            metadata,
+            ..Upload::default()
+        };
         self.started.lock().insert(id.clone(), upload);
         id
     }
@@ -64,6 +77,15 @@ impl Uploads {
         let mut started = self.started.lock();
         let upload = started.get_mut(id);
         upload.map(|upload| upload.add(number, content)).is_some()
+    }
+
+    /// The same for a range of an object.
+    pub(super) fn add_copy(&self, id: &str, number: i32, part: (Content, Range<u64>)) -> bool {
+        self.started
+            .lock()
+            .get_mut(id)
+            .map(|upload| upload.copied.insert(number, part))
+            .is_some()
     }
 
     pub(super) fn incomplete(&self) -> usize {

@@ -18,6 +18,7 @@ mod replacement;
 mod restore;
 mod scratch;
 mod settings;
+mod training;
 mod write_back;
 mod writing;
 
