@@ -552,6 +552,14 @@ spec:
                           x-kubernetes-validations:
                           - message: must be the name of a cloud resource
                             rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                        links:
+                          description: >-
+                            With `copy`, `link` copies a file in the store, and fails if the new name
+                            exists. Defaults to `off`.
+                          enum:
+                          - "off"
+                          - copy
+                          type: string
                         listParallel:
                           anyOf:
                           - {}
@@ -641,6 +649,14 @@ spec:
                           x-kubernetes-validations:
                           - message: must be letters, digits, '.', '_' and '-'
                             rule: self.matches('^[A-Za-z0-9._-]+$')
+                        symlinks:
+                          description: >-
+                            With `show`, read-only mounts list a symbolic link as `NAME` instead of the
+                            file `NAME.rclonelink`. Defaults to `files`.
+                          enum:
+                          - files
+                          - show
+                          type: string
                         syncTimeout:
                           description: >-
                             Maximum time to compare cached metadata with the store; after that, cached
@@ -828,6 +844,14 @@ spec:
                               x-kubernetes-validations:
                               - message: must be the name of a cloud resource
                                 rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                            links:
+                              description: >-
+                                With `copy`, `link` copies a file in the store, and fails if the new name
+                                exists. Defaults to `off`.
+                              enum:
+                              - "off"
+                              - copy
+                              type: string
                             listParallel:
                               anyOf:
                               - {}
@@ -917,6 +941,14 @@ spec:
                               x-kubernetes-validations:
                               - message: must be letters, digits, '.', '_' and '-'
                                 rule: self.matches('^[A-Za-z0-9._-]+$')
+                            symlinks:
+                              description: >-
+                                With `show`, read-only mounts list a symbolic link as `NAME` instead of the
+                                file `NAME.rclonelink`. Defaults to `files`.
+                              enum:
+                              - files
+                              - show
+                              type: string
                             syncTimeout:
                               description: >-
                                 Maximum time to compare cached metadata with the store; after that, cached
@@ -976,25 +1008,26 @@ spec:
                       x-kubernetes-validations:
                       - message: >-
                           supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
-                          requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
-                          fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout,
-                          idleTimeout, connections, listParallel, retries, retryBudget
+                          requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse,
+                          sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
+                          syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
                         rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
                           supported options of gs:// are endpoint, anonymous, listing, identityProvider,
-                          tokenEndpoint, storageClass, kmsKeyName, acl, fileMode, dirMode, uid, gid,
-                          connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                          retries, retryBudget
+                          tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode,
+                          uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                          listParallel, retries, retryBudget
                         rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
                           supported options of az:// are endpoint, anonymous, listing, account, tenantId,
-                          clientId, tokenEndpoint, storageClass, encryptionScope, fileMode, dirMode, uid,
-                          gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
-                          retries, retryBudget
+                          clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope,
+                          fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout,
+                          connections, retries, retryBudget
                         rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
                       - message: >-
-                          supported options of hdfs:// are user, fileMode, dirMode, uid, gid,
-                          requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                          supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid,
+                          gid, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
+                          retries, retryBudget
                         rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                       - message: "fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
                         rule: "!has(self.options) || !(has(self.options.fileMode) || has(self.options.dirMode) || has(self.options.uid) || has(self.options.gid) || has(self.options.syncTimeout))"
@@ -1034,25 +1067,26 @@ spec:
                   x-kubernetes-validations:
                   - message: >-
                       supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
-                      requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
-                      fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout,
-                      idleTimeout, connections, listParallel, retries, retryBudget
+                      requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse,
+                      sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
+                      syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
                     rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
                       supported options of gs:// are endpoint, anonymous, listing, identityProvider,
-                      tokenEndpoint, storageClass, kmsKeyName, acl, fileMode, dirMode, uid, gid,
-                      connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                      retries, retryBudget
+                      tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode,
+                      uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                      listParallel, retries, retryBudget
                     rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
                       supported options of az:// are endpoint, anonymous, listing, account, tenantId,
-                      clientId, tokenEndpoint, storageClass, encryptionScope, fileMode, dirMode, uid,
-                      gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
-                      retries, retryBudget
+                      clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope,
+                      fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout,
+                      connections, retries, retryBudget
                     rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
                   - message: >-
-                      supported options of hdfs:// are user, fileMode, dirMode, uid, gid,
-                      requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                      supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid,
+                      gid, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
+                      retries, retryBudget
                     rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                   - message: can have only one of auth and secretRef
                     rule: "!has(self.auth) || !has(self.secretRef)"
@@ -1104,6 +1138,15 @@ spec:
                     maximum: 3.0
                     minimum: 1.0
                     type: integer
+                  live:
+                    description: "Glob patterns of logs, relative to each mount, such as `**/*.log`: at most 16. In either mode, these files are uploaded every 15 s while they change, open or not, and readers on other nodes follow their appends."
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      pattern: ^[^;]*$
+                      type: string
+                    maxItems: 16
+                    type: array
                   locks:
                     description: Where file locks count.
                     enum:
