@@ -380,6 +380,27 @@ impl Runner {
             .map(drop)
     }
 
+    /// To be called before a copy replaces a version. Its publication would record the same, but may be lost with its leader.
+    pub(crate) async fn expect_successor(
+        &self,
+        mount: MountId,
+        key: &[u8],
+        version: &Fingerprint,
+    ) -> Result<()> {
+        if self.has_two_stores(mount)
+            && self.direction(mount)? == Side::Secondary
+            && self
+                .side(mount, Side::Secondary)?
+                .version(key)
+                .await?
+                .as_ref()
+                == Some(version)
+        {
+            self.supersede(mount, key, version.clone()).await?;
+        }
+        Ok(())
+    }
+
     /// Whether [`Runner::confirm`] has anything to do.
     pub(crate) fn doubts(&self, mount: MountId, key: &[u8], since: u64) -> bool {
         self.has_two_stores(mount) || self.fence.may_have_hit(mount, key, since)

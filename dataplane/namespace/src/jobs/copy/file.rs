@@ -88,6 +88,13 @@ impl FileCopier<'_> {
                     .open(to.mount, &key)
                     .recorded()
                     .await?;
+                if let Some(old) = &replaces {
+                    context
+                        .through
+                        .runner
+                        .expect_successor(to.mount, &key, old)
+                        .await?;
+                }
                 scope.sent();
                 Ok(Turn {
                     scope,
