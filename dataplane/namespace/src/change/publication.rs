@@ -8,6 +8,15 @@ use crate::{
 use forebay_meta::Command;
 use forebay_types::{Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs};
 
+/// The name that a conflict copy has lost.
+pub(super) fn winner_of(name: &Name) -> Option<Name> {
+    let (name, rest) = name
+        .as_bytes()
+        .split_at(name.as_bytes().iter().rposition(|byte| *byte == b'.')?);
+    rest.starts_with(b".conflict-")
+        .then(|| Name::new(name.to_vec()).ok())?
+}
+
 impl WriteThrough {
     /// Refuses a content that was uploaded to where its directory was before a rename.
     pub(super) fn check_published(&self, op: &Op) -> Result<()> {
@@ -50,6 +59,11 @@ impl WriteThrough {
                 self.sync.compare_name(dir, name).await?;
             }
             return Ok(());
+        }
+        if let Some(winner) = winner_of(name)
+            && let Err(error) = self.sync.compare_name(*parent, &winner).await
+        {
+            tracing::debug!(%error, "the other version of a conflict shows after the sync interval");
         }
         let replaced = replaces
             .clone()

@@ -15,7 +15,7 @@ use forebay_meta::Command;
 use forebay_proto::v1::CopyTask;
 use forebay_types::{Code, FileKind, FileRef, Fingerprint, Op};
 use forebay_ufs::PART_SIZE;
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::OptionFuture};
 
 pub(super) struct FileCopier<'a> {
     pub(super) context: &'a Context,
@@ -81,6 +81,13 @@ impl FileCopier<'_> {
             // All stores compare in one step only when they create a small object.
             let may_hit = !to.spec.is_scratch() && (replaces.is_some() || attr.size > PART_SIZE);
             let gate = async {
+                // A policy that copies to the key meanwhile could not tell this copy from a damaged one of its own.
+                let _no_move = OptionFuture::from(
+                    to.spec
+                        .secondary()
+                        .map(|_| context.through.lock_key(to.mount, &key)),
+                )
+                .await;
                 let scope = context
                     .through
                     .runner
