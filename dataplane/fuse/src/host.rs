@@ -28,7 +28,10 @@ use std::{
     fs::File,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
     time::Duration,
 };
@@ -48,6 +51,7 @@ pub struct FuseHost {
     mount_point: PathBuf,
     fs: Arc<Fs<BackingFile>>,
     waiting: TaskTracker,
+    is_abandoned: Arc<AtomicBool>,
     capabilities: u64,
     /// The kernel has ended the session.
     ended: CancellationToken,
@@ -128,7 +132,7 @@ impl FuseHost {
         shutdown: &Shutdown,
     ) -> anyhow::Result<FuseHost> {
         let fs = Arc::new(fs);
-        let waiting = TaskTracker::new();
+        let (waiting, is_abandoned) = (TaskTracker::new(), Arc::<AtomicBool>::default());
         let (inherited, is_alone) = (
             matches!(link, Link::Inherited(..)),
             matches!(link, Link::Own(_)),
@@ -170,6 +174,7 @@ impl FuseHost {
             fs: fs.clone(),
             runtime: Handle::current(),
             waiting: waiting.clone(),
+            is_abandoned: is_abandoned.clone(),
         };
         session::start(&session, adapter, log, ended.clone())?;
         let write_back = {
@@ -183,6 +188,7 @@ impl FuseHost {
             mount_point,
             fs,
             waiting,
+            is_abandoned,
             capabilities,
             ended,
             notifying,
@@ -240,6 +246,7 @@ impl FuseHost {
         };
         if timeout(PATIENCE, quiet).await.is_err() {
             tracing::warn!(mount_point = %shown, "files stay open; they end with this process");
+            self.is_abandoned.store(true, Ordering::Relaxed);
             return Ok(());
         }
         let notifying = self.notifying;

@@ -8,6 +8,7 @@ use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
 use std::{
     fs::{self, File},
     io::{ErrorKind, Write as _},
+    os::unix::fs::FileExt as _,
     thread,
     time::{Duration, UNIX_EPOCH},
 };
@@ -212,4 +213,23 @@ fn the_time_of_a_directory_outlasts_uploads_after_a_restart() {
         world.at("d").metadata().unwrap().modified().unwrap(),
         UNIX_EPOCH
     );
+}
+
+#[test]
+fn a_mount_stops_cleanly_under_a_waiting_reader() {
+    let world = World::new();
+    world.put("tokens", 1, 64 * MIB);
+    let local = world.local("64MiB", &["-o", "retry_budget=0"]);
+    let slow = world
+        .server
+        .inject(Fault::new(Effect::SlowDown).on(Op::Get));
+    let file = File::open(world.at("tokens")).unwrap();
+    thread::scope(|scope| {
+        // It asks until the process has ended.
+        scope.spawn(|| {
+            while file.read_at(&mut [0], 0).unwrap_err().kind() != ErrorKind::NotConnected {}
+        });
+        assert!(slow.wait_for_hits(1, PATIENCE));
+        assert!(local.stop().unwrap().success());
+    });
 }

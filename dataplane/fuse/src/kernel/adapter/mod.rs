@@ -27,7 +27,10 @@ use crate::{fs::Fs, metrics::Op, mounter::Mounter};
 use killed::killed;
 use std::{
     future::Future,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, Waker},
     time::Instant,
 };
@@ -45,6 +48,8 @@ pub(crate) struct Adapter {
     pub(crate) runtime: Handle,
     /// Requests that wait for something.
     pub(crate) waiting: TaskTracker,
+    /// The runtime may be gone, so requests fail.
+    pub(crate) is_abandoned: Arc<AtomicBool>,
     /// Counts the requests.
     pub(crate) cpu_latency: Arc<CpuLatencyGuard>,
 }
@@ -156,6 +161,9 @@ impl Adapter {
         by: Request,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
+        if self.is_abandoned.load(Ordering::Relaxed) {
+            return;
+        }
         self.cpu_latency.request();
         let mut work = Box::pin(work);
         let _runtime = self.runtime.enter();
