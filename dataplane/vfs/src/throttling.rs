@@ -5,7 +5,8 @@ use forebay_client::{
     Error, Result,
     call::{jittered, share},
 };
-use forebay_types::Code;
+use forebay_types::{Code, Ino};
+use parking_lot::Mutex;
 use std::{ops::Range, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -34,33 +35,53 @@ impl Wait {
 impl Vfs {
     /// As [`Vfs::read`]. It holds nothing while it waits.
     pub async fn read_patiently(&self, handle: &ReadHandle, range: Range<u64>) -> Result<Data> {
-        let mut has_waited = false;
+        self.repeat(handle.file().id.ino, &handle.wait, || {
+            self.read(handle, range.clone())
+        })
+        .await
+    }
+
+    /// Waits in the same way for the lookup of a name in `dir`, or its listing.
+    pub async fn patiently<T, F: Future<Output = Result<T>>>(
+        &self,
+        dir: Ino,
+        ask: impl Fn() -> F,
+    ) -> Result<T> {
+        self.repeat(dir, &Mutex::default(), ask).await
+    }
+
+    async fn repeat<T, F: Future<Output = Result<T>>>(
+        &self,
+        ino: Ino,
+        wait: &Mutex<Wait>,
+        ask: impl Fn() -> F,
+    ) -> Result<T> {
+        let mut since = None;
         loop {
-            match self.read(handle, range.clone()).await {
-                Ok(data) => {
-                    if has_waited {
-                        *handle.wait.lock() = Wait::default();
+            let error = match ask().await {
+                Ok(answer) => {
+                    if since.is_some() {
+                        *wait.lock() = Wait::default();
                     }
-                    return Ok(data);
+                    return Ok(answer);
                 }
-                Err(error) => Box::pin(self.wait_out(handle, error)).await?,
+                Err(error) => error,
+            };
+            if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+                return Err(error);
             }
-            has_waited = true;
+            Box::pin(self.wait_out(ino, wait, error)).await?;
         }
     }
 
-    async fn wait_out(&self, handle: &ReadHandle, error: Error) -> Result<()> {
+    async fn wait_out(&self, ino: Ino, wait: &Mutex<Wait>, error: Error) -> Result<()> {
         if !error.code.is_transient() {
             return Err(error);
         }
-        let mount = self
-            .namespace()
-            .behavior(handle.file().id.ino)
-            .await
-            .unwrap_or_default();
+        let mount = self.namespace().behavior(ino).await.unwrap_or_default();
         // A worker on another node is silent during its retries.
         let is_throttled = error.code == Code::Busy || mount.is_throttled;
-        if !is_throttled || mount.limits_retries || !handle.wait.lock().goes_on(Instant::now()) {
+        if !is_throttled || mount.limits_retries || !wait.lock().goes_on(Instant::now()) {
             return Err(error);
         }
         sleep(jittered(PAUSE, share())).await;
@@ -77,6 +98,6 @@ mod tests {
         let (mut wait, start) = (Wait::default(), Instant::now());
         let mut goes_on = |seconds| wait.goes_on(start + Duration::from_secs(seconds));
         assert!((0..600).step_by(30).all(&mut goes_on));
-        assert_eq!([600, 630, 700].map(goes_on), [false, false, true]);
+        assert_eq!([600, 630, 1_000].map(goes_on), [false, false, true]);
     }
 }

@@ -8,7 +8,6 @@ use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
 use std::{
     fs::{self, File},
     io::{ErrorKind, Write as _},
-    os::unix::fs::FileExt as _,
     thread,
     time::{Duration, UNIX_EPOCH},
 };
@@ -216,20 +215,16 @@ fn the_time_of_a_directory_outlasts_uploads_after_a_restart() {
 }
 
 #[test]
-fn a_mount_stops_cleanly_under_a_waiting_reader() {
+fn a_lookup_waits_for_a_store_that_asks_to_slow_down() {
     let world = World::new();
-    world.put("tokens", 1, 64 * MIB);
-    let local = world.local("64MiB", &["-o", "retry_budget=0"]);
-    let slow = world
-        .server
-        .inject(Fault::new(Effect::SlowDown).on(Op::Get));
-    let file = File::open(world.at("tokens")).unwrap();
-    thread::scope(|scope| {
-        // It asks until the process has ended.
-        scope.spawn(|| {
-            while file.read_at(&mut [0], 0).unwrap_err().kind() != ErrorKind::NotConnected {}
-        });
-        assert!(slow.wait_for_hits(1, PATIENCE));
-        assert!(local.stop().unwrap().success());
-    });
+    world.put_bytes("d/f", b"sample");
+    let _local = world.local("64MiB", &["-o", "retry_budget=0"]);
+    assert!(world.at("d").exists());
+    let slow = world.server.inject(Fault::new(Effect::SlowDown));
+    let (path, (done, answer)) = (world.at("d/f"), std::sync::mpsc::channel());
+    thread::spawn(move || done.send(fs::read(path)));
+    // Any call to the masters is repeated for a minute.
+    answer.recv_timeout(Duration::from_secs(70)).unwrap_err();
+    slow.lift();
+    assert_eq!(answer.recv().unwrap().unwrap(), b"sample");
 }

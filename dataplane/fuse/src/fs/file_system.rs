@@ -319,7 +319,10 @@ impl<B: Backing> Fs<B> {
     }
 
     async fn find(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Found>>> {
-        let Leased { value, mut valid } = self.volume().lookup(dir, name).await?;
+        let Leased { value, mut valid } = self
+            .vfs
+            .patiently(dir, || self.volume().lookup(dir, name))
+            .await?;
         let value = if let Some(Entry { attr, draft }) = value {
             let ino = draft.map_or_else(|| self.node_of(&attr), |draft| Ino(draft.0));
             Some((Attr { ino, ..attr }, draft.is_some()))
@@ -460,7 +463,10 @@ impl<B: Backing> Fs<B> {
 
     async fn listing(&self, ino: Ino) -> Result<Arc<Listing>> {
         let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
-        let listing = self.volume().read_dir(ino, |draft| Ino(draft.0)).await?;
+        let listing = self
+            .vfs
+            .patiently(ino, || self.volume().read_dir(ino, |draft| Ino(draft.0)))
+            .await?;
         let shown = links::show(listing.clone());
         let is_shown = self.is_writable()
             || Arc::ptr_eq(&shown, &listing)
