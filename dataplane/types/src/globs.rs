@@ -47,13 +47,49 @@ impl LiveFiles {
                 "the option {LIVE} needs write=through or write=back"
             ));
         }
-        globs(text).filter(|set| set.len() <= Self::MAX_GLOBS).map(LiveFiles).ok_or_else(|| {
+        // These would silently match nothing.
+        let is_slip = |glob: &str| {
+            glob.trim().starts_with("./") || glob.contains(',') && !glob.contains(['{', '['])
+        };
+        globs(text).filter(|set| set.len() <= Self::MAX_GLOBS && !text.split(';').any(is_slip)).map(LiveFiles).ok_or_else(|| {
 let shown: String = text.escape_debug().take(100).collect();
-format!("invalid value '{shown}' of option {LIVE}: use at most {} globs such as logs/**;**/*.log", Self::MAX_GLOBS)
+format!("invalid value '{shown}' of option {LIVE}: use at most {} globs with ; between them, such as logs/**;**/*.log", Self::MAX_GLOBS)
 })
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
         self.0.is_match(OsStr::from_bytes(key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SyncPolicy;
+
+    fn live(write: &str, globs: &str) -> Result<LiveFiles, String> {
+        let options = [("write", write), (LIVE, globs)]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let mount: MountSpec = MountSpec {
+            path: "/".into(),
+            uri: "s3://b".into(),
+            options: options.into(),
+            sync: SyncPolicy::Auto,
+            credentials: None,
+        };
+        LiveFiles::of(&mount)
+    }
+
+    #[test]
+    fn globs_are_read_as_people_type_them_or_refused() {
+        let files = live("back", " /logs/ ; *.{log,csv};").unwrap();
+        assert_eq!(
+            ["logs/a/b", "a.csv", "d/a.log"].map(|key| files.contains(key.as_bytes())),
+            [true, true, false]
+        );
+        for bad in ["[", "*.log,*.csv", "./a", &"a;".repeat(17)] {
+            assert!(live("back", bad).unwrap_err().contains("at most 16 globs"));
+        }
+        assert!(live("off", "a").unwrap_err().contains("needs write"));
     }
 }
