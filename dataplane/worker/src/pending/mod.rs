@@ -151,7 +151,12 @@ impl Engine {
         {
             return Ok(true);
         }
-        match self.replicate(&content, &row).await {
+        let begun = turns::now();
+        let replicated = self.replicate(&content, &row).await;
+        if before.is_none() {
+            self.pending.lock().replicated(id, begun, turns::now());
+        }
+        match replicated {
             Ok(digest) if digest == own.digest => Ok(true),
             Ok(digest) => {
                 self.put_pending(&content, &PendingFile { digest, ..row }, false)

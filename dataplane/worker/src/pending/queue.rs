@@ -30,6 +30,8 @@ pub(crate) struct Moment {
 pub(super) struct Turn {
     /// It does not get the next one before this.
     not_before: Option<Instant>,
+    /// When its rest began, if that was later than it became dirty.
+    rests_from_ns: i64,
     /// Commits that have failed in a row.
     pub(super) failures: u32,
     /// A marker that a program waits for follows it.
@@ -76,7 +78,9 @@ impl Table {
     }
 
     fn is_due(&self, entry: &Entry, rest: Duration, is_urgent: bool, now: Moment) -> bool {
-        let age_ns = now.wall_ns.saturating_sub(entry.row.since_ns);
+        let age_ns = now
+            .wall_ns
+            .saturating_sub(entry.row.since_ns.max(entry.turn.rests_from_ns));
         // The clock may have been set back.
         let is_resting = (0..rest.as_nanos() as i64).contains(&age_ns)
             || entry.turn.not_before.is_some_and(|at| now.instant < at);
@@ -140,6 +144,16 @@ impl Table {
         let due = self.take_turns(due, most, now.instant).into_iter();
         due.filter_map(|id| self.entries.get(&id).cloned())
             .collect()
+    }
+
+    /// Starts the rest of a file that had just become dirty when its replication was `begun`. A large one would have used it up
+    /// before its program can close or rename it.
+    pub(super) fn replicated(&mut self, id: ContentId, begun: Moment, now: Moment) {
+        if let Some(entry) = self.entries.get_mut(&id)
+            && begun.wall_ns.saturating_sub(entry.row.since_ns) < REST.as_nanos() as i64
+        {
+            entry.turn.rests_from_ns = now.wall_ns;
+        }
     }
 
     /// Records that the commit of a file has failed. That is logged if it is the first of all.
@@ -206,6 +220,15 @@ mod tests {
         fn entry(&mut self, number: u64) -> &mut Entry {
             self.0.entries.get_mut(&id(number)).unwrap()
         }
+    }
+
+    #[test]
+    fn the_first_replication_does_not_count_as_rest() {
+        let mut queue = Queue::of(&[("new", 1), ("rewritten", 1)]);
+        queue.0.replicated(id(0), queue.at(0), queue.at(20));
+        queue.0.replicated(id(1), queue.at(10), queue.at(20));
+        assert_eq!(queue.due(21, &[0, 1], true), [1]);
+        assert_eq!(queue.due(21, &[0], false), [0]);
     }
 
     #[test]
