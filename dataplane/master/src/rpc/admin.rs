@@ -13,16 +13,16 @@ use crate::{
     workers::{former_stores::using_former_secondary, settings::spreading},
 };
 use forebay_consensus::Member;
-use forebay_meta::{ProblemReason, WarmupSpec};
+use forebay_meta::WarmupSpec;
 use forebay_namespace::{
     dirty::require_clean,
-    error::{Error, Result, blocking},
+    error::{Error, Result},
     jobs::{copy, refresh::refresh, volume, walk::Filter},
     ports::Levels as _,
 };
 use forebay_proto::{
     convert::{mount_to_wire, refusal, requested_mount},
-    v1::{self, admin_server::Admin, problems_response::Problem},
+    v1::{self, admin_server::Admin},
 };
 use forebay_rpc::{Dialer, caller_name};
 use forebay_service::audit::Entry;
@@ -32,12 +32,6 @@ use std::{collections::BTreeSet, sync::Arc, time::Instant};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
-
-/// Problems in an answer, unless the request has a limit.
-const PROBLEMS: usize = 1_000;
-
-/// Most problems in an answer.
-const PROBLEMS_MAX: usize = 10_000;
 
 pub(crate) struct AdminService {
     pub(crate) authorizer: Arc<Authorizer>,
@@ -162,36 +156,10 @@ impl Admin for AdminService {
         request: Request<v1::ProblemsRequest>,
     ) -> std::result::Result<Response<v1::ProblemsResponse>, Status> {
         self.metrics.call("Problems");
-        let limit = match request.into_inner().limit as usize {
-            0 => PROBLEMS,
-            limit => limit.min(PROBLEMS_MAX),
-        };
         let term = self.leadership.confirmed_term().await?;
-        let meta = term.namespace.meta().clone();
-        let (rows, total) = blocking(move || meta.problems(limit))
-            .await?
-            .map_err(Error::from)?;
-        let problems = rows
-            .into_iter()
-            .map(|(mount, problem)| Problem {
-                mount: term.mounts.path(mount).unwrap_or_default(),
-                key: problem.key,
-                reason: explain(problem.reason).to_owned(),
-            })
-            .collect();
-        let throttled = term
-            .mounts
-            .rows()
-            .into_iter()
-            .filter(|(id, _)| term.workers().is_throttled(*id));
-        let throttled = throttled
-            .map(|(_, mount)| mount.spec.path.clone())
-            .collect();
-        Ok(Response::new(v1::ProblemsResponse {
-            problems,
-            total,
-            throttled,
-        }))
+        Ok(Response::new(
+            super::problems::list(&term, request.get_ref().limit).await?,
+        ))
     }
 
     async fn report(
@@ -587,19 +555,5 @@ impl Admin for AdminService {
         let term = self.leadership.confirmed_term().await?;
         let warmups = term.warmups.list()?;
         Ok(Response::new(v1::WarmupsResponse { warmups }))
-    }
-}
-
-fn explain(reason: ProblemReason) -> &'static str {
-    match reason {
-        ProblemReason::EmptySegment => "the key has an empty name ('//' or a leading '/')",
-        ProblemReason::DotSegment => "a name in the key is '.' or '..'",
-        ProblemReason::NameTooLong => "a name in the key is longer than 255 bytes",
-        ProblemReason::BadByte => "a name in the key holds a NUL byte",
-        ProblemReason::HiddenByDirectory => "a directory of the same name is shown instead",
-        ProblemReason::FolderMarkerWithContent => {
-            "the key ends in '/' and has content: it is shown as a directory only"
-        }
-        ProblemReason::HiddenByMount => "a mount point of the same name is shown instead",
     }
 }

@@ -14,6 +14,7 @@ mod locations;
 mod locks;
 pub(crate) mod metadata;
 mod mount;
+mod problems;
 pub(crate) mod raft;
 pub(crate) mod recovery;
 pub(crate) mod registry;
