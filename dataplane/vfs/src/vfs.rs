@@ -29,9 +29,6 @@ use tokio_util::sync::CancellationToken;
 /// How often the node's worker is asked for a file while no master answers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Bytes that are read ahead past the cache of a worker in this process.
-const AHEAD_IN_PROCESS: u64 = 128 << 20;
-
 /// How long a master may take to name the hosts of a file.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -142,7 +139,8 @@ impl Vfs {
         stop: CancellationToken,
     ) -> Result<Vfs> {
         let (for_reading, ahead) = match worker {
-            NodeWorker::InProcess(_) => (0, AHEAD_IN_PROCESS),
+            // What is read past its cache takes the place of its requests to other workers.
+            NodeWorker::InProcess(_) => (0, memory),
             _ => (memory / 2, memory / 2),
         };
         let ahead = forebay_client::ReadAhead::new(ahead);
