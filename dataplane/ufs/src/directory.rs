@@ -38,7 +38,7 @@ pub struct Copied {
 ///
 /// Returns the copies, of which there are none if the store has renamed the directory itself.
 /// `None`: there are more than [`MAX_RENAMED`] objects to copy, or one that needs parts, and nothing was changed.
-/// [`Code::Unsupported`]: the store cannot copy one of them. After an error, no copy is left.
+/// [`Code::Unsupported`]: the store cannot copy one of them. After an error, no new copy is left.
 pub async fn rename_directory(
     store: &dyn UnderStore,
     from: &[u8],
@@ -82,7 +82,7 @@ pub async fn rename_directory(
     Ok(Some(copies))
 }
 
-/// Copies objects; `start`: where the part of their keys begins that stays. After an error, no copy is left.
+/// Copies objects; `start`: where the part of their keys begins that stays. After an error, no new copy is left.
 async fn copy_all(
     store: &dyn UnderStore,
     objects: &[Object],
@@ -97,16 +97,16 @@ async fn copy_all(
             return Ok(None);
         }
         let key = [to, &object.key[start..]].concat();
-        let copied = copy_object(store, object, &key).await;
+        let copied = copy_or_find(store, object, &key).await;
         failed.fetch_or(copied.is_err(), Ordering::Relaxed);
-        copied.map(|fingerprint| {
+        copied.map(|(fingerprint, is_new)| {
             let copy = Object {
                 key: key.into(),
                 fingerprint,
                 ..object.clone()
             };
             let original = object.clone();
-            Some(Copied { original, copy })
+            Some((Copied { original, copy }, is_new))
         })
     });
     // Wait for all of them: the store may still make a copy whose request was cancelled.
@@ -114,9 +114,10 @@ async fn copy_all(
     let (made, errors): (Vec<_>, Vec<_>) = copies.into_iter().partition(Result::is_ok);
     let made: Vec<_> = made.into_iter().flatten().flatten().collect();
     let Some(error) = errors.into_iter().find_map(Result::err) else {
-        return Ok(made);
+        return Ok(made.into_iter().map(|(copied, _)| copied).collect());
     };
-    for Copied { copy, .. } in made {
+    // An earlier attempt may be about to delete the originals of its copies.
+    for (Copied { copy, .. }, _) in made.into_iter().filter(|(_, is_new)| *is_new) {
         delete_object(*writer, &copy, delete).await?;
     }
     Err(error)
@@ -129,17 +130,26 @@ pub async fn copy_object(
     object: &Object,
     key: &[u8],
 ) -> Result<Fingerprint> {
+    Ok(copy_or_find(store, object, key).await?.0)
+}
+
+/// The same, and whether this call has made the copy.
+async fn copy_or_find(
+    store: &dyn UnderStore,
+    object: &Object,
+    key: &[u8],
+) -> Result<(Fingerprint, bool)> {
     let writer = writer(store)?;
     if is_marker(object) {
         writer.create_directory(key).await?;
-        return Ok(object.fingerprint.clone());
+        return Ok((object.fingerprint.clone(), true));
     }
     let copied = writer.copy(&object.key, &object.fingerprint, key, &Precondition::Absent);
     match copied.await {
         Err(error) if matches!(error.code, Code::Stale | Code::Unsupported) => {
-            earlier_copy(store, object, key).await?.ok_or(error)
+            Ok((earlier_copy(store, object, key).await?.ok_or(error)?, false))
         }
-        copied => copied,
+        copied => Ok((copied?, true)),
     }
 }
 

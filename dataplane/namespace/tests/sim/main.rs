@@ -59,7 +59,7 @@ fn run(seeds: Range<u64>, limit: Duration) {
 #[test]
 fn the_fixed_seeds_keep_all_rules() {
     run(0..1_500, Duration::MAX);
-    for rare in [9_090, 32_833, 46_910, 56_452, 60_082] {
+    for rare in [9_090, 32_833, 46_910, 56_452, 60_082, 127_067] {
         run(rare..rare + 1, Duration::MAX);
     }
 }
