@@ -363,6 +363,13 @@ impl SocketWorker {
         .encode_to_vec();
         let content = content.map(AsFd::as_fd);
         if let Err(error) = socket.send(&packet, content).await {
+            if matches!(
+                error.kind(),
+                io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset
+            ) {
+                // A call is repeated only once the receiver has noticed the loss.
+                let _ = tokio::time::timeout(OPEN, answer).await;
+            }
             return Err(self.failed(&error.to_string()));
         }
         let answer = answer.await.map_err(|_| self.failed("connection lost"));
