@@ -245,3 +245,9 @@ def test_refusals_have_the_codes_of_s3(lake: Lake) -> None:
         get(client(replace(gateway, secret="wrong")), "k")
     with refused("InvalidAccessKeyId"):
         get(client(replace(gateway, key="wrong")), "k")
+
+
+def test_a_refusal_before_the_body_closes_the_connection(s3: S3) -> None:
+    with pytest.raises(s3.exceptions.ClientError) as refusal:
+        s3.upload_part(Bucket="events", Key="k", UploadId="none", PartNumber=1, Body=b"1")
+    assert refusal.value.response["ResponseMetadata"]["HTTPHeaders"]["connection"] == "close"

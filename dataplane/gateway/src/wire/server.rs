@@ -9,7 +9,11 @@ use crate::front::Front;
 use forebay_rpc::accept;
 use forebay_service::Shutdown;
 use futures::{FutureExt as _, future::poll_fn};
-use hyper::{server::conn::http1, service::service_fn};
+use hyper::{
+    header::{CONNECTION, EXPECT, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
 use hyper_util::rt::TokioIo;
 use std::{convert::Infallible, io, pin::Pin, sync::Arc};
 use tokio::{
@@ -113,9 +117,20 @@ impl Server {
 
     async fn serve(&self, line: &mut Line) -> io::Result<()> {
         let (_active, shared) = (self.active.token(), line.shared.clone());
-        let service = service_fn(|request| {
+        let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
+            let may_keep_body = request.headers().contains_key(EXPECT);
             let (front, busy) = (self.front.clone(), shared.start_request());
-            async move { Ok::<_, Infallible>(front.answer(request, busy).await) }.boxed()
+            async move {
+                let mut response = front.answer(request, busy).await;
+                if may_keep_body && !response.status().is_success() {
+                    // Or the start of the next request would be taken for the body that the client has not sent.
+                    response
+                        .headers_mut()
+                        .insert(CONNECTION, HeaderValue::from_static("close"));
+                }
+                Ok::<_, Infallible>(response)
+            }
+            .boxed()
         });
         let mut builder = http1::Builder::new();
         // `writev` keeps hyper from copying placeholders. The time of headers is limited by the line.
