@@ -70,6 +70,10 @@ impl Volume {
         }
         let alone = turns(moved.draft.iter().chain(&replaced.draft)).await;
         let renamed = self.apply_in(&dirs, rename).await?;
+        if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
+            // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
+            self.namespace().distrust(attr.ino);
+        }
         if let Some(replaced) = &replaced.draft {
             self.drop_name(replaced).await;
         }
