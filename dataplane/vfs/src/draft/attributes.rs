@@ -1,7 +1,6 @@
 //! Changes the attributes of drafts. The masters get them with the content, unless they have that already.
 
 use super::{
-    dirty::Durability,
     disk::now_ns,
     file::{Draft, State},
 };
@@ -85,7 +84,7 @@ impl Draft {
             change_now(&mut self.state.lock())?;
         }
         if self.is_at_rest() {
-            self.report(Durability::Crash).await;
+            self.report_record().await;
         }
         Ok(())
     }

@@ -37,6 +37,15 @@ impl Draft {
 
     /// Gives the worker the file as it is now. Returns `false` if the under store has to have it instead.
     pub(crate) async fn report(&self, durability: Durability) -> bool {
+        self.report_content(durability, false).await
+    }
+
+    /// Gives the worker the present name and attributes of the dirty copy. That stays, also if a program has emptied the file since.
+    pub(super) async fn report_record(&self) {
+        self.report_content(Durability::Crash, true).await;
+    }
+
+    async fn report_content(&self, durability: Durability, keeps_copy: bool) -> bool {
         let _alone = self.reporting.lock().await;
         let (file, record, revision, before) = {
             let state = self.state.lock();
@@ -46,7 +55,13 @@ impl Draft {
             if state.record.is_scratch() || state.progress.custody == Custody::Shared {
                 return false;
             }
-            let (file, revision) = (state.content.file.clone(), state.progress.latest());
+            let (file, revision) = match &state.dirty {
+                None if keeps_copy => return true,
+                Some(dirty) if keeps_copy && !state.is_safe() => {
+                    (dirty.file.clone(), dirty.revision)
+                }
+                _ => (state.content.file.clone(), state.progress.latest()),
+            };
             (file, state.record.clone(), revision, state.dirty.clone())
         };
         // What replaces a record that survives a power cut has to survive it, too.

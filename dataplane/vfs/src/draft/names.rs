@@ -194,7 +194,7 @@ impl Draft {
         self.announce(ino);
         if self.is_dirty() {
             // It was written again meanwhile.
-            self.report(Durability::Crash).await;
+            self.report_record().await;
         }
         Ok(())
     }
@@ -225,7 +225,7 @@ impl Draft {
                 } else {
                     self.state.lock().record.key = key.into();
                     if self.is_dirty() {
-                        self.report(Durability::Crash).await;
+                        self.report_record().await;
                     }
                 }
             }

@@ -2,7 +2,6 @@
 
 use super::{
     attributes::changed_between,
-    dirty::Durability,
     disk::{now_ns, stopping},
     file::Draft,
     progress::{Custody, Event, Revision},
@@ -321,7 +320,7 @@ impl Draft {
         };
         if is_dirty {
             // The next process has to know, too.
-            self.report(Durability::Crash).await;
+            self.report_record().await;
         }
         earlier
     }

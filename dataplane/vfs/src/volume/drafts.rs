@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::Arc};
 #[derive(Default)]
 pub(super) struct Drafts {
     table: Mutex<HashMap<DraftId, Row>>,
-    /// Held while a published file becomes a draft.
+    /// Held while a writer opens a file, or saves it at its end.
     pub(super) openings: Turns<DraftId>,
 }
 

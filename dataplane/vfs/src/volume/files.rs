@@ -121,14 +121,13 @@ impl Volume {
             draft.announce(ino);
             (draft, writer)
         };
+        if start == Start::Empty {
+            draft.check_locks()?;
+            draft.resize(0).await?;
+        }
         drop(alone);
-        match start {
-            Start::Empty => {
-                draft.check_locks()?;
-                draft.resize(0).await?;
-            }
-            Start::Fetched => draft.fetch().await?,
-            Start::Unfetched => {}
+        if start == Start::Fetched {
+            draft.fetch().await?;
         }
         Ok(writer)
     }

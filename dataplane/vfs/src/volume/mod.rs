@@ -36,7 +36,7 @@
 //!
 //! | lock | held while |
 //! |---|---|
-//! | the opening of an id | a published file becomes a draft |
+//! | the opening of an id | a writer opens the file, or saves it at its end |
 //! | `turn` of a draft; several by address | it is committed or copied, or its name changes |
 //! | `changing` of its content | shared by writes, exclusive while the content must stand still |
 //! | `reporting` | the worker learns of the dirty copy |

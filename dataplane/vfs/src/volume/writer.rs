@@ -154,9 +154,9 @@ impl Writer {
             Sink::Remote(_) => return self.commit().await,
         };
         let (volume, draft) = (self.volume.clone(), draft.clone());
-        let others = draft.count_writer(-1);
+        draft.count_writer(-1);
         // It continues when the caller gives up.
-        let closed = tokio::spawn(async move { volume.close(&draft, others).await }).await;
+        let closed = tokio::spawn(async move { volume.close(&draft).await }).await;
         closed.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?
     }
 
@@ -186,20 +186,29 @@ impl Drop for Writer {
 }
 
 impl Volume {
-    /// `others`: the writers that remain.
-    async fn close(&self, draft: &Arc<Draft>, others: u32) -> Result<()> {
+    async fn close(&self, draft: &Arc<Draft>) -> Result<()> {
+        // The kernel reports a `close` after it has returned, when the program may be opening the file again.
+        let no_opening = self.drafts.openings.take(draft.id).await;
+        let others = draft.writers();
         // Half of what another program is writing must not replace a whole file.
-        let is_left = others > 0 && (draft.is_dirty() || draft.is_scratch() || draft.is_emptied());
-        let mut saved = Ok(());
+        let is_left = others > 0
+            && (!draft.is_changed()
+                || draft.is_dirty()
+                || draft.is_scratch()
+                || draft.is_emptied());
         if others == 0 {
             draft.trim();
         }
-        if !is_left {
-            saved = self.save_once(draft).await;
-            if draft.writers() == 0 && !draft.is_changed() {
-                draft.hand_over().await;
-            }
+        let mut saved = if is_left {
+            Ok(())
+        } else {
+            self.save_once(draft).await
+        };
+        drop(no_opening);
+        if !is_left && draft.writers() == 0 && !draft.is_changed() {
+            draft.hand_over().await;
         }
+        let _no_opening = self.drafts.openings.take(draft.id).await;
         if !self.drafts.leave(draft.id, Role::Writer, false) {
             // Other writers may have ended meanwhile, and left the file to this one.
             saved = self.save_once(draft).await;
