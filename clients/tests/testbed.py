@@ -3,6 +3,7 @@
 The tests of all clients share it. FOREBAY_BIN names the program.
 """
 
+import base64
 import json
 import os
 import re
@@ -19,6 +20,7 @@ from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 KEY, SECRET = "test-key", "test-secret"
+KMS_KEY = "test-kms-key"
 TIMEOUT_SECONDS = 120
 
 
@@ -59,6 +61,11 @@ class Proxy(Service):
     """A store whose requests are recorded."""
 
     log: Path
+    sizes: Path
+
+    def traffic(self) -> int:
+        """Returns the number of bytes so far, in both directions and with headers."""
+        return sum(map(int, self.sizes.read_text().split()))
 
     def requests(self, start: float = 0, end: float = float("inf")) -> list[str]:
         """Returns the method and target of each request between two values of `time.time()`."""
@@ -90,8 +97,9 @@ class Testbed:
         server = self.start([sys.executable, REPOSITORY / "e2e/field/s3server.py"], r"^\d+")
         return f"http://127.0.0.1:{server.found}"
 
-    def minio(self) -> str:
-        """Starts MinIO with the bucket `lake`. Returns its endpoint."""
+    def minio(self, *, kms: bool = False) -> str:
+        """Starts MinIO with the bucket `lake`, and with KMS_KEY if asked. Returns its endpoint."""
+        key = f"{KMS_KEY}:{base64.b64encode(bytes(32)).decode()}"
         directory = self.directory("minio")
         (directory / "lake").mkdir()
         return self.start(
@@ -101,26 +109,31 @@ class Testbed:
             MINIO_ROOT_PASSWORD=SECRET,
             MINIO_BROWSER="off",
             MINIO_UPDATE="off",
+            **({"MINIO_KMS_SECRET_KEY": key} if kms else {}),
         ).found
 
     def proxy(self, endpoint: str, delay_ms: int = 0) -> Proxy:
         """Starts another endpoint of a store, which records and delays its requests."""
         log = self.directory("proxy") / "requests"
+        sizes = log.with_name("sizes")
         log.touch()
+        sizes.touch()
         command = [sys.executable, Path(__file__).with_name("store_proxy.py")]
-        server = self.start([*command, endpoint.rpartition(":")[2], str(delay_ms), log], r"^\d+")
-        return Proxy(f"http://127.0.0.1:{server.found}", log=log)
+        command += [endpoint.rpartition(":")[2], str(delay_ms), log, sizes]
+        server = self.start(command, r"^\d+")
+        return Proxy(f"http://127.0.0.1:{server.found}", log=log, sizes=sizes)
 
     def local(self, claim: str, store: str | Path, *options: str, cache: str = "1GiB") -> None:
         """Mounts a store with `forebay local`."""
         self._local([self._mount_point(claim), store], options, cache)
 
     def gateway(
-        self, buckets: dict[str, str | Path], *options: str, cache: str = "1GiB"
+        self, buckets: dict[str, str | Path], *options: str, cache: str = "1GiB", claim: str = ""
     ) -> Gateway:
-        """Serves stores as buckets with `forebay local`."""
+        """Serves stores as buckets with `forebay local`. With a claim, also mounts them there."""
+        point = [self._mount_point(claim)] if claim else []
         stores = [f"{bucket}={store}" for bucket, store in buckets.items()]
-        server = self._local([*stores, "--s3=127.0.0.1:0"], options, cache)
+        server = self._local([*point, *stores, "--s3=127.0.0.1:0"], options, cache)
         endpoint = re.search(r"^AWS_ENDPOINT_URL_S3=(.*)", server.output, re.MULTILINE)[1]
         return Gateway(endpoint, *key_in(server.output), process=server.process)
 

@@ -1,8 +1,8 @@
 from collections.abc import Iterator
 
 import pytest
-from lake import Lake, isolate
-from testbed import testbed
+from lake import KMS, Lake, client, isolate, new_bucket
+from testbed import Service, testbed
 
 isolate()
 
@@ -10,10 +10,17 @@ isolate()
 @pytest.fixture(scope="session")
 def minio() -> Iterator[str]:
     with testbed() as bed:
-        yield bed.minio()
+        yield bed.minio(kms=True)
 
 
 @pytest.fixture
 def lake(minio: str) -> Iterator[Lake]:
     with testbed() as bed:
         yield Lake(bed, minio)
+
+
+@pytest.fixture
+def kms_lake(minio: str) -> Iterator[Lake]:
+    """Its bucket encrypts with a KMS key by default, so its ETags are no MD5."""
+    with testbed() as bed:
+        yield Lake(bed, minio, new_bucket(client(Service(minio)), KMS))

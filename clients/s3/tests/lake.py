@@ -1,4 +1,4 @@
-"""A prefix of MinIO's bucket `lake`, gateways that serve it as `events`, and their clients."""
+"""A prefix of a bucket in MinIO, gateways that serve it as `events`, and their clients."""
 
 import hashlib
 import importlib.resources
@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 import boto3
 import duckdb
 from botocore.config import Config
-from testbed import REPOSITORY, Gateway, Service, Testbed
+from testbed import KMS_KEY, REPOSITORY, Gateway, Service, Testbed
 
 T = TypeVar("T")
 # boto3 has no types.
@@ -20,6 +20,7 @@ S3 = Any
 
 # Once a minute, a master lists one key and asks for the attributes of that object: this one.
 FIRST_KEY = "-first"
+KMS = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": KMS_KEY}
 MAGIC_COMMITTER = {
     "spark.hadoop.fs.s3a.committer.name": "magic",
     "spark.sql.sources.commitProtocolClass": (
@@ -50,6 +51,16 @@ def client(service: Service, attempts: int = 1) -> S3:
         region_name="us-east-1",
         config=Config(retries={"total_max_attempts": attempts}, signature_version="s3v4"),
     )
+
+
+def new_bucket(store: S3, encryption: dict[str, str] | None = None) -> str:
+    """Creates a bucket, optionally with a default encryption. Returns its name."""
+    name = uuid.uuid4().hex
+    store.create_bucket(Bucket=name)
+    if encryption:
+        rules = {"Rules": [{"ApplyServerSideEncryptionByDefault": encryption}]}
+        store.put_bucket_encryption(Bucket=name, ServerSideEncryptionConfiguration=rules)
+    return name
 
 
 def extension_file(extension: str) -> str:
@@ -102,46 +113,56 @@ def digest(content: bytes) -> str:
 class Lake:
     """Its methods use the store directly, and are not counted in `requests`."""
 
-    def __init__(self, bed: Testbed, minio: str) -> None:
+    def __init__(self, bed: Testbed, minio: str, bucket: str = "lake") -> None:
         self.bed = bed
+        self.bucket = bucket
         self.prefix = uuid.uuid4().hex
         self.store = client(Service(minio))
         self._proxy = bed.proxy(minio)
-        self._uri = f"s3://lake/{self.prefix}"
+        self._uri = f"s3://{bucket}/{self.prefix}"
         self._options = f"endpoint={self._proxy.endpoint}", "path_style=true", "sync=1h"
         self.put(FIRST_KEY, b"")
 
-    def serve(self, *, writable: bool = True) -> Gateway:
+    def serve(self, *options: str, writable: bool = True, name: str = "events") -> Gateway:
         """Starts a gateway with an empty cache."""
         write = ["write=through"] if writable else []
-        return self.bed.gateway({"events": self._uri}, *self._options, *write)
+        return self.bed.gateway({name: self._uri}, *self._options, *write, *options)
 
     def serve_twice(self) -> list[Gateway]:
         return self.bed.two_gateways("events", self._uri, *self._options, "write=through")
 
-    def put(self, key: str, content: bytes) -> None:
-        self.store.put_object(Bucket="lake", Key=f"{self.prefix}/{key}", Body=content)
+    def put(self, key: str, content: bytes, **details: object) -> None:
+        self.store.put_object(**self._place(key), Body=content, **details)
 
     def get(self, key: str) -> bytes:
-        return self.store.get_object(Bucket="lake", Key=f"{self.prefix}/{key}")["Body"].read()
+        return self.store.get_object(**self._place(key))["Body"].read()
 
     def head(self, key: str) -> dict[str, Any]:
-        return self.store.head_object(Bucket="lake", Key=f"{self.prefix}/{key}")
+        return self.store.head_object(**self._place(key))
+
+    def tags(self, key: str) -> dict[str, str]:
+        tags = self.store.get_object_tagging(**self._place(key))["TagSet"]
+        return {tag["Key"]: tag["Value"] for tag in tags}
 
     def keys(self, directory: str) -> list[str]:
         """Returns the keys below a directory, relative to it."""
         prefix = f"{self.prefix}/{directory}/"
-        pages = self.store.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=prefix)
+        paginator = self.store.get_paginator("list_objects_v2")
+        pages = paginator.paginate(Bucket=self.bucket, Prefix=prefix)
         return [key.removeprefix(prefix) for key in pages.search("Contents[].Key") if key]
 
     def uploads(self) -> list[str]:
         """Returns the keys of the unfinished multipart uploads."""
-        uploads = self.store.list_multipart_uploads(Bucket="lake").get("Uploads", [])
+        uploads = self.store.list_multipart_uploads(Bucket=self.bucket).get("Uploads", [])
         return [upload["Key"] for upload in uploads if upload["Key"].startswith(self.prefix)]
 
     def requests(self) -> list[str]:
         """Returns what gateways have asked the store, except for health checks."""
         return [request for request in self._proxy.requests() if not self._is_health_check(request)]
+
+    def traffic(self) -> int:
+        """Returns how many bytes gateways and the store have exchanged."""
+        return self._proxy.traffic()
 
     def read_twice(self, read: Callable[[], T]) -> list[T]:
         """Returns both results, after checking that only the first needed the store."""
@@ -153,7 +174,10 @@ class Lake:
         assert self.requests()[cold:] == []
         return [first, second]
 
+    def _place(self, key: str) -> dict[str, str]:
+        return {"Bucket": self.bucket, "Key": f"{self.prefix}/{key}"}
+
     def _is_health_check(self, request: str) -> bool:
         query = parse_qs(urlsplit(request).query)
         is_listing = query.get("max-keys") == ["1"] and query.get("prefix") == [f"{self.prefix}/"]
-        return is_listing or request == f"HEAD /lake/{self.prefix}/{FIRST_KEY}"
+        return is_listing or request == f"HEAD /{self.bucket}/{self.prefix}/{FIRST_KEY}"
