@@ -4,8 +4,6 @@ import java.io.EOFException;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.nio.channels.ClosedChannelException;
-import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import org.apache.hadoop.fs.FSExceptionMessages;
 import org.apache.hadoop.fs.FSInputStream;
@@ -13,18 +11,13 @@ import org.apache.hadoop.fs.FileSystem.Statistics;
 
 /** Reads a file of the mount, without a buffer. Positioned reads can run side by side. */
 final class FileInput extends FSInputStream {
-  /** Java reads through a native buffer of the size of the request, and keeps one per thread. */
-  private static final int MAX_READ = 1 << 20;
-
-  private final Entry entry;
-  private final FileChannel channel;
+  private final ReadChannel channel;
   private final Statistics statistics;
   private long position;
 
   FileInput(Entry entry, Statistics statistics) throws IOException {
-    this.entry = entry;
     this.statistics = statistics;
-    channel = entry.read("open", () -> FileChannel.open(entry.local));
+    channel = new ReadChannel(entry);
     if (Files.isDirectory(entry.local)) {
       channel.close();
       throw new FileNotFoundException(entry.cannot("open", "it is a directory"));
@@ -34,18 +27,14 @@ final class FileInput extends FSInputStream {
   @Override
   public int read(long from, byte[] buffer, int offset, int length) throws IOException {
     validatePositionedReadArgs(from, buffer, offset, length);
-    if (length == 0) {
-      return 0;
+    return length == 0 ? 0 : read(from, ByteBuffer.wrap(buffer, offset, length));
+  }
+
+  int read(long from, ByteBuffer buffer) throws IOException {
+    if (from < 0) {
+      throw new EOFException(FSExceptionMessages.NEGATIVE_SEEK);
     }
-    int count;
-    try {
-      count = channel.read(ByteBuffer.wrap(buffer, offset, Math.min(length, MAX_READ)), from);
-    } catch (ClosedChannelException e) {
-      // Engines recognize a cancelled task by the subclass for interrupts.
-      throw e;
-    } catch (IOException e) {
-      throw new IOException(entry.cannot("read", e.getMessage()), e);
-    }
+    int count = channel.read(from, buffer);
     statistics.incrementBytesRead(Math.max(count, 0));
     return count;
   }

@@ -9,7 +9,6 @@ import java.util.EnumSet;
 import java.util.List;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.BlockLocation;
-import org.apache.hadoop.fs.BufferedFSInputStream;
 import org.apache.hadoop.fs.CommonPathCapabilities;
 import org.apache.hadoop.fs.CreateFlag;
 import org.apache.hadoop.fs.FSDataInputStream;
@@ -129,7 +128,7 @@ public final class ForebayFileSystem extends FileSystem {
   public FSDataInputStream open(Path path, int bufferSize) throws IOException {
     statistics.incrementReadOps(1);
     FileInput input = new FileInput(entry(path), statistics);
-    return new FSDataInputStream(new BufferedFSInputStream(input, Math.max(bufferSize, 1)));
+    return new FSDataInputStream(new BufferedInput(input, Math.max(bufferSize, 1)));
   }
 
   @Override
