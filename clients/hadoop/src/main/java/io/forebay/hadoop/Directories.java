@@ -20,9 +20,10 @@ import org.apache.hadoop.fs.permission.FsPermission;
 final class Directories {
   private Directories() {}
 
-  /** The entries of a directory, sorted by name as in HDFS. */
+  /** The entries of a directory, sorted by name as in HDFS, without unfinished replacements. */
   static List<Entry> children(Entry directory) throws IOException {
     List<Path> paths = list(directory.local);
+    paths.removeIf(path -> path.getFileName().toString().startsWith(Draft.PREFIX));
     Collections.sort(paths);
     List<Entry> children = new ArrayList<>(paths.size());
     for (Path path : paths) {

@@ -1,38 +1,33 @@
 package io.forebay.hadoop;
 
-import static java.nio.file.StandardOpenOption.APPEND;
-import static java.nio.file.StandardOpenOption.CREATE;
-import static java.nio.file.StandardOpenOption.CREATE_NEW;
-import static java.nio.file.StandardOpenOption.TRUNCATE_EXISTING;
-import static java.nio.file.StandardOpenOption.WRITE;
-
 import java.io.IOException;
 import java.io.OutputStream;
 import java.nio.ByteBuffer;
+import java.nio.channels.ClosedByInterruptException;
 import java.nio.channels.ClosedChannelException;
-import java.nio.channels.FileChannel;
 import java.nio.file.Files;
-import java.nio.file.StandardOpenOption;
-import java.util.EnumSet;
-import java.util.Set;
 import org.apache.hadoop.fs.FileAlreadyExistsException;
 import org.apache.hadoop.fs.StreamCapabilities;
 import org.apache.hadoop.fs.Syncable;
 import org.apache.hadoop.fs.permission.FsPermission;
 
-/** Writes a file of the mount. {@code hsync} and {@code close} persist it, or fail. */
+/**
+ * Writes a file of the mount. {@code hsync} and {@code close} persist it, or fail. After an error
+ * or an interrupt, {@code close} discards a file that is not published yet.
+ */
 final class FileOutput extends OutputStream implements Syncable, StreamCapabilities {
   /** Each write is a request to the FUSE host, so Hadoop's default of 4 KiB is too small. */
   private static final int BUFFER_SIZE = 128 << 10;
 
   private final Entry entry;
-  private final FileChannel channel;
+  private final Draft draft;
   private final ByteBuffer buffer = ByteBuffer.allocate(BUFFER_SIZE);
   private boolean closed;
+  private boolean failed;
 
-  private FileOutput(Entry entry, FileChannel channel) {
+  private FileOutput(Entry entry, Draft draft) {
     this.entry = entry;
-    this.channel = channel;
+    this.draft = draft;
   }
 
   /** Without {@code overwrite}, only one of several nodes succeeds. The parent must exist. */
@@ -43,25 +38,23 @@ final class FileOutput extends OutputStream implements Syncable, StreamCapabilit
     if (Files.isDirectory(entry.local)) {
       throw new FileAlreadyExistsException(entry.cannot("create", "it is a directory"));
     }
-    Set<StandardOpenOption> options =
-        overwrite ? EnumSet.of(WRITE, CREATE, TRUNCATE_EXISTING) : EnumSet.of(WRITE, CREATE_NEW);
-    Mount.Call<FileChannel> open =
-        () -> FileChannel.open(entry.local, options, Attributes.mode(permission));
+    int mode = permission.toShort() & 0777;
+    Mount.Call<Draft> open =
+        () -> overwrite ? Draft.overwrite(entry.local, mode) : Draft.create(entry.local, mode);
     return new FileOutput(entry, entry.change("create", open));
   }
 
   static FileOutput append(Entry entry) throws IOException {
     entry.mount.catchUp();
-    return new FileOutput(
-        entry, entry.change("write to", () -> FileChannel.open(entry.local, APPEND)));
+    return new FileOutput(entry, entry.change("write to", () -> Draft.append(entry.local)));
   }
 
   long size() throws IOException {
-    return channel.size();
+    return draft.file().size();
   }
 
   void truncate(long size) throws IOException {
-    channel.truncate(size);
+    draft.file().truncate(size);
   }
 
   @Override
@@ -83,33 +76,31 @@ final class FileOutput extends OutputStream implements Syncable, StreamCapabilit
 
   @Override
   public synchronized void flush() throws IOException {
-    buffer.flip();
-    try {
-      while (buffer.hasRemaining()) {
-        channel.write(buffer);
-      }
-    } catch (ClosedChannelException e) {
-      // Engines recognize a cancelled task by the subclass for interrupts.
-      throw e;
-    } catch (IOException e) {
-      throw new IOException(entry.cannot("write to", e.getMessage()), e);
-    } finally {
-      buffer.compact();
+    if (!closed) {
+      drain();
     }
   }
 
   /** Other nodes do not see the bytes yet, so the stream does not claim this capability. */
   @Override
-  public void hflush() throws IOException {
-    flush();
+  public synchronized void hflush() throws IOException {
+    if (closed) {
+      return;
+    }
+    drain();
+    try {
+      draft.publish();
+    } catch (IOException e) {
+      throw notPersisted(e);
+    }
   }
 
   @Override
   public synchronized void hsync() throws IOException {
     checkOpen();
-    flush();
+    hflush();
     try {
-      channel.force(true);
+      draft.file().sync();
     } catch (IOException e) {
       throw notPersisted(e);
     }
@@ -126,15 +117,33 @@ final class FileOutput extends OutputStream implements Syncable, StreamCapabilit
       return;
     }
     closed = true;
-    try (FileChannel closing = channel) {
-      flush();
-      // An interrupt closes the channel, and discards the error of that close.
-      if (!closing.isOpen()) {
-        throw new ClosedChannelException();
-      }
+    try {
+      drain();
+      draft.commit();
     } catch (IOException e) {
       throw notPersisted(e);
+    } finally {
+      draft.release();
     }
+  }
+
+  private void drain() throws IOException {
+    // A published file has no earlier state to return to, so it gets all that was written.
+    if (Thread.currentThread().isInterrupted() && !draft.isPublished()) {
+      failed = true;
+      // Engines recognize a cancelled task by this class.
+      throw new ClosedByInterruptException();
+    }
+    if (failed) {
+      throw new IOException(entry.cannot("write to", "an earlier write has failed"));
+    }
+    try {
+      draft.file().write(buffer.array(), buffer.position());
+    } catch (IOException e) {
+      failed = true;
+      throw new IOException(entry.cannot("write to", e.getMessage()), e);
+    }
+    buffer.clear();
   }
 
   private void makeRoom() throws IOException {

@@ -7,9 +7,10 @@ import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 
-/** The system calls that Java lacks. Those that return a number return 0 or their errno. */
+/** The system calls that Java lacks. Wrappers that return a number return 0 or their errno. */
 final class Libc {
   static final int ENOENT = 2;
+  static final int EINTR = 4;
   static final int EACCES = 13;
   static final int EEXIST = 17;
   static final int EXDEV = 18;
@@ -89,9 +90,21 @@ final class Libc {
     }
   }
 
-  private static byte[] bytes(Object text) {
+  static byte[] bytes(Object text) {
     return (text + "\0").getBytes(StandardCharsets.UTF_8);
   }
+
+  static native int open(byte[] path, int flags, int mode) throws LastErrorException;
+
+  static native long write(int descriptor, byte[] bytes, long length) throws LastErrorException;
+
+  static native long lseek(int descriptor, long offset, int whence) throws LastErrorException;
+
+  static native int ftruncate(int descriptor, long size) throws LastErrorException;
+
+  static native int fsync(int descriptor) throws LastErrorException;
+
+  static native int close(int descriptor) throws LastErrorException;
 
   private static native int renameat2(int fromDir, byte[] from, int toDir, byte[] to, int flags)
       throws LastErrorException;

@@ -42,7 +42,6 @@ class FilesTest {
 
   @Test
   void closeReportsAFileThatTheStoreDidNotTake() throws IOException {
-    Claims.write(fs, file, "first");
     FSDataOutputStream out = fs.create(file);
     out.writeBytes("second");
     Files.writeString(Claims.stored(file), "of another program");
