@@ -99,6 +99,26 @@ class Engines(unittest.TestCase):
         queries = f"SELECT * FROM {table} ORDER BY ALL", f"SELECT count(*) FROM {table}.snapshots"
         self.assertEqual(self.query("bucket", ICEBERG, *queries), [expected, [[len(expected)]]])
 
+    def test_s3a_locations(self) -> None:
+        view = {
+            "spark.hadoop.fs.s3a.impl": "org.apache.hadoop.fs.viewfs.ViewFileSystemOverloadScheme",
+            "spark.hadoop.fs.viewfs.mounttable.old.linkFallback": "forebay://lake/",
+        }
+        settings = view | spark.iceberg("s3a://old/iceberg") | DELTA
+        rows = "AS SELECT * FROM range(10)"
+        self.query(
+            "node-0",
+            settings,
+            f"CREATE TABLE plain USING parquet LOCATION 'forebay://lake/plain' {rows}",
+            f"CREATE TABLE delta.`forebay://lake/delta` USING delta {rows}",
+            # Through the view, so that its metadata has s3a:// locations.
+            f"CREATE TABLE lake.db.events USING iceberg {rows}",
+        )
+        self.mount_bucket()
+        tables = "parquet.`s3a://old/plain`", "delta.`s3a://old/delta`", "lake.db.events"
+        sums = self.query("bucket", settings, *(f"SELECT sum(id) FROM {one}" for one in tables))
+        self.assertEqual(sums, [[[45]]] * 3)
+
     def test_hive_metastore(self) -> None:
         *_, rows = self.query(
             "node-0",
