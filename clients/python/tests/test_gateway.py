@@ -275,3 +275,29 @@ def test_a_file_is_not_completed_after_a_failed_part(scripted: Scripted, tmp_pat
     with pytest.raises(OSError, match="an earlier write has failed"):
         file.close()
     assert [method for method, _ in scripted.requests] == ["GET", "POST", "PUT", "DELETE"]
+
+
+FOUND = b"HTTP/1.1 200 -\r\nContent-Length: 1\r\nLast-Modified: 1 Jan 2026 00:00:00 GMT\r\n\r\n"
+
+
+def late_refusal(code: str) -> bytes:
+    return response(200, f'  \n<?xml version="1.0"?> <Error><Code>{code}</Code></Error>')
+
+
+def test_a_copy_is_retried_until_it_has_a_result(scripted: Scripted, tmp_path: Path) -> None:
+    scripted.responses += [FOUND, FOUND, response(200, "  "), late_refusal("ServiceUnavailable")]
+    scripted.responses += [response(200, '  <?xml version="1.0"?> <CopyObjectResult/>')]
+    new_fs(tmp_path).cp_file("out/a", "out/b")
+    assert scripted.responses == []
+
+
+def test_a_late_refusal_keeps_its_reason(scripted: Scripted, tmp_path: Path) -> None:
+    scripted.responses += [FOUND, FOUND, late_refusal("AccessDenied")]
+    with pytest.raises(PermissionError, match="AccessDenied"):
+        new_fs(tmp_path).cp_file("out/a", "out/b")
+
+
+def test_a_directory_is_found_without_a_marker(scripted: Scripted, tmp_path: Path) -> None:
+    listing = "<Result><CommonPrefixes><Prefix>dir/sub/</Prefix></CommonPrefixes></Result>"
+    scripted.responses += [response(404), response(200, listing)]
+    assert new_fs(tmp_path).isdir("out/dir/")

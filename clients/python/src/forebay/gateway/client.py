@@ -20,10 +20,22 @@ from .signing import Signer
 # The longest pause before each attempt, in seconds. The first retry is immediate, because the
 # usual cause is an idle connection that the gateway has closed.
 _PAUSES = (0, 0, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4)
-# A copy of 5 GiB is answered only when the store has finished it.
+# A copy of 5 GiB may be answered only when the store has finished it.
 _TIMEOUT_SECONDS = 300
 _TRANSIENT_STATUSES = (500, 502, 503, 504)
 _TRANSIENT_CODES = ("ConditionalRequestConflict", "InternalError", "RequestTimeout", "SlowDown")
+# For errors that follow the status 200. Without a code, the response was cut short.
+_STATUS_OF_CODE = {
+    "": 500,
+    "AccessDenied": 403,
+    "InsufficientStorage": 507,
+    "InvalidArgument": 400,
+    "InvalidRequest": 400,
+    "NoSuchKey": 404,
+    "NotImplemented": 501,
+    "PreconditionFailed": 412,
+    "ServiceUnavailable": 503,
+}
 _ERRNO_OF_STATUS = {
     400: errno.EINVAL,
     403: errno.EACCES,
@@ -41,7 +53,8 @@ class Response(NamedTuple):
 
     def xml(self) -> ElementTree.Element:
         try:
-            return ElementTree.fromstring(self.body)
+            # Blanks keep the connection of a slow request alive.
+            return ElementTree.fromstring(self.body.lstrip())
         except ElementTree.ParseError as error:
             raise OSError(errno.EIO, f"the gateway's response is not XML: {error}") from None
 
@@ -92,6 +105,7 @@ class Client:
         if method in ("PUT", "POST"):
             # By this, the gateway recognizes the retry of a conditional write that has succeeded.
             headers["amz-sdk-invocation-id"] = str(uuid.uuid4())
+        has_result = "x-amz-copy-source" in headers or (method == "POST" and "uploadId" in query)
         for pause in _PAUSES:
             if pause:
                 time.sleep(random.SystemRandom().uniform(pause / 2, pause))
@@ -106,11 +120,12 @@ class Client:
                 if isinstance(error, ssl.SSLCertVerificationError | TimeoutError):
                     break
                 continue
-            if _is_success(method, response):
+            if _is_success(method, response, has_result):
                 return response
             code, message = _reason(response)
-            failure = self._refusal(name, headers, response.status, code, message)
-            if response.status not in _TRANSIENT_STATUSES and code not in _TRANSIENT_CODES:
+            status = _STATUS_OF_CODE.get(code, 200) if response.status == 200 else response.status
+            failure = self._refusal(name, headers, status, code, message)
+            if status not in _TRANSIENT_STATUSES and code not in _TRANSIENT_CODES:
                 break
         raise failure
 
@@ -164,9 +179,14 @@ class Client:
         return OSError(number, text or f"{os.strerror(number)} ({status})", f"forebay://{name}")
 
 
-def _is_success(method: str, response: Response) -> bool:
+def _is_success(method: str, response: Response, has_result: bool) -> bool:
+    # Copies and multipart uploads can fail after the status was sent.
+    if has_result:
+        try:
+            return response.status == 200 and response.xml().tag.endswith("Result")
+        except OSError:
+            return False
     if method in ("PUT", "POST") and b"<Error>" in response.body:
-        # Copies and multipart uploads can fail after the status was sent.
         return False
     return 200 <= response.status < 300 or response.status == 416
 
