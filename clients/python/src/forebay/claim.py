@@ -35,6 +35,9 @@ class Claim(ABC):
         return list(self.entries(path))
 
     @abstractmethod
+    def is_link(self, path: str) -> bool: ...
+
+    @abstractmethod
     def open(self, path: str, mode: str) -> io.BufferedIOBase:
         """Opens a file in a binary mode. A new file gets its missing parents."""
 

@@ -5,15 +5,20 @@ import glob
 import io
 import os
 import shutil
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack
 from datetime import datetime, timezone
 from typing import Any
 
 # fsspec has no type information.
 import fsspec  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
+from .blocks import BlockReader
 from .claim import Claim, Info
 from .claims import Claims, StrPath
+from .draft import CompressedDraft, Draft, TextDraft
+from .mounted_draft import DRAFT_PREFIX
+from .move import Move, removable
 
 Paths = StrPath | list[str]
 
@@ -68,12 +73,12 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         claim, inside = self._claims.split(name)
         try:
             if not detail:
-                return [f"{name}/{child}" for child in sorted(claim.children(inside))]
+                return [f"{name}/{child}" for child in _listed(claim.children(inside))]
             entries = claim.entries(inside)
         except NotADirectoryError:
             file = self.info(name)
             return [file] if detail else [name]
-        return [{"name": f"{name}/{child}", **entries[child]} for child in sorted(entries)]
+        return [{"name": f"{name}/{child}", **entries[child]} for child in _listed(entries)]
 
     # fsspec's own versions of the next five take any error for a missing file. An outage or a
     # missing mount would then look like a dataset with fewer files.
@@ -112,15 +117,51 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
     # Content
 
+    def open(
+        self,
+        path: StrPath,
+        mode: str = "rb",
+        block_size: int | None = None,
+        cache_options: Any = None,
+        compression: str | None = None,
+        **options: Any,
+    ) -> Any:
+        # Only `blockcache::`, which calls `_open` directly, needs a file with a cache of fsspec.
+        options.pop("cache_type", None)
+        if "w" not in mode and "x" not in mode:
+            return super().open(path, mode, block_size, cache_options, compression, **options)
+        # The wrappers of fsspec would hide a failed `with` block from the draft.
+        compression = fsspec.core.get_compression(self._strip_protocol(path), compression)
+        text = {key: options[key] for key in ("encoding", "errors", "newline") if key in options}
+        file = super().open(path, f"{mode.replace('t', '').replace('b', '')}b", **options)
+        is_draft = isinstance(file, Draft)
+        with ExitStack() as on_failure:
+            on_failure.enter_context(file)
+            if compression:
+                compressor = fsspec.compression.compr[compression](file, mode=mode[0])
+                file = CompressedDraft(file, compressor) if is_draft else compressor
+                on_failure.enter_context(file)
+            if "b" not in mode:
+                file = (TextDraft if is_draft else io.TextIOWrapper)(file, **text)
+            on_failure.pop_all()
+        return file
+
     def _open(
-        self, path: str, mode: str = "rb", autocommit: bool = True, **_: Any
+        self,
+        path: str,
+        mode: str = "rb",
+        autocommit: bool = True,
+        block_size: int | None = None,
+        cache_type: str | None = None,
+        **_: Any,
     ) -> io.BufferedIOBase:
         if not autocommit and mode != "rb":
             raise NotImplementedError(
                 f"cannot write forebay://{path} in a transaction: write another name and move it"
             )
         claim, inside = self._split(path)
-        return claim.open(inside, mode)
+        file = claim.open(inside, mode)
+        return BlockReader(self, path, file, block_size) if cache_type and mode == "rb" else file
 
     def cat_file(
         self, path: StrPath, start: int | None = None, end: int | None = None, **_: Any
@@ -188,22 +229,16 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         claim.unlink(inside)
 
     def rm(self, path: Paths, recursive: bool = False, maxdepth: int | None = None) -> None:
-        self._remove(self._removable(path, maxdepth), maxdepth if recursive else 0)
-
-    def _removable(self, path: Paths, maxdepth: int | None) -> list[str]:
-        names: list[str] = self.expand_path(path, maxdepth=maxdepth)
-        for name in names:
-            # A mount point cannot be removed, and the kernel would say so only once it is empty.
-            if "/" not in os.path.normpath(name):
-                text = "cannot remove or move a whole claim: name the files in it"
-                raise PermissionError(errno.EACCES, text, f"forebay://{name}")
-        return names
-
-    def _remove(self, names: list[str], depth: int | None) -> None:
+        names = sorted(removable(self.expand_path(path, maxdepth=maxdepth)))
+        named = set(
+            self._strip_protocol([path] if isinstance(path, str | os.PathLike) else list(path))
+        )
         for name in reversed(names):
             claim, inside = self._claims.split(name)
+            # As in fsspec, the matches of a pattern are the first level.
+            depth = maxdepth - 1 if maxdepth and name not in named else maxdepth
             try:
-                claim.remove(inside, depth)
+                claim.remove(inside, depth if recursive else 0)
             except FileNotFoundError:
                 # In a bucket, a directory disappears with its last file.
                 if not any(other.startswith(f"{name}/") for other in names):
@@ -218,20 +253,18 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         **_: Any,
     ) -> None:
         """Renames a file or directory within a mount. Everything else is copied and deleted."""
-        names = self._removable(path1, maxdepth)
-        if not isinstance(path1, list) and not isinstance(path2, list):
-            path1, path2 = os.fspath(path1), os.fspath(path2)
-            is_one = not glob.has_magic(path1) and not path1.endswith("/") and maxdepth is None
-            if is_one and self._rename(path1, path2):
+        source = path1 if isinstance(path1, list) else os.fspath(path1)
+        target = path2 if isinstance(path2, list) else os.fspath(path2)
+        if isinstance(source, str) and not glob.has_magic(source):
+            removable([self._strip_protocol(source)])
+            is_one = not source.endswith("/") and maxdepth is None
+            if is_one and isinstance(target, str) and self._rename(source, target):
                 return
-        sources = {os.path.normpath(name) for name in names}
-        for target in self._strip_protocol(path2 if isinstance(path2, list) else [path2]):
-            # The copies would be deleted with their sources.
-            parts = os.path.normpath(target).split("/")
-            if any("/".join(parts[: end + 1]) in sources for end in range(len(parts))):
-                raise OSError(errno.EINVAL, "the target is part of what is moved", target)
-        self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise")
-        self._remove(names, maxdepth if recursive else 0)
+        Move(self, source, target, recursive, maxdepth).run(self._is_link)
+
+    def _is_link(self, name: str) -> bool:
+        claim, inside = self._claims.split(name)
+        return claim.is_link(inside)
 
     def _rename(self, source: str, target: str) -> bool:
         """Returns `False` if the file must be copied instead."""
@@ -244,6 +277,10 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
 # fsspec's own "create" looks first and then writes, so two writers could both succeed.
 _WRITE_MODES = {"overwrite": "wb", "create": "xb"}
+
+
+def _listed(names: Iterable[str]) -> list[str]:
+    return sorted(name for name in names if not name.startswith(DRAFT_PREFIX))
 
 
 def _raise_unless_missing(error: OSError) -> None:

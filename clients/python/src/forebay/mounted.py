@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from .claim import Claim, Info
 from .files import open_file, read_range
+from .mounted_draft import open_draft
 
 T = TypeVar("T")
 
@@ -57,9 +58,13 @@ class MountedClaim(Claim):
             entries[name] = _describe(status)
         return entries
 
+    def is_link(self, path: str) -> bool:
+        return os.path.islink(self._resolve(path, follow=False))
+
     def open(self, path: str, mode: str) -> io.BufferedIOBase:
         access = self._existing if "r" in mode else self._creating
-        return access(path, lambda local: open_file(local, mode))
+        opener = open_draft if "w" in mode or "x" in mode else open_file
+        return access(path, lambda local: opener(local, mode))
 
     def read(self, path: str, start: int | None, end: int | None) -> bytes:
         return self._existing(path, lambda local: read_range(local, start, end))
@@ -67,9 +72,15 @@ class MountedClaim(Claim):
     def copy(self, path: str, other: Claim, target: str) -> bool:
         if not isinstance(other, MountedClaim):
             return False
-        source = self._resolve(path)
-        other._creating(target, lambda local: shutil.copyfile(source, local))
-        return True
+        source, local = self._resolve(path), other._resolve(target)
+        if os.path.exists(local) and os.path.samefile(source, local):
+            raise shutil.SameFileError(f"cannot copy forebay://{self.name}/{path} to itself")
+        if any(
+            os.path.exists(one) and stat.S_ISFIFO(os.stat(one).st_mode) for one in (source, local)
+        ):
+            raise shutil.SpecialFileError(f"cannot copy {source} to {local}: one is a named pipe")
+        # `shutil.copyfile` would leave half a file after a failure.
+        return False
 
     def rename(self, path: str, other: Claim, target: str) -> bool:
         if not isinstance(other, MountedClaim):
@@ -164,4 +175,8 @@ class MountedClaim(Claim):
 
 def _describe(status: os.stat_result) -> Info:
     kind = _TYPES.get(stat.S_IFMT(status.st_mode), "other")
-    return {"size": status.st_size if kind == "file" else 0, "type": kind, "mtime": status.st_mtime}
+    info = {"size": 0, "type": kind, "mtime": status.st_mtime}
+    if kind == "file":
+        # `ukey` hashes this. A store's times are in seconds, but its new version is a new inode.
+        info |= {"size": status.st_size, "ino": status.st_ino, "ctime": status.st_ctime}
+    return info

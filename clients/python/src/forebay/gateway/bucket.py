@@ -55,6 +55,9 @@ class Bucket(Claim):
             raise self._error(errno.ENOTDIR if self._file(path) else errno.ENOENT, path)
         return {name.rstrip("/"): info for name, info in listed.items() if name}
 
+    def is_link(self, path: str) -> bool:
+        return False
+
     def open(self, path: str, mode: str) -> io.BufferedIOBase:
         name = self._object(path)
         if mode == "rb":
@@ -148,7 +151,7 @@ class Bucket(Claim):
         except FileNotFoundError:
             return None
         modified = parsedate_to_datetime(headers["last-modified"])
-        return _describe(headers["content-length"], modified)
+        return _describe(headers["content-length"], modified, headers.get("etag", ""))
 
     def _list(self, path: str, options: dict[str, str]) -> Iterator[tuple[str, Info]]:
         """Yields the keys and prefixes below a directory, without the path of that directory."""
@@ -159,7 +162,8 @@ class Bucket(Claim):
             for entry in page.iterfind("{*}Contents"):
                 # To the second, like the response to a HEAD.
                 modified = datetime.fromisoformat(entry.findtext("{*}LastModified", "")[:19])
-                info = _describe(entry.findtext("{*}Size", ""), modified)
+                etag = entry.findtext("{*}ETag", "")
+                info = _describe(entry.findtext("{*}Size", ""), modified, etag)
                 yield unquote_plus(entry.findtext("{*}Key", ""))[len(prefix) :], info
             for entry in page.iterfind("{*}CommonPrefixes/{*}Prefix"):
                 yield unquote_plus(entry.text or "")[len(prefix) :], _DIRECTORY
@@ -174,6 +178,7 @@ class Bucket(Claim):
         raise self._error(errno.EISDIR, path)
 
 
-def _describe(size: str, modified: datetime) -> Info:
+def _describe(size: str, modified: datetime, etag: str) -> Info:
     mtime = modified.replace(tzinfo=timezone.utc).timestamp()
-    return {"size": int(size), "type": "file", "mtime": mtime}
+    # `ukey` hashes this, and only the ETag shows a change within a second.
+    return {"size": int(size), "type": "file", "mtime": mtime, "etag": etag.strip('"')}
