@@ -4,34 +4,25 @@
 //! progress fail with `Unavailable`, all leases are lost (and reported as such), and the connection
 //! is reopened.
 
+mod calls;
+
 use crate::{
-    DraftRecord, Due, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
-    RemoteReader, Reservation, Result, StreamEvent, Upload,
+    Error, LeaseEvent, LeaseId, LocalWorker as _, RemoteReader, Result,
     call::backoff,
-    is_in_memory,
     seqpacket::{MAX_PACKET, Packet, Socket},
 };
-use async_trait::async_trait;
 use backon::{BackoffBuilder, Retryable};
-use bytes::Bytes;
 use forebay_proto::v1::{
-    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalRequest,
-    LocalRescue, LocalReserve, LocalResponse, LocalReuse, LocalStream, LocalSuccessor, LocalWrites,
-    local_request::Call,
+    LocalRequest, LocalResponse, LocalReuse, LocalWrites, local_request::Call,
 };
-use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
+use forebay_types::{Code, object::Receipt};
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
     collections::{HashMap, HashSet},
-    ffi::OsString,
     fs::File,
     io,
-    ops::Range,
-    os::{
-        fd::{AsFd, OwnedFd},
-        unix::ffi::OsStringExt,
-    },
+    os::fd::{AsFd, OwnedFd},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -39,23 +30,18 @@ use std::{
 use tokio::{
     runtime::Handle,
     sync::{Notify, mpsc, oneshot},
-    time::{sleep, timeout},
+    time::sleep,
 };
 use tokio_util::sync::CancellationToken;
 
-/// Files in a packet: keys have up to 1 KiB.
-const FILES: usize = 32;
-/// Reopened files are reported when there are this many, …
-const REUSES: usize = 256;
-/// … or after this long. A message for each would slow down the fastest opens.
+/// Reopened files are reported after this long at the latest. A message for each would slow down the fastest opens.
 const REUSE_DELAY: Duration = Duration::from_millis(100);
 /// Lease events queued at most.
 const EVENTS: usize = 1024;
 /// How long the worker may take to open a file, which depends on nobody else. After that, bytes
 /// come from other nodes.
 const OPEN: Duration = Duration::from_secs(10);
-/// How long the worker may take to find space on a disk: longer than it waits for eviction.
-const RESERVE: Duration = Duration::from_secs(15);
+
 /// How often a call about content that was written is repeated, once a second, after the worker has ended. Its pod may be
 /// replaced meanwhile.
 const REPEATS: usize = 120;
@@ -335,9 +321,12 @@ impl SocketWorker {
         }
     }
 
-    async fn store(&self, call: Call, content: &File) -> Result<Fingerprint> {
+    async fn store(&self, call: Call, content: &File) -> Result<Receipt> {
         let (response, _) = self.call_again(call, Some(content)).await?;
-        let stored = response.stored.map(Into::into);
+        let stored = response.stored.map(|content| Receipt {
+            content: content.into(),
+            encryption: response.encryption,
+        });
         stored.ok_or_else(|| self.failed("the response to an upload has no fingerprint"))
     }
 
@@ -401,209 +390,5 @@ struct Waiting<'a> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.worker.connection.lock().waiting.remove(&self.id);
-    }
-}
-
-#[async_trait]
-impl LocalWorker for SocketWorker {
-    async fn open(&self, file: &FileRef) -> Result<LocalFile> {
-        let epoch = self.connection.lock().epoch;
-        let call = Call::Open(LocalOpen {
-            file: Some(file.clone().into()),
-        });
-        let answer = timeout(OPEN, self.call(call, None)).await;
-        let (response, fd) = answer.map_err(|_| self.failed("not responding"))??;
-        let fd = fd.ok_or_else(|| self.failed("the response to open has no file descriptor"))?;
-        let lease = pack(epoch, response.lease);
-        Ok(LocalFile {
-            lease,
-            file: Arc::new(File::from(fd)),
-            whole: response.whole,
-        })
-    }
-
-    async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
-        let lease = self.worker_lease(lease)?;
-        let length = range.end.saturating_sub(range.start);
-        let call = Call::Ensure(LocalEnsure {
-            lease,
-            offset: range.start,
-            length,
-        });
-        match self.call(call, None).await {
-            Ok(_) => Ok(Ensured::Present),
-            // The protocol has no other value for "not cached".
-            Err(error) if error.code == Code::NoSpace => Ok(Ensured::NotCached),
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
-        self.remote.read(file, range).await
-    }
-
-    async fn create_draft(&self, mount: MountId) -> Result<File> {
-        let (_, fd) = self.call_again(Call::Draft(mount.0), None).await?;
-        let fd = fd.ok_or_else(|| self.failed("a new file has no file descriptor"))?;
-        Ok(fd.into())
-    }
-
-    async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<bool> {
-        let call = Call::Stream(match event {
-            StreamEvent::Written { mount, key, range } => LocalStream {
-                mount: mount.0,
-                key,
-                start: range.start,
-                end: range.end,
-            },
-            StreamEvent::Aborted => LocalStream::default(),
-        });
-        let answer = timeout(OPEN, self.call(call, Some(&content))).await;
-        let (response, _) = answer.map_err(|_| self.failed("not responding"))??;
-        Ok(!response.is_declined)
-    }
-
-    async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
-        self.store(Call::Upload(to.into()), &content).await
-    }
-
-    async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Fingerprint> {
-        self.store(Call::Put(to), &content).await
-    }
-
-    async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {
-        let call = Call::Retract(from.into());
-        self.call_again(call, Some(&content)).await.map(drop)
-    }
-
-    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        let call = Call::Keep(LocalKeep {
-            file: Some(keep.record.into()),
-            is_durable: keep.is_durable,
-            is_modified: keep.is_modified,
-            is_clean: keep.is_clean,
-            since_ns: keep.since_ns,
-            ..LocalKeep::default()
-        });
-        Ok(self.call_again(call, Some(&content)).await?.0.is_kept)
-    }
-
-    async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
-        self.call_again(Call::Forget(LocalForget {}), Some(&content))
-            .await
-            .map(drop)
-    }
-
-    async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
-        let ids: Vec<_> = ask.files.iter().map(|file| file.id).collect();
-        let (response, _) = self.call(Call::Due(ask.into()), None).await?;
-        let due = response.due.into_iter();
-        Ok(due.filter_map(|at| ids.get(at as usize).copied()).collect())
-    }
-
-    async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
-        let call = Call::Successor(LocalSuccessor {
-            lost: lost.0,
-            present: present.0,
-        });
-        self.call_again(call, None).await.map(drop)
-    }
-
-    async fn make_room(&self, content: Arc<File>, bytes: u64) -> Result<()> {
-        self.call_again(Call::MakeRoom(bytes), Some(&content))
-            .await
-            .map(drop)
-    }
-
-    async fn reserve(&self, content: Arc<File>, wanted: Reservation) -> Result<u64> {
-        let call = Call::Reserve(LocalReserve {
-            start: wanted.range.start,
-            end: wanted.range.end,
-            ahead: wanted.ahead,
-        });
-        let answer = if is_in_memory(&content) {
-            self.call_again(call, Some(&content)).await
-        } else {
-            match timeout(RESERVE, self.call(call, Some(&content))).await {
-                Ok(Err(error)) if error.code != Code::Unavailable => Err(error),
-                Ok(Ok(answer)) => Ok(answer),
-                // Programs write on while the worker is replaced.
-                Ok(Err(_)) | Err(_) => return Ok(wanted.ahead),
-            }
-        };
-        match answer {
-            // The worker is upgraded later.
-            Err(error) if error.code == Code::Unsupported => Ok(wanted.ahead),
-            answer => answer.map(|(response, _)| response.ahead),
-        }
-    }
-
-    async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
-        let call = Call::Adopt(file.clone().into());
-        self.call(call, Some(&content)).await.map(drop)
-    }
-
-    async fn rescue(
-        &self,
-        content: Arc<File>,
-        record: DraftRecord,
-        reason: String,
-    ) -> Result<PathBuf> {
-        let file = DraftRow::from(record);
-        let by_name = Call::RescueName(file.name.clone().unwrap_or_default());
-        let call = Call::Rescue(LocalRescue {
-            file: Some(file),
-            reason,
-        });
-        let (response, _) = match self.call_again(call, Some(&content)).await {
-            // The worker is upgraded later.
-            Err(error) if error.code == Code::Unsupported => {
-                self.call_again(by_name, Some(&content)).await
-            }
-            answer => answer,
-        }?;
-        Ok(OsString::from_vec(response.path.into()).into())
-    }
-
-    fn release(&self, lease: LeaseId) {
-        let Ok(lease) = self.worker_lease(lease) else {
-            return;
-        };
-        let socket = {
-            let mut connection = self.connection.lock();
-            connection.leases.remove(&lease);
-            connection.socket.clone()
-        };
-        if let Some(socket) = socket {
-            // A broken connection ends the lease anyway.
-            self.tell(socket, Call::Release(lease));
-        }
-    }
-
-    fn reuse(&self, lease: LeaseId) {
-        let count = {
-            let mut reused = self.reused.lock();
-            reused.push(lease);
-            reused.len()
-        };
-        match count {
-            1 => self.has_reused.notify_one(),
-            REUSES.. => self.report_reuses(),
-            _ => {}
-        }
-    }
-
-    fn load_ahead(&self, files: Vec<FileRef>) {
-        let Some(socket) = self.connection.lock().socket.clone() else {
-            return;
-        };
-        for files in files.chunks(FILES) {
-            let files = files.iter().cloned().map(Into::into).collect();
-            self.tell(socket.clone(), Call::LoadAhead(LocalLoad { files }));
-        }
-    }
-
-    fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
-        self.taken.lock().take()
     }
 }
