@@ -4,7 +4,7 @@ use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::LocalPut;
-use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId};
+use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId, object::Receipt};
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -178,9 +178,8 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
-    /// Stores content as an object or a part, as the client of an object store asks for it. Of a part, the result has only
-    /// the ETag.
-    async fn put(&self, _content: Arc<File>, _to: LocalPut) -> Result<Fingerprint> {
+    /// Stores content as an object or a part, as the client of an object store asks for it.
+    async fn put(&self, _content: Arc<File>, _to: LocalPut) -> Result<Receipt> {
         Err(cannot_write())
     }
 

@@ -2,15 +2,14 @@
 
 use crate::{Error, Result};
 use forebay_proto::v1::KeyCondition;
-use forebay_types::{Code, Fingerprint, XattrChange, Xattrs};
-use std::collections::BTreeMap;
+use forebay_types::{
+    Code, Fingerprint, XattrChange, Xattrs,
+    object::{OF_BYTES, TAGGING, is_content},
+};
 use xxhash_rust::xxh3::Xxh3;
 
-/// Content headers and user metadata, by the names that S3 gives them, in lower case.
-pub type Headers = BTreeMap<String, String>;
+pub use forebay_types::object::{Headers, METADATA};
 
-/// What the names of user metadata start with.
-pub const METADATA: &str = "x-amz-meta-";
 /// The ETag of no bytes, which directories have.
 pub const EMPTY_ETAG: &str = "d41d8cd98f00b204e9800998ecf8427e";
 
@@ -56,10 +55,13 @@ pub fn precondition(
     }
 }
 
-/// The extended attributes that keep these headers. `TooLarge`: no file can have so many.
+/// The extended attributes that keep these headers, except for tags and encryption. `TooLarge`: no file can have so many.
 pub fn xattrs(headers: &Headers) -> Result<Xattrs> {
     let mut xattrs = Xattrs::default();
-    for (name, value) in headers {
+    for (name, value) in headers
+        .iter()
+        .filter(|(name, _)| !name.starts_with("x-amz-") || is_content(name))
+    {
         let name = match name.strip_prefix(METADATA) {
             Some(key) => format!("{METADATA_XATTR}{key}"),
             None => format!("{HEADER_XATTR}{name}"),
@@ -87,6 +89,28 @@ pub fn headers(xattrs: &Xattrs) -> Headers {
         Some((name, str::from_utf8(value).ok()?.to_owned()))
     });
     headers.collect()
+}
+
+/// Sets the tags of a file whose store has none. [`headers`] shows them.
+pub fn tagging(tags: &str) -> XattrChange {
+    XattrChange {
+        name: format!("{HEADER_XATTR}{TAGGING}").into_bytes(),
+        value: (!tags.is_empty()).then(|| tags.into()),
+        must_exist: None,
+    }
+}
+
+/// Removes the metadata that is true only of the bytes that a file had so far.
+pub fn forget_bytes(xattrs: &mut Xattrs) {
+    for key in OF_BYTES {
+        let name = format!("{METADATA_XATTR}{key}").into_bytes();
+        // A removal cannot fail.
+        let _ = xattrs.change(&XattrChange {
+            name,
+            value: None,
+            must_exist: None,
+        });
+    }
 }
 
 #[cfg(test)]

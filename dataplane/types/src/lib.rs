@@ -22,6 +22,7 @@ pub mod mount;
 pub mod mount_option;
 pub mod moving;
 pub mod name;
+pub mod object;
 pub mod op;
 pub mod page;
 pub mod policy;

@@ -1,17 +1,8 @@
 //! What a copy of an object keeps besides its bytes (decision 65). Pure.
 
 use crate::object_api::Headers;
+use forebay_types::object::{METADATA, is_of_bytes};
 use http::{HeaderMap, HeaderValue};
-
-/// Metadata in which rclone, s3fs, s3cmd and gsutil record the time or checksum of the bytes. It would be wrong for others.
-pub(crate) const OF_BYTES: [&str; 4] = [
-    "mtime",
-    "md5chksum",
-    "s3cmd-attrs",
-    "goog-reserved-file-mtime",
-];
-/// What the names of user metadata start with in S3.
-pub(crate) const METADATA: &str = "x-amz-meta-";
 
 /// The properties of an object, on their way from one store to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +14,8 @@ pub struct Description {
     /// The absolute key in a bucket.
     pub(crate) key: bytes::Bytes,
     pub(crate) headers: Headers,
+    /// All that the service has sent of it.
+    pub(crate) head: HeaderMap,
     /// These two are headers of the service.
     pub(crate) encryption: HeaderMap,
     pub(crate) holds: HeaderMap,
@@ -35,13 +28,19 @@ pub struct Description {
 }
 
 impl Description {
+    /// Content headers and user metadata.
+    pub fn headers(&self) -> &Headers {
+        &self.headers
+    }
+
+    /// In the form of a query string.
+    pub fn tags(&self) -> Option<&str> {
+        self.tags.as_ref()?.to_str().ok()
+    }
+
     /// What an object with other bytes keeps.
     pub(crate) fn edited(mut self) -> Description {
-        self.headers.retain(|name, _| {
-            !name
-                .strip_prefix(METADATA)
-                .is_some_and(|key| OF_BYTES.contains(&key))
-        });
+        self.headers.retain(|name, _| !is_of_bytes(name));
         Description {
             modified: None,
             ..self

@@ -5,19 +5,19 @@
 //! continue it.
 
 use crate::{
+    description::Description,
     error::Result,
     writer::{LargePart, Precondition},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::Fingerprint;
-use std::collections::BTreeMap;
+use forebay_types::{Fingerprint, object::Receipt};
+use std::ops::Range;
 
 /// Most parts or uploads of a listing.
 pub(crate) const MAX_LISTED: usize = 10_000;
 
-/// Content headers and user metadata, by the names that S3 gives them, in lower case.
-pub type Headers = BTreeMap<String, String>;
+pub use forebay_types::object::Headers;
 
 /// The bytes of an object or a part.
 #[derive(Clone, Copy)]
@@ -46,6 +46,8 @@ pub struct NewObject<'a> {
     /// Letters and digits. If the object that is there has this mark, the condition counts as met. Directories keep no
     /// marks.
     pub mark: &'a str,
+    /// The object that it is a copy of, and whose encryption and class it keeps.
+    pub original: Option<&'a Description>,
 }
 
 /// An upload in parts.
@@ -76,18 +78,48 @@ pub struct ListedUpload {
 #[async_trait]
 pub trait ObjectApi: Send + Sync {
     /// Stores an object with one request.
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint>;
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt>;
+
+    /// Has the store copy a version of an object, over whatever has the key. `Unsupported`: the bytes have to be sent.
+    async fn copy_object(
+        &self,
+        _original: (&Description, &Fingerprint),
+        _key: &[u8],
+        _headers: &Headers,
+    ) -> Result<Receipt> {
+        Err(unable("copy this object"))
+    }
+
+    /// The same from a range to a part.
+    async fn copy_to_part(
+        &self,
+        _original: (&Description, &Fingerprint),
+        _range: Range<u64>,
+        _part: (UploadId<'_>, u32),
+    ) -> Result<Receipt> {
+        Err(unable("copy parts"))
+    }
+
+    /// Whether objects have tags. Otherwise those of a new object are ignored.
+    fn has_tags(&self) -> bool {
+        false
+    }
+
+    /// Replaces the tags of an object by those of a query string.
+    async fn set_tags(&self, _key: &[u8], _tags: &str) -> Result<()> {
+        Err(unable("keep tags"))
+    }
 
     /// Returns the ID of a new upload.
     async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<String>;
 
-    /// Stores the part with this number, counted from 1. Returns its ETag, without quotes.
+    /// Stores the part with this number, counted from 1.
     async fn put_part(
         &self,
         upload: UploadId<'_>,
         number: u32,
         content: Content<'_>,
-    ) -> Result<String>;
+    ) -> Result<Receipt>;
 
     /// Makes an object of the parts with these numbers and ETags. Returns what the store has under the key afterwards.
     async fn join_parts(
@@ -112,4 +144,11 @@ pub trait ObjectApi: Send + Sync {
 pub(crate) fn too_many_uploads() -> crate::Error {
     let text = format!("more than {MAX_LISTED} uploads are incomplete: use a longer prefix");
     crate::Error::new(forebay_types::Code::TooLarge, text)
+}
+
+pub(crate) fn unable(what: &str) -> crate::Error {
+    crate::Error::new(
+        forebay_types::Code::Unsupported,
+        format!("the store cannot {what}"),
+    )
 }

@@ -4,6 +4,7 @@ use crate::{
     description::Description,
     error::{Error, Result},
     events::ChangeSource,
+    object_api::Headers,
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -141,6 +142,11 @@ pub trait UnderStore: Send + Sync + 'static {
     /// What a copy of an object keeps. File systems also describe a directory, by its key without the `/`.
     async fn describe(&self, _key: &[u8]) -> Result<Description> {
         Ok(Description::default())
+    }
+
+    /// The version of an object, with its content headers, metadata and encryption. `None`: the store has no such things.
+    async fn headers(&self, _key: &[u8]) -> Result<Option<(Fingerprint, Headers)>> {
+        Ok(None)
     }
 
     /// The symbolic links at and below a key, which may be empty, and those on the way to it.

@@ -28,17 +28,24 @@ async fn whole_objects(store: &dyn UnderStore, api: &dyn ObjectApi) {
             headers,
             condition,
             mark,
+            original: None,
         })
     };
     let (whole, absent) = (Content::Whole(&small), Some(&Precondition::Absent));
-    let first = Precondition::Version(put(whole, absent, "m1").await.expect("the key is free"));
+    let first = Precondition::Version(
+        put(whole, absent, "m1")
+            .await
+            .expect("the key is free")
+            .content,
+    );
     let taken = put(whole, absent, "m2")
         .await
         .expect_err("equal bytes are a conflict");
     assert_eq!(taken.code, Code::Stale);
     let large = put(Content::Large(&Pieces), None, "m3")
         .await
-        .expect("it has no condition");
+        .expect("it has no condition")
+        .content;
     assert_eq!(
         store.stat(key).await.expect("it is there").fingerprint,
         large
@@ -60,7 +67,9 @@ async fn parts(store: &dyn UnderStore, api: &dyn ObjectApi) {
         let etag = api
             .put_part(upload, number, content)
             .await
-            .expect("it takes a part");
+            .expect("it takes a part")
+            .content
+            .etag;
         named.insert(0, (number, etag));
     }
     match api.list_parts(upload).await {

@@ -3,6 +3,7 @@
 use super::{
     bucket::{MAX_LISTING, fingerprint},
     change::{Change, Expected, Purpose},
+    properties::named_encryption,
     refusal::Operation,
     request::Draft,
     send::{Refused, Written},
@@ -11,19 +12,24 @@ use super::{
     xml,
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
     http::{encode::push_query, endpoint::Endpoint},
     object_api::{
         Content, Headers, ListedPart, ListedUpload, MAX_LISTED, NewObject, ObjectApi, UploadId,
-        too_many_uploads,
+        too_many_uploads, unable,
     },
     retry::{Attempts, Failure},
     writer::{Precondition, StoreWriter as _, Upload},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{
+    Code, Fingerprint,
+    object::{Receipt, TAGGING},
+};
 use http::{HeaderMap, HeaderValue, Method, header::ETAG};
+use std::ops::Range;
 
 const ANYTHING: Expected<'static> = Expected::Checked(None);
 
@@ -94,9 +100,11 @@ impl ObjectStore {
 
 #[async_trait]
 impl ObjectApi for ObjectStore {
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint> {
-        let (key, route) = (self.bucket.absolute(object.key), self.bucket.route());
-        let properties = &route.writes().properties().chosen(object.headers)?;
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let key = self.bucket.absolute(object.key);
+        let properties = &self
+            .chosen_properties(&key, object.headers, object.original)
+            .await?;
         let (mark, replaces) = (object.mark, &ANYTHING);
         let put = match object.content {
             Content::Whole(content) => Change::Put {
@@ -114,9 +122,10 @@ impl ObjectApi for ObjectStore {
         };
         let condition = (Purpose::Replace, object.condition);
         match self.send_if(condition, &key, put).await {
-            Ok(Some(written)) if written.headers.contains_key(ETAG) => {
-                Ok(fingerprint(&written.headers, object.content.length()))
-            }
+            Ok(Some(written)) if written.headers.contains_key(ETAG) => Ok(Receipt {
+                content: fingerprint(&written.headers, object.content.length()),
+                encryption: named_encryption(&written.headers),
+            }),
             Ok(_) => Err(self.incomplete(&key, "the response has no etag")),
             Err(refused) => {
                 // The earlier attempt may have been that of another process.
@@ -124,13 +133,78 @@ impl ObjectApi for ObjectStore {
                     retried: true,
                     ..refused
                 };
-                self.made_before(&key, mark, refused).await
+                let content = self.made_before(&key, mark, refused).await?;
+                let encryption = named_encryption(&self.bucket.head(&key).await?.1);
+                Ok(Receipt {
+                    content,
+                    encryption,
+                })
             }
         }
     }
 
+    async fn copy_object(
+        &self,
+        original: (&Description, &Fingerprint),
+        key: &[u8],
+        headers: &Headers,
+    ) -> Result<Receipt> {
+        self.copy_as(original, &self.bucket.absolute(key), headers)
+            .await
+    }
+
+    async fn copy_to_part(
+        &self,
+        (original, version): (&Description, &Fingerprint),
+        range: Range<u64>,
+        (upload, number): (UploadId<'_>, u32),
+    ) -> Result<Receipt> {
+        // Amazon takes ranges only of larger objects.
+        if !self.copies_parts_of(original) || version.size <= 5 << 20 {
+            return Err(unable("copy this part"));
+        }
+        let upload = Upload {
+            original: Some(Box::new(original.clone())),
+            ..self.upload_of(upload)
+        };
+        let mut copied = self
+            .copy_range(&upload, number.saturating_sub(1), version, &range)
+            .await?;
+        // Some stores ignore the conditions of parts.
+        self.source(original.key.clone(), version).await?;
+        copied.content.etag.retain(|letter| letter != '"');
+        Ok(copied)
+    }
+
+    fn has_tags(&self) -> bool {
+        self.bucket.route().writes().tagging().is_some()
+    }
+
+    async fn set_tags(&self, key: &[u8], tags: &str) -> Result<()> {
+        if !self.has_tags() {
+            return Err(unable("keep tags"));
+        }
+        let key = self.bucket.absolute(key);
+        // A store that does not know the request would take it for an upload.
+        self.read_tags(&key).await?;
+        self.bucket
+            .write(&key, &Change::Tag { tags })
+            .await
+            .map(drop)
+            .map_err(|refused| refused.error)
+    }
+
     async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<String> {
-        let properties = self.bucket.route().writes().properties().chosen(headers)?;
+        if headers.contains_key(TAGGING)
+            && !(self.has_tags() && self.bucket.route().writes().has_uploads())
+        {
+            return Err(unable(
+                "start an upload in parts with tags: set them afterwards",
+            ));
+        }
+        let properties = self
+            .chosen_properties(&self.bucket.absolute(key), headers, None)
+            .await?;
         Ok(self.start_upload(key, &properties).await?.id)
     }
 
@@ -139,7 +213,7 @@ impl ObjectApi for ObjectStore {
         upload: UploadId<'_>,
         number: u32,
         content: Content<'_>,
-    ) -> Result<String> {
+    ) -> Result<Receipt> {
         let (upload, number) = (&self.upload_of(upload), number.saturating_sub(1));
         let change = match content {
             Content::Whole(content) => Change::UploadPart {
@@ -154,8 +228,11 @@ impl ObjectApi for ObjectStore {
                 content,
             },
         };
-        let part = self.send_part(upload, number, change).await?;
-        Ok(part.id.trim_matches('"').to_owned())
+        let (part, response) = self.store_part(upload, number, change).await?;
+        Ok(Receipt {
+            encryption: named_encryption(&response),
+            ..Receipt::of_part(part.id.trim_matches('"').to_owned())
+        })
     }
 
     async fn join_parts(
@@ -222,7 +299,9 @@ impl ObjectApi for ObjectStore {
                 }
             }
         }
-        Ok((object.fingerprint, writes.properties().shown(&head)))
+        let mut headers = writes.properties().shown(&head);
+        headers.extend(named_encryption(&head));
+        Ok((object.fingerprint, headers))
     }
 
     async fn drop_parts(&self, upload: UploadId<'_>) -> Result<()> {

@@ -84,6 +84,8 @@ pub(crate) enum Change<'a> {
         version: &'a Fingerprint,
         replaces: &'a Expected<'a>,
     },
+    /// Replaces the tags of an object by those of a query string.
+    Tag { tags: &'a str },
     /// Deletes an object; `None`: in any version.
     Delete { version: Option<&'a Expected<'a>> },
 }
@@ -116,6 +118,7 @@ impl<'a> Change<'a> {
             | Change::UploadPart { .. }
             | Change::UploadLargePart { .. }
             | Change::CopyPart { .. }
+            | Change::Tag { .. }
             | Change::AbortUpload { .. } => None,
         }
     }
@@ -198,6 +201,11 @@ pub(crate) trait WriteProtocol: Send + Sync {
 
     fn tagging(&self) -> Option<Tagging> {
         None
+    }
+
+    /// The headers with which a copy gets the metadata and the tags of its request, if it can.
+    fn directives(&self) -> [Option<&'static str>; 2] {
+        [None, None]
     }
 
     /// Whether the service has requests that start and abort uploads.

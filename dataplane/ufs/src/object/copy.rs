@@ -1,18 +1,24 @@
 //! Copies and renames within a bucket.
 
 use super::{
+    bucket::fingerprint,
     change::{Change, CopyState, Expected, Purpose},
-    properties::Origin,
+    properties::{Origin, named_encryption},
     send::Refused,
     store::ObjectStore,
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
-    writer::{Part, Precondition, Upload},
+    object_api::{Headers, unable},
+    writer::{Precondition, Upload},
 };
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
-use http::{HeaderMap, header::ETAG};
+use forebay_types::{
+    Code, Fingerprint,
+    object::{Receipt, TAGGING, is_content},
+};
+use http::{HeaderMap, HeaderValue, header::ETAG};
 use std::{ops::Range, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -66,7 +72,7 @@ impl ObjectStore {
     ) -> Result<Fingerprint> {
         let to = self.bucket.absolute(to);
         let (source, replaces) = self.look_at(from, (&to, condition)).await?;
-        self.copy_object(&source, &to, (condition, &replaces)).await
+        self.copy_to(&source, &to, (condition, &replaces)).await
     }
 
     pub(super) async fn copy_range(
@@ -75,10 +81,8 @@ impl ObjectStore {
         number: u32,
         version: &Fingerprint,
         range: &Range<u64>,
-    ) -> Result<Part> {
-        let (key, unable) = (self.bucket.absolute(&upload.key), || {
-            Error::new(Code::Unsupported, "the store cannot copy parts")
-        });
+    ) -> Result<Receipt> {
+        let (key, unable) = (self.bucket.absolute(&upload.key), || unable("copy parts"));
         let from = &upload.original.as_ref().ok_or_else(unable)?.key;
         let written = self
             .bucket
@@ -98,16 +102,99 @@ impl ObjectStore {
             .ok_or_else(unable)?;
         // A store that takes it for an empty upload sends no document.
         let id = self.document(&key, &written)?.etag.ok_or_else(unable)?;
-        Ok(Part { number, id })
+        Ok(Receipt {
+            encryption: named_encryption(&written.headers),
+            ..Receipt::of_part(id)
+        })
     }
 
     /// Copies to an absolute key.
-    pub(super) async fn copy_object(
+    pub(super) async fn copy_to(
         &self,
         source: &Source<'_>,
         to: &Bytes,
         (condition, replaces): (&Precondition, &Expected<'_>),
     ) -> Result<Fingerprint> {
+        let properties = self
+            .properties(&source.key, Origin::Copy(&source.headers))
+            .await?;
+        let compared = self.compared_here(Purpose::Replace, condition);
+        Ok(self
+            .send_copy(source, to, (compared, replaces), &properties)
+            .await?
+            .content)
+    }
+
+    /// [`ObjectApi::copy_object`](crate::ObjectApi::copy_object) to an absolute key. What stays as it is, is left to the store.
+    pub(super) async fn copy_as(
+        &self,
+        (original, version): (&Description, &Fingerprint),
+        to: &Bytes,
+        headers: &Headers,
+    ) -> Result<Receipt> {
+        if !self.has(original) {
+            return Err(unable("copy from another bucket"));
+        }
+        if fingerprint(&original.head, version.size) != *version {
+            return Err(Error::new(
+                Code::Stale,
+                format!(
+                    "cannot copy {}: it has changed",
+                    self.bucket.uri(&original.key)
+                ),
+            ));
+        }
+        let (route, mut sent) = (self.bucket.route(), headers.clone());
+        let replaces_content = original.key == *to
+            || headers
+                .iter()
+                .filter(|(name, _)| is_content(name))
+                .ne(&original.headers);
+        if !replaces_content {
+            sent.retain(|name, _| !is_content(name));
+        }
+        let copies_tags = route.writes().tagging().is_some_and(|it| it.is_copied);
+        let replaces_tags =
+            copies_tags && headers.get(TAGGING).map(String::as_str) != original.tags();
+        if copies_tags && !replaces_tags {
+            sent.remove(TAGGING);
+        }
+        let mut properties = self.chosen_properties(to, &sent, Some(original)).await?;
+        for (directive, is_needed) in route
+            .writes()
+            .directives()
+            .into_iter()
+            .zip([replaces_content, replaces_tags])
+        {
+            if is_needed {
+                properties.insert(
+                    directive.ok_or_else(|| unable("give a copy other headers"))?,
+                    HeaderValue::from_static("REPLACE"),
+                );
+            }
+        }
+        let source = Source {
+            key: original.key.clone(),
+            version,
+            headers: original.head.clone(),
+        };
+        self.send_copy(&source, to, (None, &Expected::Checked(None)), &properties)
+            .await
+    }
+
+    /// Whether an object is in this bucket.
+    pub(super) fn has(&self, object: &Description) -> bool {
+        (&object.service, &object.place) == (&self.service, &self.bucket.root)
+    }
+
+    /// `compared`: what has to hold before a retry.
+    async fn send_copy(
+        &self,
+        source: &Source<'_>,
+        to: &Bytes,
+        (compared, replaces): (Option<&Precondition>, &Expected<'_>),
+        properties: &HeaderMap,
+    ) -> Result<Receipt> {
         let route = self.bucket.route();
         let (writes, size) = (route.writes(), source.version.size);
         if size > writes.max_copy() {
@@ -120,11 +207,8 @@ impl ObjectStore {
             version: source.version,
             source: &source.headers,
             replaces,
-            properties: &self
-                .properties(&source.key, Origin::Copy(&source.headers))
-                .await?,
+            properties,
         };
-        let compared = self.compared_here(Purpose::Replace, condition);
         let copied = match self.bucket.write_while(to, &copy, compared).await {
             Ok(copied) => copied.ok_or_else(|| self.incomplete(to, "the store cannot copy"))?,
             Err(refused) => {
@@ -138,9 +222,12 @@ impl ObjectStore {
         let in_header = || Some(copied.headers.get(ETAG)?.to_str().ok()?.to_owned());
         let etag = self.document(to, &copied)?.etag.or_else(in_header);
         let etag = etag.ok_or_else(|| self.incomplete(to, "the response has no etag"))?;
-        Ok(Fingerprint {
-            etag,
-            ..source.version.clone()
+        Ok(Receipt {
+            content: Fingerprint {
+                etag,
+                ..source.version.clone()
+            },
+            encryption: named_encryption(&copied.headers),
         })
     }
 
@@ -170,12 +257,17 @@ impl ObjectStore {
     }
 
     /// Waits for a copy of `size` bytes that may go on after the response. Removes what a failed one leaves.
-    async fn finish_copy(&self, to: &Bytes, size: u64) -> Result<Fingerprint> {
+    async fn finish_copy(&self, to: &Bytes, size: u64) -> Result<Receipt> {
         let deadline = Instant::now() + COPY_TIMEOUT;
         loop {
             let (object, headers) = self.bucket.head(to).await?;
             match self.bucket.route().writes().copy_state(&headers) {
-                CopyState::Done if object.fingerprint.size == size => return Ok(object.fingerprint),
+                CopyState::Done if object.fingerprint.size == size => {
+                    return Ok(Receipt {
+                        content: object.fingerprint,
+                        encryption: named_encryption(&headers),
+                    });
+                }
                 CopyState::Pending if Instant::now() < deadline => sleep(COPY_POLL).await,
                 state => {
                     if state == CopyState::Failed {

@@ -1,17 +1,26 @@
 //! Finds out which properties an object gets from the one that it replaces, or is a copy of.
 
 use super::{
-    bucket::MAX_ERROR_DOCUMENT, properties::Origin, refusal::Operation, request::Draft,
-    store::ObjectStore, writer::new_mark, xml,
+    bucket::MAX_ERROR_DOCUMENT,
+    properties::{Origin, named_encryption},
+    refusal::Operation,
+    request::Draft,
+    store::ObjectStore,
+    writer::new_mark,
+    xml,
 };
 use crate::{
     description::Description,
-    error::Result,
+    error::{Error, Result},
+    object_api::Headers,
     retry::{Attempts, Failure},
     writer::{PROBE_PREFIX, Precondition, StoreWriter as _},
 };
 use bytes::Bytes;
-use forebay_types::Code;
+use forebay_types::{
+    Code, Fingerprint,
+    object::{TAGGING, is_encryption},
+};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 impl ObjectStore {
@@ -55,8 +64,70 @@ impl ObjectStore {
             place: self.bucket.root.clone(),
             key: key.clone(),
             tags: self.tags(key, &head).await?,
+            head: head.clone(),
             ..writes.properties().describe(&head)
         })
+    }
+
+    /// [`UnderStore::headers`](crate::UnderStore::headers) for an absolute key.
+    pub(super) async fn shown_headers(
+        &self,
+        key: &Bytes,
+    ) -> Result<Option<(Fingerprint, Headers)>> {
+        let route = self.bucket.route();
+        let Some(writes) = route.protocol.writes() else {
+            return Ok(None);
+        };
+        let (object, mut head) = self.bucket.head(key).await?;
+        head.remove(writes.mark());
+        let mut headers = writes.properties().shown(&head);
+        headers.extend(named_encryption(&head));
+        Ok(Some((object.fingerprint, headers)))
+    }
+
+    /// The properties of an object whose client has chosen its headers. As in S3, a copy is free of the holds of its `original`.
+    pub(super) async fn chosen_properties(
+        &self,
+        key: &Bytes,
+        chosen: &Headers,
+        original: Option<&Description>,
+    ) -> Result<HeaderMap> {
+        let (route, mut content) = (self.bucket.route(), chosen.clone());
+        let (properties, tags) = (
+            route.writes().properties(),
+            content.remove(TAGGING).filter(|tags| !tags.is_empty()),
+        );
+        content.retain(|name, _| !is_encryption(name));
+        let mut headers = match original.filter(|it| it.service == self.service) {
+            None => properties.chosen(&content)?,
+            Some(original) => {
+                let kept = Description {
+                    headers: content,
+                    holds: HeaderMap::new(),
+                    tags: None,
+                    ..original.clone()
+                };
+                self.properties_of_copy(key, &kept).await?
+            }
+        };
+        // S3A asks for the encryption of the original, which may be older than the options of the mount.
+        let repeats = |original: &Description| {
+            let mut asked = chosen.iter().filter(|(name, _)| is_encryption(name));
+            asked.all(|(name, value)| {
+                original
+                    .encryption
+                    .get(name)
+                    .is_some_and(|own| own == value)
+            })
+        };
+        if !(properties.encrypts() && original.is_some_and(repeats)) {
+            properties.encrypt_as(&mut headers, chosen)?;
+        }
+        let tags = tags.map(HeaderValue::try_from).transpose();
+        let tags =
+            tags.map_err(|_| Error::new(Code::InvalidArgument, "the tags are no query string"))?;
+        headers.extend(self.tag_header().zip(tags));
+        Ok(headers)
     }
 
     /// The properties of a copy at an absolute key. That of a file gets those of any upload.
@@ -135,9 +206,14 @@ impl ObjectStore {
 
     async fn tags(&self, key: &Bytes, head: &HeaderMap) -> Result<Option<HeaderValue>> {
         let tagging = self.bucket.route().writes().tagging();
-        let Some(tagging) =
-            tagging.filter(|it| head.get(it.headers[0]).is_some_and(|count| count != "0"))
-        else {
+        if tagging.is_none_or(|it| head.get(it.headers[0]).is_none_or(|count| count == "0")) {
+            return Ok(None);
+        }
+        self.read_tags(key).await
+    }
+
+    pub(super) async fn read_tags(&self, key: &Bytes) -> Result<Option<HeaderValue>> {
+        let Some(tagging) = self.bucket.route().writes().tagging() else {
             return Ok(None);
         };
         let mut attempts = Attempts::default();
@@ -168,8 +244,11 @@ impl ObjectStore {
                 .refused(&route, Operation::Write, key, response)
                 .await);
         }
-        let tags = xml::tags(&response.body.collect(MAX_ERROR_DOCUMENT).await?);
-        let tags = tags.map_err(|_| {
+        let document = response.body.collect(MAX_ERROR_DOCUMENT).await?;
+        let tags = xml::tags(&document)
+            .ok()
+            .filter(|_| document.windows(4).any(|it| it == b"<Tag"));
+        let tags = tags.ok_or_else(|| {
             self.bucket
                 .unexpected("write", key, "its tags cannot be read")
         })?;

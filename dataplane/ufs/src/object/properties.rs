@@ -1,23 +1,16 @@
 //! What an object has besides its bytes: the headers that a new one gets, and those that an edit or a copy keeps. Pure.
 
 use crate::{
-    description::{Description, METADATA, OF_BYTES},
+    description::Description,
     error::{Error, Result},
-    object_api::Headers,
+    object_api::{Headers, unable},
     options::Options,
 };
-use forebay_types::Code;
+use forebay_types::{
+    Code,
+    object::{CONTENT, ENCRYPTION, METADATA, OF_BYTES, is_encryption},
+};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
-
-/// Headers that the store sends to readers as they were given.
-const CONTENT: [&str; 6] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
 
 /// Storage classes whose objects cannot be read until they are restored.
 const ARCHIVES: [&str; 3] = ["GLACIER", "DEEP_ARCHIVE", "Archive"];
@@ -172,6 +165,47 @@ impl Properties {
         found.collect()
     }
 
+    /// Gives an object the encryption that is among the headers of its client. That of the mount stays, and must satisfy it.
+    pub(crate) fn encrypt_as(&self, headers: &mut HeaderMap, asked: &Headers) -> Result<()> {
+        if !asked.keys().any(|name| is_encryption(name)) {
+            return Ok(());
+        }
+        if self.names.encryption != ENCRYPTION {
+            return Err(unable(
+                "encrypt as S3 does: leave that to the options of the mount",
+            ));
+        }
+        if !self.encrypts() {
+            for name in ENCRYPTION {
+                headers.remove(name);
+                if let Some(value) = asked.get(name) {
+                    let invalid =
+                        |_| Error::new(Code::InvalidArgument, format!("invalid header '{name}'"));
+                    headers.insert(name, HeaderValue::try_from(value).map_err(invalid)?);
+                }
+            }
+            return Ok(());
+        }
+        let [kind, key, _] = ENCRYPTION.map(|name| {
+            Some((
+                asked.get(name)?,
+                self.given
+                    .get(name)
+                    .and_then(|it| it.to_str().ok())
+                    .unwrap_or_default(),
+            ))
+        });
+        if kind.is_none_or(|(asked, own)| asked == own || asked == "AES256")
+            && key.is_none_or(|(asked, own)| may_be_same_key(asked, own))
+        {
+            return Ok(());
+        }
+        Err(Error::new(
+            Code::Unsupported,
+            "the mount sets another encryption: ask for that of its options sse and sse_kms_key_id, or for none",
+        ))
+    }
+
     /// The holds of an object that are in force.
     fn holds(&self, head: &HeaderMap, with_retention: bool) -> HeaderMap {
         let text = |name: &str| head.get(name)?.to_str().ok();
@@ -301,6 +335,23 @@ impl Properties {
             headers.insert(spelled, value);
         }
     }
+}
+
+/// Clients repeat the ARN that a response has shown, also for the ID, an alias or the default key of a mount.
+fn may_be_same_key(asked: &str, own: &str) -> bool {
+    let [id, own_id] = [asked, own].map(|key| key.rsplit(['/', ':']).next());
+    id == own_id || (asked.starts_with("arn:") && (own.is_empty() || own.contains("alias/")))
+}
+
+/// The encryption that a response of S3 names.
+pub(super) fn named_encryption(response: &HeaderMap) -> Headers {
+    let named = |name: &str| {
+        Some((
+            name.to_owned(),
+            response.get(name)?.to_str().ok()?.to_owned(),
+        ))
+    };
+    ENCRYPTION.into_iter().filter_map(named).collect()
 }
 
 fn content_type(key: &[u8]) -> Option<HeaderValue> {

@@ -149,7 +149,10 @@ impl Bucket {
                 ..
             } => send(request.unchecked()).await?,
             // Object Lock demands a checksum even of no bytes.
-            Change::Put { .. } | Change::UploadPart { .. } | Change::CompleteUpload { .. } => {
+            Change::Put { .. }
+            | Change::UploadPart { .. }
+            | Change::CompleteUpload { .. }
+            | Change::Tag { .. } => {
                 send(request.with_checksum().await.map_err(Failure::permanent)?).await?
             }
             _ => send(request).await?,
@@ -210,7 +213,10 @@ fn flaw(change: &Change<'_>, written: &Written) -> Option<String> {
         | Change::PutLarge { .. }
         | Change::UploadPart { .. }
         | Change::UploadLargePart { .. } => is_blank || written.headers.contains_key(ETAG),
-        Change::AbortUpload { .. } | Change::Delete { .. } | Change::Move { .. } => is_blank,
+        Change::AbortUpload { .. }
+        | Change::Delete { .. }
+        | Change::Tag { .. }
+        | Change::Move { .. } => is_blank,
     };
     (!is_complete).then(|| "a malformed response".to_owned())
 }

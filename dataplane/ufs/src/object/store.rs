@@ -15,6 +15,7 @@ use crate::{
     events::ChangeSource,
     http::client::Body as HttpBody,
     location::Location,
+    object_api::Headers,
     options::Options,
     retry::{Attempts, Failure, Retry},
     under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
@@ -23,7 +24,11 @@ use crate::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream, stream::BoxStream};
+use futures::{
+    FutureExt as _, StreamExt as _,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 use parking_lot::Mutex;
 use std::{
     ops::Range,
@@ -309,6 +314,10 @@ impl UnderStore for ObjectStore {
 
     async fn describe(&self, key: &[u8]) -> Result<Description> {
         self.description(&self.bucket.absolute(key)).await
+    }
+
+    async fn headers(&self, key: &[u8]) -> Result<Option<(Fingerprint, Headers)>> {
+        self.shown_headers(&self.bucket.absolute(key)).await
     }
 
     async fn probe(&self) -> Result<()> {

@@ -93,17 +93,23 @@ impl ObjectStore {
         })
     }
 
-    pub(super) async fn send_part(
+    async fn send_part(&self, upload: &Upload, number: u32, part: Change<'_>) -> Result<Part> {
+        Ok(self.store_part(upload, number, part).await?.0)
+    }
+
+    /// Also returns the headers of the response.
+    pub(super) async fn store_part(
         &self,
         upload: &Upload,
         number: u32,
         part: Change<'_>,
-    ) -> Result<Part> {
+    ) -> Result<(Part, HeaderMap)> {
         let key = self.bucket.absolute(&upload.key);
         let written = self.bucket.write(&key, &part).await;
         let written = written.map_err(|refused| refused.error)?;
         let route = self.bucket.route();
-        let part = written.and_then(|w| route.writes().part(upload, number, &w.headers));
+        let part = written
+            .and_then(|w| Some((route.writes().part(upload, number, &w.headers)?, w.headers)));
         part.ok_or_else(|| self.incomplete(&key, "the response has no etag"))
     }
 
@@ -178,8 +184,7 @@ impl StoreWriter for ObjectStore {
 
     fn copies_parts_of(&self, original: &Description) -> bool {
         // Only a service with a limit has the request.
-        self.max_copy() < u64::MAX
-            && (&original.service, &original.place) == (&self.service, &self.bucket.root)
+        self.max_copy() < u64::MAX && self.has(original)
     }
 
     fn object_api(&self) -> Option<&dyn ObjectApi> {
@@ -369,7 +374,12 @@ impl StoreWriter for ObjectStore {
         version: &Fingerprint,
         range: Range<u64>,
     ) -> Result<Part> {
-        self.copy_range(upload, number, version, &range).await
+        let id = self
+            .copy_range(upload, number, version, &range)
+            .await?
+            .content
+            .etag;
+        Ok(Part { number, id })
     }
 
     async fn complete_upload(
@@ -455,9 +465,7 @@ impl StoreWriter for ObjectStore {
         {
             return Ok(moved);
         }
-        let copy = self
-            .copy_object(&source, &new, (condition, &replaces))
-            .await?;
+        let copy = self.copy_to(&source, &new, (condition, &replaces)).await?;
         delete_original(self, from, expected).await.map(|()| copy)
     }
 

@@ -233,6 +233,26 @@ pub(crate) fn tags(document: &[u8]) -> Result<String, BadAnswer> {
     Ok(query)
 }
 
+/// The reverse: a document with the element `root`.
+pub(crate) fn tag_document(root: &str, query: &str) -> bytes::Bytes {
+    let text = |encoded| {
+        quick_xml::escape::escape(percent_encoding::percent_decode_str(encoded).decode_utf8_lossy())
+    };
+    let tags = query
+        .split_terminator('&')
+        .map(|tag| tag.split_once('=').unwrap_or((tag, "")));
+    let tags: Vec<_> = tags
+        .map(|(key, value)| {
+            format!(
+                "<Tag><Key>{}</Key><Value>{}</Value></Tag>",
+                text(key),
+                text(value)
+            )
+        })
+        .collect();
+    format!("<{root}><TagSet>{}</TagSet></{root}>", tags.concat()).into()
+}
+
 /// What responses to changes say, if they do.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ChangeDocument {

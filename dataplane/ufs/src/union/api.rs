@@ -2,12 +2,16 @@
 
 use super::Union;
 use crate::{
+    description::Description,
     error::{Error, Result},
-    object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId},
+    object_api::{
+        Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId, unable,
+    },
     writer::Precondition,
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint, Side};
+use forebay_types::{Code, Fingerprint, Side, object::Receipt};
+use std::ops::Range;
 
 impl Union {
     fn api(&self) -> Result<&dyn ObjectApi> {
@@ -40,7 +44,7 @@ impl Union {
 
 #[async_trait]
 impl ObjectApi for Union {
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint> {
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt> {
         let condition = self.narrowed(object.key, object.condition).await?;
         let condition = condition.as_ref();
         self.api()?
@@ -48,6 +52,41 @@ impl ObjectApi for Union {
                 condition,
                 ..object
             })
+            .await
+    }
+
+    async fn copy_object(
+        &self,
+        original: (&Description, &Fingerprint),
+        key: &[u8],
+        headers: &Headers,
+    ) -> Result<Receipt> {
+        self.api()?.copy_object(original, key, headers).await
+    }
+
+    async fn copy_to_part(
+        &self,
+        original: (&Description, &Fingerprint),
+        range: Range<u64>,
+        part: (UploadId<'_>, u32),
+    ) -> Result<Receipt> {
+        self.api()?.copy_to_part(original, range, part).await
+    }
+
+    fn has_tags(&self) -> bool {
+        self.api().is_ok_and(ObjectApi::has_tags)
+    }
+
+    async fn set_tags(&self, key: &[u8], tags: &str) -> Result<()> {
+        let side = if self.primary.version(key).await?.is_some() {
+            Side::Primary
+        } else {
+            Side::Secondary
+        };
+        self.writer_of(side)?
+            .object_api()
+            .ok_or_else(|| unable("keep tags"))?
+            .set_tags(key, tags)
             .await
     }
 
@@ -60,7 +99,7 @@ impl ObjectApi for Union {
         upload: UploadId<'_>,
         number: u32,
         content: Content<'_>,
-    ) -> Result<String> {
+    ) -> Result<Receipt> {
         self.api()?.put_part(upload, number, content).await
     }
 

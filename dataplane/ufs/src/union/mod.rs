@@ -20,6 +20,7 @@ pub(crate) use overlap::require_apart;
 use crate::{
     description::Description,
     error::{Error, Result},
+    object_api::Headers,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
@@ -110,6 +111,13 @@ impl UnderStore for Union {
         match self.primary.version(key).await? {
             Some(_) => self.primary.describe(key).await,
             None => self.secondary.describe(key).await,
+        }
+    }
+
+    async fn headers(&self, key: &[u8]) -> Result<Option<(Fingerprint, Headers)>> {
+        match self.primary.version(key).await? {
+            Some(_) => self.primary.headers(key).await,
+            None => self.secondary.headers(key).await,
         }
     }
 

@@ -8,7 +8,7 @@ use forebay_client::{
     Reservation, Result, StreamEvent, Upload,
 };
 use forebay_proto::v1::LocalPut;
-use forebay_types::{ContentId, FileRef, Fingerprint, MountId};
+use forebay_types::{ContentId, FileRef, Fingerprint, MountId, object::Receipt};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -73,7 +73,7 @@ impl LocalWorker for LocalSession {
         self.engine.upload(content, to).await
     }
 
-    async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Fingerprint> {
+    async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Receipt> {
         self.engine.put(content, to).await
     }
 

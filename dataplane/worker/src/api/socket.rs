@@ -15,7 +15,7 @@ use forebay_proto::v1::{
 };
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, Fingerprint, MountId};
+use forebay_types::{Code, FileRef, MountId, object::Receipt};
 use futures::{StreamExt, poll, stream::FuturesUnordered};
 use prost::Message;
 use std::{
@@ -330,9 +330,14 @@ impl Connection {
     }
 }
 
-fn stored_answer(stored: Fingerprint) -> Answer {
+fn stored_answer(stored: impl Into<Receipt>) -> Answer {
+    let Receipt {
+        content,
+        encryption,
+    } = stored.into();
     let response = LocalResponse {
-        stored: Some(stored.into()),
+        stored: Some(content.into()),
+        encryption,
         ..LocalResponse::default()
     };
     (response, None)

@@ -1,11 +1,15 @@
 //! One version of an object or scratch file, as a copy reads it.
 
-use crate::{engine::Engine, source::from_ufs};
+use crate::{engine::Engine, source::from_ufs, upload::object::put};
 use bytes::Bytes;
 use forebay_client::{Error, Result};
-use forebay_types::{Code, FileRef};
-use forebay_ufs::{Description, LargePart, PART_SIZE, UnderStore};
-use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream, stream::BoxStream};
+use forebay_proto::v1::LocalPut;
+use forebay_types::{Code, FileRef, object::Receipt};
+use forebay_ufs::{Content, Description, LargePart, PART_SIZE, UnderStore};
+use futures::{
+    StreamExt as _, TryFutureExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
 use std::{ops::Range, sync::Arc};
 
 pub(super) struct Object<'a> {
@@ -79,6 +83,33 @@ impl Object<'_> {
             sum = crc32c::crc32c_append(sum, &piece);
         }
         Ok(sum)
+    }
+
+    /// Stores a range for the client of a gateway. The target verifies its checksum.
+    pub(super) async fn put(
+        &self,
+        range: Range<u64>,
+        target: &dyn UnderStore,
+        to: LocalPut,
+    ) -> Result<Receipt> {
+        let (length, original) = (range.end - range.start, self.describe().await?);
+        let _room = self.engine.upload_room(length.min(PART_SIZE)).await;
+        if length > PART_SIZE {
+            return put(
+                target,
+                to,
+                Content::Large(&Slice(self, range)),
+                Some(&original),
+            )
+            .await;
+        }
+        put(
+            target,
+            to,
+            Content::Whole(&self.read(range).await?.0),
+            Some(&original),
+        )
+        .await
     }
 }
 

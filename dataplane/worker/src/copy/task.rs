@@ -33,7 +33,7 @@ pub(super) async fn run(
     let (from, side) = (side_of(task.source_store()), side_of(task.store()));
     let invalid = || Error::new(Code::InvalidArgument, "the task is incomplete");
     let file = FileRef::try_from(task.source.ok_or_else(invalid)?).map_err(|_| invalid())?;
-    let generation = |at| task.generations.get(at).copied();
+    let generation = |at: usize| task.generations.last_chunk::<2>().map(|both| both[at]);
     let (mount, store) = (
         MountId(task.mount),
         open(engine, file.mount, from, generation(0)).await?,
@@ -58,6 +58,19 @@ pub(super) async fn run(
             is_streamed: false,
         },
     };
+    if let Some(to) = task.put {
+        let target = copy.store.as_deref().ok_or_else(invalid)?;
+        let stored = copy
+            .source
+            .put(task.start..task.end, target, to)
+            .boxed()
+            .await?;
+        return Ok(CopyEvent {
+            copy: Some(stored.content.into()),
+            encryption: stored.encryption,
+            ..CopyEvent::default()
+        });
+    }
     let version = if task.only_compare {
         copy.compare(copy.to.replaces.clone().ok_or_else(invalid)?)
             .await?

@@ -5,7 +5,7 @@ pub(crate) mod incomplete;
 mod large_part;
 pub(crate) mod lost_mounts;
 pub(crate) mod moves;
-mod object;
+pub(crate) mod object;
 mod space;
 pub(crate) mod streaming;
 

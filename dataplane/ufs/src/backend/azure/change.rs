@@ -14,12 +14,13 @@ use crate::{
         },
         properties::{Names, Properties},
         request::Draft,
+        xml::tag_document,
     },
     writer::{Limits, Part, Precondition, Upload},
 };
 use bytes::Bytes;
 use forebay_types::Code;
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, header::CONTENT_TYPE};
 use std::sync::Arc;
 
 /// Names of metadata must be identifiers: letters and digits.
@@ -176,6 +177,10 @@ impl WriteProtocol for Azure {
                     .with_header(COPY_SOURCE, &source)?
                     .with_header(SOURCE_IF_MATCH, &version.etag)?
             }
+            Change::Tag { tags } => put()
+                .with_query("comp", b"tags")
+                .with_body(tag_document("Tags", tags))
+                .with_header(CONTENT_TYPE, "application/xml")?,
             Change::Delete { .. } => Draft::object(Method::DELETE, endpoint, key),
         };
         Ok(Some(match change.expected() {

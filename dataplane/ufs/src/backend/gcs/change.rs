@@ -87,6 +87,10 @@ impl WriteProtocol for Gcs {
         &self.properties
     }
 
+    fn directives(&self) -> [Option<&'static str>; 2] {
+        [Some("x-goog-metadata-directive"), None]
+    }
+
     fn request(
         &self,
         endpoint: &Endpoint,

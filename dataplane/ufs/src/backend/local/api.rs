@@ -11,12 +11,15 @@ use crate::{
     error::{Error, Result},
     object_api::{
         Content, Headers, ListedPart, ListedUpload, MAX_LISTED, NewObject, ObjectApi, UploadId,
-        too_many_uploads,
+        too_many_uploads, unable,
     },
     writer::{PART_SIZE, Precondition},
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{
+    Code, Fingerprint,
+    object::{Receipt, is_encryption},
+};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use md5::{Digest as _, Md5};
 use std::{
@@ -43,6 +46,13 @@ impl Drop for Temporary {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
     }
+}
+
+fn require_plain(headers: &Headers) -> Result<()> {
+    if headers.keys().any(|name| is_encryption(name)) {
+        return Err(unable("encrypt files"));
+    }
+    Ok(())
 }
 
 fn new_id() -> String {
@@ -181,13 +191,15 @@ impl LocalStore {
 
 #[async_trait]
 impl ObjectApi for LocalStore {
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint> {
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt> {
+        require_plain(object.headers)?;
         let to = self.temporary(object.key).await?;
         self.fill(&to, object.content, None).await?;
-        self.finish(to, object.key, object.condition).await
+        Ok(self.finish(to, object.key, object.condition).await?.into())
     }
 
     async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<String> {
+        require_plain(headers)?;
         let record = postcard::to_allocvec(&(key, headers)).expect("texts can be encoded");
         let start = move |store: &LocalStore| {
             let id = new_id();
@@ -209,7 +221,7 @@ impl ObjectApi for LocalStore {
         upload: UploadId<'_>,
         number: u32,
         content: Content<'_>,
-    ) -> Result<String> {
+    ) -> Result<Receipt> {
         let path = self.find(upload).await?.0.join(new_id());
         let create = move |_: &LocalStore| {
             let file = File::create_new(&path).map_err(|error| at("write", &path, &error))?;
@@ -227,7 +239,7 @@ impl ObjectApi for LocalStore {
             kept.map_err(|error| at("write", &path, &error))
         };
         self.change(keep).await?;
-        Ok(format!("{digest:032x}"))
+        Ok(Receipt::of_part(format!("{digest:032x}")))
     }
 
     async fn join_parts(

@@ -11,11 +11,12 @@ use crate::{
         },
         properties::{Names, Properties, is_archive},
         request::Draft,
+        xml::tag_document,
     },
     writer::{Limits, Part, Precondition, Upload},
 };
 use bytes::Bytes;
-use forebay_types::Code;
+use forebay_types::{Code, object::ENCRYPTION};
 use http::{HeaderMap, HeaderName, Method, header::CONTENT_TYPE};
 use std::fmt::Write as _;
 
@@ -29,11 +30,7 @@ pub(super) static NAMES: Names = Names {
     metadata: "x-amz-meta-",
     class: "x-amz-storage-class",
     is_default_class: None,
-    encryption: &[
-        "x-amz-server-side-encryption",
-        "x-amz-server-side-encryption-aws-kms-key-id",
-        "x-amz-server-side-encryption-bucket-key-enabled",
-    ],
+    encryption: &ENCRYPTION,
     acl: Some("x-amz-acl"),
     hold: Some(("x-amz-object-lock-legal-hold", "ON")),
     retention: Some([
@@ -94,6 +91,13 @@ impl WriteProtocol for S3 {
             query: ("tagging", b""),
             is_copied: true,
         })
+    }
+
+    fn directives(&self) -> [Option<&'static str>; 2] {
+        [
+            Some("x-amz-metadata-directive"),
+            Some("x-amz-tagging-directive"),
+        ]
     }
 
     fn is_archived(&self, headers: &HeaderMap) -> bool {
@@ -186,6 +190,10 @@ impl Dialect {
                 COPY_RANGE,
                 &format!("bytes={}-{}", range.start, range.end - 1),
             ),
+            Change::Tag { tags } => object(Method::PUT)
+                .with_query("tagging", b"")
+                .with_body(tag_document("Tagging", tags))
+                .with_header(CONTENT_TYPE, "application/xml"),
             Change::Delete { .. } => Ok(object(Method::DELETE)),
         }
     }
