@@ -14,7 +14,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_types::{
     AccessPolicy, Details, Fingerprint, Ino, Level, MountId, MountSpec, Name, Op, RequestId,
-    ScratchContent, SigningKey,
+    ScratchContent, SigningKey, object::Packed,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -211,6 +211,12 @@ pub enum Command {
     },
     /// Lets workers give up the scratch contents and dirty files that earlier eras have left without a name or mount.
     ReleaseLost,
+    /// Records the headers that the under store has of a file, if that still has this content and modification time.
+    Describe {
+        place: (Ino, Name),
+        version: Box<(Fingerprint, i64)>,
+        headers: Packed,
+    },
 }
 
 impl Command {
@@ -222,6 +228,7 @@ impl Command {
             | Command::Made { .. }
             | Command::SetDetails { .. }
             | Command::Deletion { .. }
+            | Command::Describe { .. }
             | Command::Relocate(_) => true,
             Command::Renamed(rename) => rename.is_of_file(),
             Command::Legacy(change) => change.successor().is_small(),
@@ -234,7 +241,9 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
-            Command::StartEra { .. } | Command::ReleaseLost => Level::V0_4,
+            Command::StartEra { .. } | Command::Describe { .. } | Command::ReleaseLost => {
+                Level::V0_4
+            }
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
             | Command::Lock(_)

@@ -2,6 +2,7 @@
 
 use super::{
     namespace::changeable,
+    object,
     txn::{Fault, Txn, refused},
 };
 use crate::{
@@ -76,7 +77,7 @@ fn changeable_row(txn: &Txn, ino: Ino) -> Result<InodeRow, Fault> {
         _ => Arc::clone(&row),
     };
     changeable(txn, &dir, outer)?;
-    Ok(InodeRow::clone(&row))
+    Ok(object::unchanged(txn, InodeRow::clone(&row)))
 }
 
 fn put(txn: &mut Txn, ino: Ino, row: InodeRow) {

@@ -3,6 +3,7 @@
 use super::{
     changed,
     namespace::{not_a_directory, stored},
+    object,
     rename::{Entry, check, move_inode},
     txn::{Fault, Txn, refused},
 };
@@ -128,7 +129,7 @@ fn adopt(txn: &mut Txn, dir: Ino, copy: &ObjectCopy) -> Result<()> {
         && file.matches(&copy.original)
     {
         file.set_fingerprint(&copy.copy);
-        txn.put_inode(at, row);
+        txn.put_inode(at, object::uploaded(txn, row));
     }
     Ok(())
 }

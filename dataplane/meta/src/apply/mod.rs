@@ -21,6 +21,7 @@ mod link;
 mod lock;
 pub(crate) mod mount;
 mod namespace;
+mod object;
 mod orphan;
 pub(crate) mod pin;
 mod policy;
@@ -99,6 +100,11 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             key,
             is_pending,
         } => Ok(relocation::deletion(txn, *mount, key, *is_pending)),
+        Command::Describe {
+            place,
+            version,
+            headers,
+        } => object::describe(txn, place, version, headers),
         Command::AddUsage(rows) => {
             daily::add(txn.kv, &mut txn.batch, rows)?;
             Ok(Reply::Done)

@@ -2,7 +2,7 @@
 
 use super::{
     attributes::{set_attr, set_xattr},
-    changed, link, lock, pin,
+    changed, link, lock, object, pin,
     rename::{exchange, move_content, move_directory, rename},
     scratch,
     txn::{Fault, Txn, refused},
@@ -203,6 +203,7 @@ pub(super) fn publish(
     (dir, name): (Ino, &Name),
     mut row: InodeRow,
 ) -> Result<Reply, Fault> {
+    row = object::uploaded(txn, row);
     let is_scratch = scratch::is_scratch(txn, &row);
     let present = txn.edge(dir, name)?;
     let (mut ino, mut is_same_file) = (None, false);

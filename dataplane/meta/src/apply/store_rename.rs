@@ -4,7 +4,7 @@ use super::{
     attributes::shown_access,
     changed,
     namespace::{a_directory, movable, stored},
-    pin,
+    object, pin,
     rename::{Checked, move_content, move_directory, move_inode, not_below_itself, source},
     txn::{Fault, Txn},
 };
@@ -77,7 +77,7 @@ pub(super) fn adopt(txn: &mut Txn, ino: Ino, content: &Fingerprint) -> Result<()
     if let Body::File(file) = &mut row.body {
         file.set_fingerprint(content);
     }
-    txn.put_inode(ino, row);
+    txn.put_inode(ino, object::uploaded(txn, row));
     Ok(())
 }
 

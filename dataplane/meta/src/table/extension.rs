@@ -1,20 +1,46 @@
 //! The part of an inode's row that only clients cause. Most inodes come from an under store, and have none.
 
-use forebay_types::{Attr, Details, Ino, Name};
-use serde::{Deserialize, Serialize};
+use forebay_types::{Attr, Details, Ino, Name, object::Packed};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// Memory for an extended attribute in addition to its bytes: two allocations and a share of a tree node.
 const XATTR_OVERHEAD: usize = 128;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct Extension {
     pub(crate) details: Details,
     /// Counted only in a directory that a client has created, because the count must start when it is empty. Mount points
     /// and the directories that lead to them may be left out.
     pub(crate) subdirectories: Option<u32>,
-    /// The names of a file beside its first one. Encoded only if there are some, and read by [`super::inode::decode`].
-    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    /// The names of a file beside its first one.
+    #[serde(skip)]
     pub(crate) links: Vec<(Ino, Name)>,
+    /// From the feature level of version 0.4.
+    #[serde(skip)]
+    pub(crate) object: Object,
+}
+
+/// What the clients of a gateway see of a file in an under store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Object {
+    /// `None`: at the last change of the inode.
+    pub(crate) uploaded_ns: Option<i64>,
+    /// `None`: the store was not asked yet.
+    pub(crate) headers: Option<Packed>,
+}
+
+/// The last fields are encoded only as far as they have values, and read by [`super::inode::decode`].
+impl Serialize for Extension {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let start = (&self.details, self.subdirectories);
+        if self.object != Object::default() {
+            (start, &self.links, &self.object).serialize(serializer)
+        } else if self.links.is_empty() {
+            start.serialize(serializer)
+        } else {
+            (start, &self.links).serialize(serializer)
+        }
+    }
 }
 
 impl Extension {
@@ -36,6 +62,7 @@ impl Extension {
             .iter()
             .map(|link| size_of_val(link) + link.1.as_bytes().len());
         size_of::<Extension>()
+            + self.object.headers.as_ref().map_or(0, Packed::bytes)
             + links.sum::<usize>()
             + xattrs.bytes()
             + xattrs.iter().count() * XATTR_OVERHEAD

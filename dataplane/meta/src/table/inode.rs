@@ -1,6 +1,11 @@
 //! The inode table, and its rows in memory.
 
-use super::{etag::Etag, extension::Extension, schema, stamp::Stamp};
+use super::{
+    etag::Etag,
+    extension::{Extension, Object},
+    schema,
+    stamp::Stamp,
+};
 use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_kv::Read;
@@ -130,6 +135,15 @@ impl InodeRow {
         self.access.is_none().then_some(self.mtime.0)
     }
 
+    /// When the under store got the file under its present key.
+    pub(crate) fn uploaded_ns(&self) -> i64 {
+        let recorded = self
+            .extension
+            .as_ref()
+            .and_then(|it| it.object.uploaded_ns.or(it.details.ctime_ns));
+        recorded.unwrap_or(self.mtime.0)
+    }
+
     pub(crate) fn directory(place: Option<Place>, mtime_ns: i64, owner: Option<Owner>) -> InodeRow {
         let directory = Directory {
             owner,
@@ -226,6 +240,7 @@ impl InodeRow {
         row.mtime = Stamp(mtime_ns);
         if let Some(extension) = &mut row.extension {
             extension.details.ctime_ns = None;
+            extension.object = Object::default();
         }
         row
     }
@@ -345,7 +360,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<InodeRow> {
         let (extension, rest) = postcard::take_from_bytes(rest).map_err(damaged)?;
         row.extension = extension;
         if let Some(extension) = row.extension.as_mut().filter(|_| !rest.is_empty()) {
-            extension.links = schema::decode(rest, "links of an inode")?;
+            let (links, rest) = postcard::take_from_bytes(rest).map_err(damaged)?;
+            extension.links = links;
+            if !rest.is_empty() {
+                extension.object = schema::decode(rest, "object of an inode")?;
+            }
         }
     }
     Ok(row)

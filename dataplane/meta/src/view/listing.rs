@@ -19,6 +19,8 @@ pub struct Listed {
     pub content: Option<Fingerprint>,
     /// See [`Meta::stored_mtime_ns`].
     pub stored_mtime_ns: Option<i64>,
+    /// See [`Meta::uploaded_ns`].
+    pub uploaded_ns: Option<i64>,
 }
 
 impl Meta {
@@ -47,6 +49,7 @@ impl Meta {
                 attr: self.shown(ino, row),
                 content: file.map(inode::File::fingerprint),
                 stored_mtime_ns: row.stored_mtime_ns(),
+                uploaded_ns: Some(row.uploaded_ns()),
             }
         })
     }

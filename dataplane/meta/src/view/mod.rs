@@ -7,6 +7,7 @@
 pub(crate) mod insight;
 pub(crate) mod listing;
 pub(crate) mod locks;
+mod objects;
 mod relocations;
 mod renames;
 mod warmups;
