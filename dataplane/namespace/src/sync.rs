@@ -29,7 +29,7 @@ use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, MountId, Name, SyncPolicy};
 use forebay_ufs::events::EventKind;
 use std::{future::Future, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 mod comparisons;
 mod context;
@@ -42,13 +42,11 @@ mod freshness;
 mod listings;
 mod names;
 mod naming;
+mod outage;
 mod refresh_ahead;
 pub(super) mod renames;
 mod trees;
 mod walks;
-
-/// How often an unreachable under store is probed.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an answer may be cached that could not be compared with the under store.
 const STALE_LEASE: Duration = Duration::from_secs(1);
@@ -558,38 +556,5 @@ impl Sync {
     async fn is_shorter(&self, dir: Ino, length: usize) -> Result<bool> {
         let meta = self.context.meta.clone();
         Ok(blocking(move || meta.is_shorter(dir, length)).await??)
-    }
-
-    /// Records that the under store of a mount is unreachable: until a probe succeeds, nobody waits for it.
-    fn begin_outage(&self, mount: MountId, error: &Error) {
-        self.context.mounts.doubt(mount);
-        if !self
-            .outages
-            .begin(mount, error, self.context.journal.now_ns())
-        {
-            return;
-        }
-        let path = self.context.mounts.path(mount).unwrap_or_default();
-        tracing::warn!(mount = %path, %error, "the under store is unreachable; its metadata may be outdated");
-        let sync = self.clone();
-        self.shutdown.spawn(async move {
-            while !sync.probe(mount).await {}
-            sync.outages.end(mount);
-            tracing::info!(mount = %path, "the under store is reachable again");
-        });
-    }
-
-    /// Whether an unreachable store answers again, after a pause.
-    async fn probe(&self, mount: MountId) -> bool {
-        sleep(PROBE_INTERVAL).await;
-        let Ok(store) = self.context.mounts.store(mount) else {
-            return true;
-        };
-        let limit = self.context.mounts.sync_timeout(Some(mount));
-        match timeout(limit, store.alive()).await {
-            // A refusal is an answer, too.
-            Ok(answer) => answer.err().is_none_or(|error| !error.code.is_transient()),
-            Err(_) => false,
-        }
     }
 }

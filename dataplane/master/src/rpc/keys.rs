@@ -117,10 +117,61 @@ impl Keys for KeyService {
                 headers: &asked.headers,
                 before: Ino(asked.ino),
                 since: asked.since,
+                is_described: asked.is_described,
             };
             term.keys.publish(&asked.path, stored).await
         };
         Ok(Response::new(to_the_end(term, publish).await?))
+    }
+
+    async fn describe(
+        &self,
+        request: Request<v1::DescribeKeyRequest>,
+    ) -> Answer<v1::KeyDescription> {
+        self.metrics.call("DescribeKey");
+        let (node, asked) = (node_of(&request), request.into_inner());
+        let term = self.admit(node, Need::Read, &asked.path, false).await?;
+        Ok(Response::new(
+            term.keys.describe(&asked.path, Ino(asked.ino)).await?,
+        ))
+    }
+
+    async fn compare(&self, request: Request<v1::KeyPath>) -> Answer<v1::ComparedKey> {
+        self.metrics.call("CompareKey");
+        let (node, path) = (node_of(&request), request.into_inner().path);
+        let term = self.admit(node, Need::Read, &path, false).await?;
+        Ok(Response::new(term.keys.compare(&path).await?))
+    }
+
+    async fn copy(&self, request: Request<v1::CopyKeyRequest>) -> Answer<v1::KeyEntry> {
+        self.metrics.call("CopyKey");
+        let (node, asked) = (node_of(&request), request.into_inner());
+        self.admit(node.clone(), Need::Read, &asked.source, false)
+            .await?;
+        let adds = matches!(asked.what, Some(v1::copy_key_request::What::Object(_)));
+        let term = self.admit(node, Need::Write, &asked.path, adds).await?;
+        let copy = |term: Arc<LeaderTerm>| async move {
+            Box::pin(term.keys.copy(asked, &uploads(&term))).await
+        };
+        Ok(Response::new(to_the_end(term, copy).await?))
+    }
+
+    async fn tag(&self, request: Request<v1::TagKeyRequest>) -> Answer<v1::KeyTags> {
+        self.metrics.call("TagKey");
+        let (node, v1::TagKeyRequest { path, new }) = (node_of(&request), request.into_inner());
+        let need = if new.is_some() {
+            Need::Write
+        } else {
+            Need::Read
+        };
+        let term = self.admit(node, need, &path, false).await?;
+        let Some(new) = new else {
+            return Ok(Response::new(v1::KeyTags {
+                tags: term.keys.tags(&path).await?,
+            }));
+        };
+        term.keys.set_tags(&path, &new.tags).await?;
+        Ok(Response::new(new))
     }
 
     async fn create_directory(&self, request: Request<v1::KeyPath>) -> Answer<v1::KeyChanged> {

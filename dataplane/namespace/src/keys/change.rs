@@ -3,18 +3,24 @@
 //! The last upload wins in the under store, and uploads may be published in another order. So a publication that finds
 //! another file under its name than its preparation did asks the store which one it has.
 
-use super::spot::{Spot, Target};
+use super::{
+    headers::split,
+    spot::{Spot, Target},
+};
 use crate::{
     change::{WriteThrough, run::enforces_conditions},
     error::{Error, Result},
     mounts::Mounts,
     ports::Journal,
-    tree::Namespace,
+    tree::{Namespace, segments},
 };
-use forebay_client::object::{self, Headers, etag};
+use forebay_client::object::{Headers, etag};
 use forebay_meta::{Command, Reply};
 use forebay_proto::v1::{KeyCondition, KeyEntry, PrepareResponse};
-use forebay_types::{Access, Attr, Code, Details, FileKind, Fingerprint, Ino, MountId, Name, Op};
+use forebay_types::{
+    Access, Attr, Code, Details, FileKind, Fingerprint, Ino, Level, MountId, Name, Op,
+    object::{Packed, is_encryption},
+};
 use quick_cache::sync::Cache;
 use std::sync::{Arc, Weak};
 
@@ -25,7 +31,7 @@ const PROBES: usize = 1_024;
 
 pub struct KeyChanges {
     pub(super) namespace: Namespace,
-    mounts: Arc<Mounts>,
+    pub(super) mounts: Arc<Mounts>,
     pub(super) through: WriteThrough,
     pub(super) journal: Arc<dyn Journal>,
     /// Whether an open store enforces conditions, by its address.
@@ -37,10 +43,26 @@ pub struct Stored<'a> {
     pub key: &'a [u8],
     pub content: Fingerprint,
     pub headers: &'a Headers,
+    /// They name its encryption, if it has any.
+    pub is_described: bool,
     /// The file that had the path before the upload; 0: none.
     pub before: Ino,
     /// An index that the journal had reached before the upload.
     pub since: u64,
+}
+
+impl Stored<'_> {
+    pub(super) fn entry(&self, mtime_ns: i64) -> KeyEntry {
+        let mut encryption = self.headers.clone();
+        encryption.retain(|name, _| is_encryption(name));
+        KeyEntry {
+            size: self.content.size,
+            mtime_ns,
+            etag: etag(&self.content),
+            encryption,
+            ..KeyEntry::default()
+        }
+    }
 }
 
 pub(super) fn contended() -> Error {
@@ -78,11 +100,43 @@ impl KeyChanges {
         Err(contended())
     }
 
+    /// The same for a file. What is in its way may be gone in the under store.
+    pub(super) async fn find_file(&self, path: &[u8]) -> Result<(Spot, Target)> {
+        let find = || async {
+            let (spot, target) = self.find(path).await?;
+            spot.require_file().map(|()| (spot, target))
+        };
+        match find().await {
+            Err(error) if matches!(error.code, Code::NotDirectory | Code::IsDirectory) => {
+                self.refresh(path).await?;
+                find().await
+            }
+            found => found,
+        }
+    }
+
+    /// Makes the tree show what the under store has under a path now.
+    pub(super) async fn refresh(&self, path: &[u8]) -> Result<()> {
+        let (meta, names, mut dir) = (self.namespace.meta(), segments(path)?, Ino::ROOT);
+        for (at, name) in names.iter().enumerate() {
+            let has_store = meta
+                .dir_state(dir)?
+                .is_some_and(|state| self.mounts.policy(state.mount).is_some());
+            if has_store && (at + 1 == names.len() || meta.subdirectory(dir, name)?.is_none()) {
+                self.namespace.sync().compare_name(dir, name).await?;
+            }
+            let Some(below) = meta.subdirectory(dir, name)? else {
+                break;
+            };
+            dir = below;
+        }
+        Ok(())
+    }
+
     /// Where the under store gets a file, and what has its path. If the ETag in `condition` is another one, such as
     /// `*`, the store is asked, and the tree follows it.
     pub async fn prepare(&self, path: &[u8], condition: &KeyCondition) -> Result<PrepareResponse> {
-        let (spot, target) = self.find(path).await?;
-        spot.require_file()?;
+        let (spot, target) = self.find_file(path).await?;
         target.api()?;
         if *condition != KeyCondition::default() {
             self.require_conditions(&target).await?;
@@ -136,12 +190,11 @@ impl KeyChanges {
             match self.try_publish(spot, &target, &stored, mtime_ns).await {
                 Err(error) if error.code == Code::NotFound => {}
                 published => {
+                    let ino = published?;
+                    let mtime_ns = self.namespace.meta().uploaded_ns(ino)?.unwrap_or(mtime_ns);
                     return Ok(KeyEntry {
-                        size: stored.content.size,
-                        mtime_ns,
-                        etag: etag(&stored.content),
-                        ino: published?.0,
-                        ..KeyEntry::default()
+                        ino: ino.0,
+                        ..stored.entry(mtime_ns)
                     });
                 }
             }
@@ -159,8 +212,7 @@ impl KeyChanges {
         let parent = self
             .add_directories(spot.dir, &spot.missing, target)
             .await?;
-        // An upload that was started elsewhere may have more metadata than a file can.
-        let xattrs = object::xattrs(stored.headers).unwrap_or_default();
+        let (xattrs, others) = split(stored.headers, target.api()?.has_tags());
         let op = Op::Publish {
             parent,
             name: spot.name.clone(),
@@ -199,7 +251,25 @@ impl KeyChanges {
                 .await?;
             return Ok(Ino(0));
         }
-        ino_of(&self.journal.propose(Command::Op(op)).await?)
+        let mut commands = vec![(None, Command::Op(op))];
+        if stored.is_described && self.namespace.meta().level() >= Level::V0_4 {
+            let version = Box::new((stored.content.clone(), mtime_ns));
+            commands.push((
+                None,
+                Command::Describe {
+                    place: (parent, spot.name),
+                    version,
+                    headers: Packed::new(&others),
+                },
+            ));
+        }
+        ino_of(
+            self.journal
+                .propose_all(commands)
+                .await?
+                .first()
+                .unwrap_or(&Reply::Done),
+        )
     }
 
     /// Adds directories to the tree that the under store has because of an object below them. Returns the last.
@@ -265,6 +335,7 @@ pub(super) async fn stat(target: &Target) -> Result<Option<Fingerprint>> {
 fn ino_of(reply: &Reply) -> Result<Ino> {
     match reply {
         Reply::Attr(attr) => Ok(attr.ino),
+        Reply::Refused { code, reason } => Err(Error::new(*code, reason.clone())),
         _ => Err(Error::new(
             Code::Internal,
             "the journal answered without attributes",

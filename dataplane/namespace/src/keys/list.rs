@@ -86,7 +86,10 @@ async fn start(namespace: &Namespace, asked: &ListKeysRequest) -> Result<Option<
 fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> {
     let key = key.into();
     let Some(Listed {
-        attr, mut content, ..
+        attr,
+        mut content,
+        mut uploaded_ns,
+        ..
     }) = listed
     else {
         return Ok(KeyEntry {
@@ -96,6 +99,7 @@ fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> 
         });
     };
     if content.is_none() {
+        uploaded_ns = meta.uploaded_ns(attr.ino)?;
         content = meta.file_ref(attr.ino)?.map(|file| file.fingerprint);
     }
     Ok(KeyEntry {
@@ -106,8 +110,9 @@ fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> 
         } else {
             0
         },
-        mtime_ns: attr.mtime_ns,
+        mtime_ns: uploaded_ns.unwrap_or(attr.ctime_ns),
         etag: content.as_ref().map_or_else(|| EMPTY_ETAG.to_owned(), etag),
         ino: attr.ino.0,
+        ..KeyEntry::default()
     })
 }

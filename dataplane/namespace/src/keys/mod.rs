@@ -2,9 +2,11 @@
 //!
 //! [`walk`] puts names into the order of keys, [`spot`] finds the place of a path, [`change`] adds files and [`remove`]
 //! removes them, [`marker`] decides which directories are objects, and [`uploads`] passes multipart uploads on to the
-//! under store.
+//! under store. [`copy`] has files copied, and [`headers`] finds out what they have besides their bytes.
 
 pub mod change;
+mod copy;
+mod headers;
 pub mod list;
 mod marker;
 mod remove;

@@ -10,13 +10,24 @@ use crate::{
     error::{Error, Result},
 };
 use forebay_meta::Command;
-use forebay_types::{Code, FileKind, Ino, Name, Op, policy::is_within};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, Op, policy::is_within};
 
 impl KeyChanges {
     /// Removes a file, or with a final `/` the [marker](super::marker) of a directory. Directories below `top` end when they
     /// have neither a marker nor entries.
     pub async fn remove(&self, path: &[u8], top: &[u8]) -> Result<()> {
-        let (spot, target) = match self.find(path).await {
+        let is_meant = |attr: Attr| (attr.kind == FileKind::Directory) == path.ends_with(b"/");
+        let mut found = self.find(path).await;
+        if found.as_ref().map_or_else(
+            |error| error.code == Code::NotDirectory,
+            |(spot, _)| !spot.present.is_some_and(is_meant),
+        ) {
+            match self.refresh(path).await {
+                Err(error) if error.code != Code::NotFound => return Err(error),
+                _ => found = self.find(path).await,
+            }
+        }
+        let (spot, target) = match found {
             Err(error) if error.code == Code::NotDirectory => return Ok(()),
             found => found?,
         };

@@ -11,7 +11,8 @@ use crate::{
     tree::{Namespace, segments, unknown},
 };
 use bytes::Bytes;
-use forebay_types::{Attr, Code, FileKind, Ino, MountId, Name};
+use forebay_meta::Meta;
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino, MountId, Name};
 use forebay_ufs::UnderStore;
 use std::sync::Arc;
 
@@ -118,4 +119,16 @@ impl Target {
     pub(super) fn prefix(&self) -> Vec<u8> {
         [&self.key[..], b"/"].concat()
     }
+}
+
+/// The file that the tree has under a path, without a look at the under store.
+pub(super) fn known_file(meta: &Meta, path: &[u8]) -> Result<Option<FileRef>> {
+    let mut ino = Ino::ROOT;
+    for name in segments(path)? {
+        let Some(found) = meta.lookup(ino, &name)? else {
+            return Ok(None);
+        };
+        ino = found.ino;
+    }
+    Ok(meta.file_ref(ino)?)
 }

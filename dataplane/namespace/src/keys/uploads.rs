@@ -9,7 +9,7 @@ use crate::{
     error::{Error, Result},
     tree::join,
 };
-use forebay_client::object::{Headers, etag, precondition};
+use forebay_client::object::{Headers, precondition};
 use forebay_proto::v1::{
     CompleteUploadRequest, KeyEntry, UploadName, UploadedPart, list_uploads_response::Upload,
 };
@@ -44,8 +44,7 @@ impl<'a> Uploads<'a> {
     }
 
     pub async fn create(&self, path: &[u8], headers: &Headers) -> Result<String> {
-        let (spot, target) = self.changes.find(path).await?;
-        spot.require_file()?;
+        let (_, target) = self.changes.find_file(path).await?;
         let id = target.api()?.start_parts(&target.key, headers).await?;
         Ok(self.signer.sign(path, &id))
     }
@@ -76,19 +75,16 @@ impl<'a> Uploads<'a> {
                 .join_parts(UploadId { key, id: &id }, &parts, condition.as_ref());
         let (content, headers) = joined.await?;
         drop(alone);
-        let replaced = KeyEntry {
-            size: content.size,
-            mtime_ns: self.changes.journal.now_ns(),
-            etag: etag(&content),
-            ..KeyEntry::default()
-        };
+
         let stored = Stored {
             key,
             content,
             headers: &headers,
             before: Ino(before.ino),
             since: before.since,
+            is_described: true,
         };
+        let replaced = stored.entry(self.changes.journal.now_ns());
         match self.changes.publish(&name.path, stored).await {
             Err(error) if error.code == Code::Unconfirmed => Ok(replaced),
             published => published,

@@ -64,6 +64,7 @@ fn unread(attr: Attr) -> Listed {
         attr,
         content: None,
         stored_mtime_ns: None,
+        uploaded_ns: None,
     }
 }
 

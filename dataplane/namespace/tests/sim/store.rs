@@ -4,13 +4,16 @@ use crate::chance::{now_ns, one_in, trace, travel, up_to};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_namespace::change::{LATE, MARKS};
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, object::Receipt};
 use forebay_ufs::{
     Body, Content, Depth, Error, Headers, ListPage, ListedPart, ListedUpload, NewObject, Object,
     ObjectApi, Part, Precondition, Request, Requests, Result, StoreWriter, UnderStore, Upload,
     UploadId,
 };
-use futures::{StreamExt as _, stream, stream::BoxStream};
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
@@ -476,7 +479,7 @@ impl StoreWriter for Store {
 
 #[async_trait]
 impl ObjectApi for Store {
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Fingerprint> {
+    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt> {
         let Content::Whole(bytes) = object.content else {
             return no_parts();
         };
@@ -485,7 +488,8 @@ impl ObjectApi for Store {
             .send(object.key, |store, objects, key| {
                 store.insert(objects, key, bytes)
             })
-            .await)
+            .await
+            .into())
     }
 
     async fn prune(&self, prefix: &[u8]) -> Result<()> {
@@ -496,7 +500,7 @@ impl ObjectApi for Store {
         no_parts()
     }
 
-    async fn put_part(&self, _: UploadId<'_>, _: u32, _: Content<'_>) -> Result<String> {
+    async fn put_part(&self, _: UploadId<'_>, _: u32, _: Content<'_>) -> Result<Receipt> {
         no_parts()
     }
 

@@ -146,6 +146,7 @@ impl Cluster {
                 headers,
                 condition: None,
                 mark: "",
+                original: None,
             };
             let content = store
                 .writer()
@@ -153,13 +154,15 @@ impl Cluster {
                 .object_api()
                 .unwrap()
                 .put_object(object)
-                .await?;
+                .await?
+                .content;
             let stored = || Stored {
                 key: &to.key,
                 content: content.clone(),
                 headers,
                 before: Ino(to.ino),
                 since: to.since,
+                is_described: true,
             };
             match self
                 .call(

@@ -1,0 +1,190 @@
+//! The headers and tags of files (decision 68).
+//!
+//! Extended attributes have what a gateway was given. The store is asked for the rest, once for each version.
+
+use super::{change::KeyChanges, spot::known_file};
+use crate::{
+    change::run::Activity,
+    error::{Error, Result},
+};
+use forebay_client::object;
+use forebay_meta::Command;
+use forebay_proto::v1::KeyDescription;
+use forebay_types::{
+    Code, FileRef, Ino, Level, Op, SyncPolicy, Xattrs,
+    object::{Headers, Packed, TAGGING, is_content, is_of_bytes},
+};
+use forebay_ufs::Description;
+
+pub(super) fn no_such_file() -> Error {
+    Error::new(Code::NotFound, "there is no object with this key")
+}
+
+fn replaced() -> Error {
+    Error::new(Code::Stale, "the object was replaced")
+}
+
+/// The extended attributes of a new file, and the headers that are recorded beside them.
+pub(super) fn split(headers: &Headers, store_has_tags: bool) -> (Xattrs, Headers) {
+    // An object from elsewhere may have more metadata than a file can.
+    let (mut xattrs, mut others) = (object::xattrs(headers).unwrap_or_default(), headers.clone());
+    others.retain(|name, _| xattrs.is_empty() || !is_content(name) || is_of_bytes(name));
+    if let Some(tags) = others.remove(TAGGING).filter(|_| !store_has_tags)
+        && let Err(error) = xattrs.change(&object::tagging(&tags))
+    {
+        tracing::warn!(%error, "a file has no room for its tags");
+    }
+    (xattrs, others)
+}
+
+impl KeyChanges {
+    fn own_headers(&self, ino: Ino) -> Result<Headers> {
+        Ok(self
+            .namespace
+            .meta()
+            .details(ino)?
+            .map(|it| object::headers(&it.xattrs))
+            .unwrap_or_default())
+    }
+
+    /// `Stale`: the path has another inode, or the store another version.
+    pub async fn describe(&self, path: &[u8], ino: Ino) -> Result<KeyDescription> {
+        let meta = self.namespace.meta();
+        let file = known_file(meta, path)?
+            .filter(|file| file.id.ino == ino)
+            .ok_or_else(replaced)?;
+        let (mut stored, mut is_provisional) = (meta.stored_headers(ino)?, false);
+        if stored.is_none() && self.mounts.policy(Some(file.mount)).is_some() {
+            match self
+                .namespace
+                .sync()
+                .ask(file.mount, self.fetch_headers(&file))
+                .await
+            {
+                Ok(Some(fetched)) => stored = fetched,
+                Err(error) if matches!(error.code, Code::Stale | Code::Busy) => return Err(error),
+                // What is cached stays readable.
+                _ => is_provisional = true,
+            }
+        }
+        let mut own = self.own_headers(ino)?;
+        // A mount of version 0.3 passes checksums on to the next content.
+        own.retain(|name, _| is_content(name) && !(stored.is_some() && is_of_bytes(name)));
+        let mut headers = stored.unwrap_or_default();
+        headers.extend(own);
+        Ok(KeyDescription {
+            headers,
+            uploaded_ns: meta.uploaded_ns(ino)?.ok_or_else(replaced)?,
+            is_provisional,
+        })
+    }
+
+    /// Asks the store, and records its answer. `None`: it has no headers of this version.
+    async fn fetch_headers(&self, file: &FileRef) -> Result<Option<Headers>> {
+        let (meta, ino) = (self.namespace.meta(), file.id.ino);
+        let (place, attr) = meta
+            .parent(ino)?
+            .zip(meta.attr(ino)?)
+            .ok_or_else(replaced)?;
+        let headers = match self.mounts.store(file.mount)?.headers(&file.key).await {
+            Ok(None) => return Ok(None),
+            Ok(Some((version, headers))) if version == file.fingerprint => headers,
+            Err(error) if error.code != Code::NotFound => return Err(error.into()),
+            _ => {
+                self.through.await_changes(file).await;
+                if self.mounts.policy(Some(file.mount)) != Some(SyncPolicy::Never) {
+                    self.namespace
+                        .sync()
+                        .compare_name(place.0, &place.1)
+                        .await?;
+                }
+                let stays = self
+                    .through
+                    .file(place.0, &place.1)?
+                    .is_some_and(|now| now.fingerprint == file.fingerprint);
+                return if stays { Ok(None) } else { Err(replaced()) };
+            }
+        };
+        if meta.level() >= Level::V0_4 {
+            let version = Box::new((file.fingerprint.clone(), attr.mtime_ns));
+            let described = Command::Describe {
+                place,
+                version,
+                headers: Packed::new(&headers),
+            };
+            if let Err(error) = self.journal.propose(described).await {
+                tracing::debug!(%error, "the store will be asked for the headers again");
+            }
+        }
+        Ok(Some(headers))
+    }
+
+    /// What the store has of a file now, and the content headers, metadata and tags that a copy keeps.
+    pub(super) async fn properties(&self, file: &FileRef) -> Result<(Description, Headers)> {
+        let mut stored = Description::default();
+        if self.mounts.policy(Some(file.mount)).is_some() {
+            stored = self.mounts.store(file.mount)?.describe(&file.key).await?;
+        }
+        let mut headers = self.own_headers(file.id.ino)?;
+        headers
+            .retain(|name, _| name == TAGGING || (is_content(name) && stored.headers().is_empty()));
+        headers.extend(stored.headers().clone());
+        headers.extend(
+            stored
+                .tags()
+                .map(|tags| (TAGGING.to_owned(), tags.to_owned())),
+        );
+        Ok((stored, headers))
+    }
+
+    /// A known file is not compared, so that a copy that follows notices if its client has an outdated size.
+    async fn tagged(&self, path: &[u8]) -> Result<FileRef> {
+        if known_file(self.namespace.meta(), path)?.is_none() {
+            self.refresh(path).await?;
+        }
+        known_file(self.namespace.meta(), path)?.ok_or_else(no_such_file)
+    }
+
+    /// In the form of a query string.
+    pub async fn tags(&self, path: &[u8]) -> Result<String> {
+        Ok(self
+            .properties(&self.tagged(path).await?)
+            .await?
+            .1
+            .remove(TAGGING)
+            .unwrap_or_default())
+    }
+
+    pub async fn set_tags(&self, path: &[u8], tags: &str) -> Result<()> {
+        self.refresh(path).await?;
+        let ino = known_file(self.namespace.meta(), path)?
+            .ok_or_else(no_such_file)?
+            .id
+            .ino;
+        let (_, target) = self.find(path).await?;
+        let _alone = self.through.lock_key(target.mount, &target.key).await;
+        let mut own = tags;
+        if target.api()?.has_tags() {
+            self.through
+                .runner
+                .enter(target.mount, Activity::Changing)
+                .await?;
+            target.api()?.set_tags(&target.key, tags).await?;
+            own = "";
+        }
+        if self
+            .own_headers(ino)?
+            .get(TAGGING)
+            .map_or("", String::as_str)
+            != own
+        {
+            self.journal
+                .propose(Command::Op(Op::SetXattr {
+                    ino,
+                    change: object::tagging(own),
+                }))
+                .await?;
+        }
+        Ok(())
+    }
+}
