@@ -9,7 +9,7 @@ use super::{
 };
 use crate::vfs::OpenFile;
 use bytes::Bytes;
-use forebay_client::{DraftRecord, Error, Result};
+use forebay_client::{DraftRecord, Error, Result, object::forget_bytes};
 use forebay_types::{Attr, Code, ContentId, Ino, MountId, Name, Xattrs};
 use std::{
     fs::File,
@@ -134,6 +134,10 @@ impl State {
         self.apply(event);
         let (attr, now) = (&mut self.record.attr, now_ns());
         (attr.mtime_ns, attr.ctime_ns) = (now, now);
+        if attr.has_xattrs {
+            forget_bytes(&mut self.record.xattrs);
+            attr.has_xattrs = !self.record.xattrs.is_empty();
+        }
     }
 
     /// Makes the dirty copy of a live file stand for its latest revision, so that it is not uploaded twice.

@@ -2,6 +2,7 @@
 //! states and locks, and decides when which step is taken.
 
 mod attributes;
+mod commit;
 mod content;
 mod context;
 mod directory_times;
@@ -20,6 +21,7 @@ mod spool;
 mod stray;
 mod streaming;
 
+pub(crate) use commit::Steps;
 pub(crate) use context::Context;
 pub use context::{DraftId, Observer, Place};
 pub(crate) use directory_times::DirectoryTimes;

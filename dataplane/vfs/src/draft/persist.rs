@@ -2,6 +2,7 @@
 
 use super::{
     attributes::changed_between,
+    commit::Steps,
     disk::{now_ns, stopping},
     file::Draft,
     progress::{Custody, Event, Revision},
@@ -9,11 +10,9 @@ use super::{
 };
 use bytes::Bytes;
 use forebay_client::{
-    DraftRecord, Error, Result, StreamEvent, Upload,
-    commit::{Uploads, is_erased},
-    session::Author,
+    DraftRecord, Error, Result, StreamEvent, Upload, commit::is_erased, session::Author,
 };
-use forebay_types::{Access, Code, Fingerprint, Ino, Op, SetAttr};
+use forebay_types::{Access, Code, Fingerprint, Ino, Op, SetAttr, object::Receipt};
 use std::{fs::File, sync::Arc};
 
 /// How often an upload reports attributes that a program has set meanwhile.
@@ -41,6 +40,44 @@ pub(crate) fn publication(
         replaces,
         key: Some(record.key.clone()),
     })
+}
+
+/// A revision of a draft during its commit.
+struct Version<'a> {
+    draft: &'a Draft,
+    record: &'a mut DraftRecord,
+    file: Arc<File>,
+    revision: Revision,
+}
+
+impl Steps for Version<'_> {
+    type Published = Ino;
+
+    async fn upload(&mut self) -> Result<Receipt> {
+        let content = self.draft.upload(self.record, self.file.clone()).await?;
+        let mut state = self.draft.state.lock();
+        state.record.stored = Some(content.clone());
+        state.apply(Event::Uploaded(self.revision));
+        Ok(content.into())
+    }
+
+    async fn publish(&mut self, stored: Receipt, since: u64) -> Result<Ino> {
+        let published = self
+            .draft
+            .publish(
+                self.record,
+                stored.content,
+                self.record.stored.clone(),
+                since,
+            )
+            .await;
+        if published.as_ref().is_err_and(|error| is_erased(error.code)) {
+            let mut state = self.draft.state.lock();
+            state.record.stored.clone_from(&self.record.stored);
+            state.apply(Event::Erased);
+        }
+        published
+    }
 }
 
 impl Draft {
@@ -177,7 +214,14 @@ impl Draft {
             {
                 return Err(error);
             }
-            self.store(&mut record, &file, revision).await?
+            self.context
+                .commit(Version {
+                    draft: self,
+                    record: &mut record,
+                    file,
+                    revision,
+                })
+                .await?
         };
         self.announce(ino);
         let was_claimed = self.end_claim();
@@ -188,38 +232,6 @@ impl Draft {
         self.publish_attributes((ino, record), revision, started_ns)
             .await?;
         self.check()
-    }
-
-    /// Uploads and publishes a content. Returns the new inode.
-    async fn store(
-        &self,
-        record: &mut DraftRecord,
-        file: &Arc<File>,
-        revision: Revision,
-    ) -> Result<Ino> {
-        let mut uploads = Uploads::default();
-        loop {
-            let since = self.context.vfs.namespace().index();
-            let content = self.upload(record, file.clone()).await?;
-            {
-                let mut state = self.state.lock();
-                state.record.stored = Some(content.clone());
-                state.apply(Event::Uploaded(revision));
-            }
-            let refusal = match self
-                .publish(record, content, record.stored.clone(), since)
-                .await
-            {
-                Err(error) if is_erased(error.code) => error,
-                published => return published,
-            };
-            let mut state = self.state.lock();
-            state.record.stored.clone_from(&record.stored);
-            state.apply(Event::Erased);
-            if !uploads.repeats(refusal.code) {
-                return Err(refusal);
-            }
-        }
     }
 
     /// Returns whether the name was claimed.
@@ -408,13 +420,7 @@ impl Draft {
         if is_wanted {
             // First: a successor must not write into what the cache has.
             self.context.changed(self.id).await;
-            let adopted = async {
-                let published = self.context.vfs.namespace().file_ref(ino, true).await?;
-                self.context.worker()?.adopt(file, &published).await
-            };
-            if let Err(error) = adopted.await {
-                tracing::debug!(%error, %ino, "the cache does not keep what was written");
-            }
+            self.context.adopt(file, ino).await;
         }
         self.end_dirty().await;
     }

@@ -28,10 +28,6 @@ impl Spool {
         })
     }
 
-    pub(crate) fn size(&self) -> u64 {
-        self.size
-    }
-
     pub(crate) async fn append(&mut self, context: &Context, bytes: &[u8]) -> Result<()> {
         let (offset, length) = (self.size, bytes.len() as u64);
         context

@@ -1,6 +1,6 @@
 //! Opens files for writing.
 
-use super::{drafts::Role, holder::Asking, remote::RemoteDraft, shared::Volume, writer::Writer};
+use super::{drafts::Role, holder::Asking, shared::Volume, whole::Whole, writer::Writer};
 use crate::draft::{Draft, DraftId, Place, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Special, Xattrs};
@@ -199,8 +199,10 @@ impl Volume {
         };
         let near = file.id;
         let record = DraftRecord::new(file, attr, Xattrs::default(), Some((dir, name)));
-        let draft = RemoteDraft::start(self, record, near).await?;
-        Ok(Writer::remote(self, draft))
+        Ok(Writer::whole(
+            self,
+            Whole::by_name(self, record, near).await?,
+        ))
     }
 
     /// The draft to which a name leads.

@@ -27,6 +27,8 @@
 //! 3. The cache adopts the local file, if the last writer has closed it.
 //! 4. The worker deletes the dirty copy and its replicas.
 //!
+//! The first three steps are those of every [`Writer`], also of one that stores a whole file or object without a draft.
+//!
 //! The worker's queue decides when a dirty file is committed, retries it, and puts markers after their data. A volume only
 //! asks which of its files are due ([`Volume::run`]).
 //!
@@ -66,6 +68,7 @@ mod rename;
 mod shared;
 mod strays;
 mod turns;
+mod whole;
 mod writer;
 
 pub use attributes::Target;

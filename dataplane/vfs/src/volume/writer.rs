@@ -2,11 +2,12 @@
 
 use super::{
     drafts::Role,
-    remote::{RemoteDraft, in_order},
     shared::Volume,
+    whole::{Whole, in_order},
 };
 use crate::draft::{Draft, Durability};
 use forebay_client::{Error, Result};
+use forebay_proto::v1::KeyEntry;
 use forebay_types::Code;
 use rustix::fs::FallocateFlags;
 use std::{
@@ -27,7 +28,8 @@ pub struct Writer {
 
 enum Sink {
     Local(Arc<Draft>),
-    Remote(Box<Mutex<RemoteDraft>>),
+    /// `None` once it was committed, or has failed.
+    Whole(Mutex<Option<Box<Whole>>>),
 }
 
 impl Writer {
@@ -36,8 +38,8 @@ impl Writer {
         Writer::new(volume, Sink::Local(draft))
     }
 
-    pub(super) fn remote(volume: &Volume, draft: RemoteDraft) -> Writer {
-        Writer::new(volume, Sink::Remote(Box::new(Mutex::new(draft))))
+    pub(super) fn whole(volume: &Volume, whole: Whole) -> Writer {
+        Writer::new(volume, Sink::Whole(Mutex::new(Some(Box::new(whole)))))
     }
 
     fn new(volume: &Volume, sink: Sink) -> Writer {
@@ -51,7 +53,7 @@ impl Writer {
     fn draft(&self) -> Result<&Arc<Draft>> {
         match &self.sink {
             Sink::Local(draft) => Ok(draft),
-            Sink::Remote(_) => Err(in_order()),
+            Sink::Whole(_) => Err(in_order()),
         }
     }
 
@@ -59,9 +61,15 @@ impl Writer {
     pub async fn write(&self, offset: u64, bytes: &[u8]) -> Result<()> {
         let draft = match &self.sink {
             Sink::Local(draft) => draft,
-            Sink::Remote(draft) => {
-                let mut draft = draft.lock().await;
-                return Box::pin(draft.write(&self.volume, offset, bytes)).await;
+            Sink::Whole(whole) => {
+                let mut slot = whole.lock().await;
+                // It ends if the write fails or is given up, so that no part of it can be committed.
+                let mut whole = slot
+                    .take_if(|it| it.size() == offset)
+                    .ok_or_else(in_order)?;
+                Box::pin(whole.append(bytes)).await?;
+                *slot = Some(whole);
+                return Ok(());
             }
         };
         draft.check_locks()?;
@@ -125,21 +133,34 @@ impl Writer {
     pub async fn sync(&self, durability: Durability) -> Result<()> {
         match &self.sink {
             Sink::Local(draft) => self.volume.save(draft, durability).await,
-            Sink::Remote(_) => self.commit().await,
+            Sink::Whole(_) => self.commit().await,
         }
     }
 
     /// Publishes what was written, whatever the mode of the mount: the under store has it, and other nodes see it.
     pub async fn commit(&self) -> Result<()> {
+        self.publish().await.map(drop)
+    }
+
+    /// The same. Returns what the key of an object has got.
+    pub(super) async fn publish(&self) -> Result<Option<KeyEntry>> {
         let draft = match &self.sink {
             Sink::Local(draft) => draft,
-            Sink::Remote(draft) => return draft.lock().await.commit(&self.volume).await,
+            Sink::Whole(whole) => {
+                return whole
+                    .lock()
+                    .await
+                    .take()
+                    .ok_or_else(in_order)?
+                    .commit()
+                    .await;
+            }
         };
         draft.check_locks()?;
         draft.expect_unseen_writes();
         let committed = self.volume.queue.commit_now(draft).await;
         self.volume.context.changed(draft.id).await;
-        committed
+        committed.map(|()| None)
     }
 
     /// Ends the writer, and saves what was written unless that is left to other writers. What the last one cannot save
@@ -150,8 +171,8 @@ impl Writer {
         }
         let draft = match &self.sink {
             Sink::Local(draft) => draft,
-            Sink::Remote(draft) if draft.lock().await.has_ended() => return Ok(()),
-            Sink::Remote(_) => return self.commit().await,
+            Sink::Whole(whole) if whole.lock().await.is_none() => return Ok(()),
+            Sink::Whole(_) => return self.commit().await,
         };
         let (volume, draft) = (self.volume.clone(), draft.clone());
         draft.count_writer(-1);
@@ -167,7 +188,7 @@ impl Writer {
         }
         match &self.sink {
             Sink::Local(draft) => self.volume.abort(draft).await,
-            Sink::Remote(draft) => draft.lock().await.abort(),
+            Sink::Whole(whole) => *whole.lock().await = None,
         }
     }
 }

@@ -1,18 +1,16 @@
 //! Writes and removes files by path. All of it goes through to the under store, whatever the mode of the mount.
 
-use super::Objects;
-use crate::draft::Spool;
+use super::{Objects, draft::ObjectDraft};
 use bytes::Bytes;
 use forebay_client::{
     Error, Result,
-    commit::Uploads,
     object::{self, Headers, precondition},
 };
 use forebay_proto::v1::{
-    self, KeyCondition, KeyEntry, LocalPut, PrepareRequest, PrepareResponse, UploadName,
-    UploadedPart, list_uploads_response::Upload, local_put,
+    self, KeyCondition, KeyEntry, PrepareRequest, PrepareResponse, UploadName, UploadedPart,
+    list_uploads_response::Upload, local_put,
 };
-use forebay_types::{Code, Ino, MountId};
+use forebay_types::{Code, MountId};
 use std::hash::{BuildHasher as _, RandomState};
 
 /// How a file is written.
@@ -24,17 +22,17 @@ pub struct NewObject {
     pub attempt: Option<u128>,
 }
 
-/// A file or part on its way to the under store. Nothing is stored if it is dropped before [`ObjectDraft::commit`].
-pub struct ObjectDraft {
-    objects: Objects,
-    path: String,
-    prepared: PrepareResponse,
-    what: local_put::What,
-    spool: Spool,
-    size: u64,
+impl NewObject {
+    pub(super) fn mark(&self) -> String {
+        let half = || u128::from(RandomState::new().hash_one(0));
+        format!(
+            "{:032x}",
+            self.attempt.unwrap_or_else(|| half() << 64 | half())
+        )
+    }
 }
 
-fn bytes(path: &str) -> Bytes {
+pub(super) fn bytes(path: &str) -> Bytes {
     Bytes::copy_from_slice(path.as_bytes())
 }
 
@@ -44,16 +42,13 @@ impl Objects {
     pub async fn put(&self, path: &str, size: u64, new: NewObject) -> Result<ObjectDraft> {
         object::xattrs(&new.headers)?;
         let prepared = self.prepare(path, new.condition.clone(), "").await?;
-        let random = || {
-            let half = || u128::from(RandomState::new().hash_one(0));
-            half() << 64 | half()
-        };
+
         let object = local_put::Object {
             is_new: new.condition.is_absent,
             replaces: precondition(&new.condition, prepared.present.clone().map(Into::into))?
                 .map(Into::into),
+            mark: new.mark(),
             headers: new.headers,
-            mark: format!("{:032x}", new.attempt.unwrap_or_else(random)),
         };
         self.charge(&prepared, size).await?;
         self.draft(path, prepared, local_put::What::Object(object), size)
@@ -67,18 +62,13 @@ impl Objects {
         (upload, number): (&str, u32),
         size: u64,
     ) -> Result<ObjectDraft> {
-        if upload.is_empty() {
-            return Err(Error::new(Code::NotFound, "no such upload"));
-        }
-        let prepared = self.prepare(path, KeyCondition::default(), upload).await?;
-        let (at, growth) = growth(&prepared, size);
-        self.volume.quotas.admit(at, size, growth).await?;
+        let prepared = self.prepare_part(path, upload, size).await?;
         let upload = prepared.upload.clone();
         let part = local_put::What::Part(local_put::Part { upload, number });
         self.draft(path, prepared, part, size).await
     }
 
-    async fn prepare(
+    pub(super) async fn prepare(
         &self,
         path: &str,
         condition: KeyCondition,
@@ -95,8 +85,23 @@ impl Objects {
         .await
     }
 
+    pub(super) async fn prepare_part(
+        &self,
+        path: &str,
+        upload: &str,
+        size: u64,
+    ) -> Result<PrepareResponse> {
+        if upload.is_empty() {
+            return Err(Error::new(Code::NotFound, "no such upload"));
+        }
+        let prepared = self.prepare(path, KeyCondition::default(), upload).await?;
+        let (at, growth) = growth(&prepared, size);
+        self.volume.quotas.admit(at, size, growth).await?;
+        Ok(prepared)
+    }
+
     /// A condition may have failed because of an object that the tree lacks. The caller will want to read that next.
-    async fn after_condition<T>(&self, path: &str, outcome: Result<T>) -> Result<T> {
+    pub(super) async fn after_condition<T>(&self, path: &str, outcome: Result<T>) -> Result<T> {
         if outcome
             .as_ref()
             .is_err_and(|error| error.code == Code::Stale)
@@ -110,26 +115,9 @@ impl Objects {
         outcome
     }
 
-    async fn charge(&self, prepared: &PrepareResponse, size: u64) -> Result<()> {
+    pub(super) async fn charge(&self, prepared: &PrepareResponse, size: u64) -> Result<()> {
         let (at, growth) = growth(prepared, size);
         self.volume.quotas.charge_key(at, size, growth).await
-    }
-
-    async fn draft(
-        &self,
-        path: &str,
-        prepared: PrepareResponse,
-        what: local_put::What,
-        size: u64,
-    ) -> Result<ObjectDraft> {
-        Ok(ObjectDraft {
-            spool: Spool::create(&self.volume.context, MountId(prepared.mount)).await?,
-            objects: self.clone(),
-            path: path.to_owned(),
-            prepared,
-            what,
-            size,
-        })
     }
 
     /// Creates a directory that stays although it is empty, and those above it.
@@ -225,98 +213,4 @@ fn growth(prepared: &PrepareResponse, size: u64) -> ((MountId, &Bytes), u64) {
         (MountId(prepared.mount), &prepared.key),
         size.saturating_sub(before),
     )
-}
-
-impl ObjectDraft {
-    /// Appends bytes.
-    pub async fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        if self.spool.size() + bytes.len() as u64 > self.size {
-            return Err(self.wrong_size());
-        }
-        self.spool.append(&self.objects.volume.context, bytes).await
-    }
-
-    /// Uploads it. A file is then published, and cached on this node. It continues when the caller gives up. `Stale`: the
-    /// condition does not hold.
-    pub async fn commit(self) -> Result<KeyEntry> {
-        if self.spool.size() != self.size {
-            return Err(self.wrong_size());
-        }
-        let committed = tokio::spawn(self.store()).await;
-        committed.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?
-    }
-
-    fn wrong_size(&self) -> Error {
-        let text = format!(
-            "the content does not have the {} bytes that were announced",
-            self.size
-        );
-        Error::new(Code::InvalidArgument, text)
-    }
-
-    async fn store(self) -> Result<KeyEntry> {
-        let mut uploads = Uploads::default();
-        loop {
-            match self.try_store().await {
-                Err(error) if uploads.repeats(error.code) => {}
-                stored => return stored,
-            }
-        }
-    }
-
-    async fn try_store(&self) -> Result<KeyEntry> {
-        let (volume, file) = (&self.objects.volume, self.spool.file.clone());
-        let (
-            worker,
-            PrepareResponse {
-                mount,
-                key,
-                ino,
-                since,
-                ..
-            },
-        ) = (volume.context.worker()?, self.prepared.clone());
-        let to = LocalPut {
-            mount,
-            key: key.clone(),
-            what: Some(self.what.clone()),
-        };
-        let content = worker.put(file.clone(), to).await;
-        let content = self.objects.after_condition(&self.path, content).await?;
-        let local_put::What::Object(object) = self.what.clone() else {
-            return Ok(KeyEntry {
-                size: content.size,
-                mtime_ns: crate::now_ns(),
-                etag: content.etag,
-                ..KeyEntry::default()
-            });
-        };
-        let request = v1::PublishKeyRequest {
-            path: bytes(&self.path),
-            since,
-            key,
-            ino,
-            content: Some(content.into()),
-            headers: object.headers,
-        };
-        let publish = self
-            .objects
-            .call("publish", request, |mut keys, it| async move {
-                keys.publish(it).await
-            });
-        let published = publish.await?;
-        if published.ino != 0 && published.size > 0 {
-            let adopted = async {
-                let reference = volume
-                    .namespace()
-                    .file_ref(Ino(published.ino), true)
-                    .await?;
-                worker.adopt(file, &reference).await
-            };
-            if let Err(error) = adopted.await {
-                tracing::debug!(%error, "the cache does not keep what was written");
-            }
-        }
-        Ok(published)
-    }
 }

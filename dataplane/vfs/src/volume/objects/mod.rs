@@ -17,32 +17,34 @@
 //! ```
 
 mod change;
+mod copy;
+mod describe;
+mod draft;
 mod open;
 mod read;
 
-pub use change::{NewObject, ObjectDraft};
+pub use change::NewObject;
+pub use copy::Kept;
+pub use describe::Description;
+pub(super) use draft::Key;
+pub use draft::ObjectDraft;
 pub use open::OpenObject;
 pub use read::Object;
 
 use super::Volume;
-use forebay_client::{Result, object::Headers};
+use describe::Descriptions;
+use forebay_client::Result;
 use forebay_proto::v1::keys_client::KeysClient;
-use forebay_types::Ino;
 use open::OpenObjects;
-use quick_cache::sync::Cache;
 use std::sync::Arc;
 use tonic::{Response, Status, transport::Channel};
-
-/// Files whose headers are remembered.
-const HEADERS: usize = 4_096;
 
 /// See the [module](self). Cheap to clone.
 #[derive(Clone)]
 pub struct Objects {
     volume: Volume,
     open: Arc<OpenObjects>,
-    /// By inode and change time.
-    headers: Arc<Cache<(Ino, i64), Arc<Headers>>>,
+    descriptions: Arc<Descriptions>,
 }
 
 impl Objects {
@@ -51,7 +53,7 @@ impl Objects {
     pub fn new(volume: Volume) -> Objects {
         Objects {
             open: OpenObjects::start(volume.vfs().clone()),
-            headers: Arc::new(Cache::new(HEADERS)),
+            descriptions: Arc::default(),
             volume,
         }
     }

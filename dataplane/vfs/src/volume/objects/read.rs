@@ -18,7 +18,7 @@ pub struct Object {
     pub attr: Attr,
     /// Without quotes.
     pub etag: String,
-    /// Only a file that was written with headers has any.
+    /// Those of its [`Description`](super::Description), if it has any.
     pub headers: Option<Arc<Headers>>,
 }
 
@@ -36,10 +36,19 @@ impl Objects {
 
     /// What has a path. Ready at the first poll when cached.
     pub async fn stat(&self, path: &str) -> Result<Option<Object>> {
+        self.look_up(path, true).await
+    }
+
+    /// The same without its headers.
+    pub async fn find(&self, path: &str) -> Result<Option<Object>> {
+        self.look_up(path, false).await
+    }
+
+    async fn look_up(&self, path: &str, with_headers: bool) -> Result<Option<Object>> {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            match self.try_stat(path).await {
+            match self.try_look_up(path, with_headers).await {
                 Err(error)
                     if matches!(error.code, Code::Stale | Code::NotFound)
                         && attempts < ATTEMPTS =>
@@ -51,12 +60,12 @@ impl Objects {
         }
     }
 
-    async fn try_stat(&self, path: &str) -> Result<Option<Object>> {
+    async fn try_look_up(&self, path: &str, with_headers: bool) -> Result<Option<Object>> {
         let (vfs, namespace) = (self.volume.vfs(), self.volume.namespace());
         let Some(attr) = vfs.find(Ino::ROOT, path.as_bytes()).await? else {
             return Ok(None);
         };
-        let (mut etag, mut headers) = (EMPTY_ETAG.to_owned(), None);
+        let mut etag = EMPTY_ETAG.to_owned();
         if attr.kind == FileKind::File {
             let file = namespace.file_ref(attr.ino, false).await;
             etag = object::etag(
@@ -64,25 +73,17 @@ impl Objects {
                     .map_err(|error| vfs.vanished(attr.ino, error))?
                     .fingerprint,
             );
-            if attr.has_xattrs {
-                let fetch = async {
-                    namespace
-                        .xattrs(&attr)
-                        .await
-                        .map(|it| Arc::new(object::headers(&it)))
-                };
-                headers = Some(
-                    self.headers
-                        .get_or_insert_async(&(attr.ino, attr.ctime_ns), fetch)
-                        .await?,
-                );
-            }
         }
-        Ok(Some(Object {
+        let mut found = Object {
             attr,
             etag,
-            headers,
-        }))
+            headers: None,
+        };
+        if with_headers {
+            let headers = Box::pin(self.describe(path, &found)).await?.headers;
+            found.headers = (!headers.is_empty()).then(|| Arc::new(headers));
+        }
+        Ok(Some(found))
     }
 
     /// Opens a file. `Stale`: it was replaced, so call [`Objects::stat`] again.
