@@ -16,6 +16,14 @@ pub(crate) fn custom(
     error
 }
 
+pub(crate) fn wrong_hash() -> S3Error {
+    custom(
+        "XAmzContentSHA256Mismatch",
+        StatusCode::BAD_REQUEST,
+        "the body does not have the hash in x-amz-content-sha256",
+    )
+}
+
 /// A message without the address of the master that has passed it on.
 fn for_client(message: String) -> String {
     match message.split_once(": ") {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 pub(crate) struct Bucket {
     /// In the order of their prefixes, so a window precedes those within it.
     windows: Arc<[Window]>,
+    /// The first window does not have the files of the others under their keys.
+    has_aliases: bool,
 }
 
 /// The place of a key.
@@ -42,7 +44,34 @@ impl Bucket {
     pub(crate) fn new(mut windows: Vec<Window>) -> Bucket {
         windows.sort_by(|a, b| (&a.prefix, a.writable).cmp(&(&b.prefix, b.writable)));
         let windows = windows.into();
-        Bucket { windows }
+        Bucket {
+            windows,
+            has_aliases: false,
+        }
+    }
+
+    /// A window without a prefix, and others that hide some of its keys. Only a listing within their prefixes shows them.
+    pub(crate) fn with_aliases(windows: Vec<Window>) -> Bucket {
+        Bucket {
+            has_aliases: true,
+            ..Bucket::new(windows)
+        }
+    }
+
+    pub(crate) fn all(&self) -> &[Window] {
+        &self.windows
+    }
+
+    /// Those that count for a key or prefix.
+    fn meant_by(&self, key: &str) -> &[Window] {
+        match self.windows.split_first() {
+            Some((_, aliases))
+                if self.has_aliases && aliases.iter().any(|it| key.starts_with(&it.prefix)) =>
+            {
+                aliases
+            }
+            _ => &self.windows,
+        }
     }
 
     /// Whether its files may change through Forebay.
@@ -53,7 +82,7 @@ impl Bucket {
     /// In the innermost window that has the key; for `writing`, a writable one comes first.
     pub(crate) fn place(&self, key: &str, writing: bool) -> Result<Place<'_>, Nowhere> {
         let windows = self
-            .windows
+            .meant_by(key)
             .iter()
             .filter(|window| key.starts_with(&window.prefix));
         let window = windows.max_by_key(|window| writing && window.writable);
@@ -69,7 +98,7 @@ impl Bucket {
     /// The windows that may have keys with a prefix, in the order of keys, without those that lie within another.
     pub(crate) fn windows<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Window> {
         let mut outer: Option<&str> = None;
-        self.windows.iter().filter(move |window| {
+        self.meant_by(prefix).iter().filter(move |window| {
             let is_outermost = outer.is_none_or(|outer| !window.prefix.starts_with(outer));
             if is_outermost {
                 outer = Some(&window.prefix);

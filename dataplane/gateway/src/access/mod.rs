@@ -13,6 +13,7 @@ use s3s::{
     s3_error,
 };
 use std::{
+    cell::Cell,
     collections::{BTreeMap, HashMap},
     sync::Arc,
 };
@@ -118,12 +119,26 @@ impl Directory {
     }
 }
 
+tokio::task_local! {
+    static ASKED: Cell<Option<String>>;
+}
+
+/// Also returns the ID of the key whose secret `s3s` has asked for during a call.
+pub(crate) async fn noting_key<T>(call: impl Future<Output = T>) -> (T, Option<String>) {
+    ASKED
+        .scope(Cell::default(), async {
+            (call.await, ASKED.with(Cell::take))
+        })
+        .await
+}
+
 /// Gives `s3s` the secrets.
 pub(crate) struct Secrets(pub(crate) Arc<Directory>);
 
 #[async_trait::async_trait]
 impl S3Auth for Secrets {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
+        let _ = ASKED.try_with(|asked| asked.set(Some(id.to_owned())));
         Ok(self.0.key(id)?.secret.clone())
     }
 }

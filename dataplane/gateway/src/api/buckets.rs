@@ -53,6 +53,19 @@ pub(super) async fn location(
     }))
 }
 
+/// Versioning is off, as far as a client can use it.
+pub(super) async fn versioning(
+    api: &Api,
+    request: S3Request<dto::GetBucketVersioningInput>,
+) -> Answer<dto::GetBucketVersioningOutput> {
+    api.bucket(
+        Exchange::of(&request.extensions).key()?,
+        &request.input.bucket,
+    )
+    .await?;
+    Ok(S3Response::new(dto::GetBucketVersioningOutput::default()))
+}
+
 /// Succeeds for a bucket that exists, as S3 does in `us-east-1`. Clients such as rclone send it before they write.
 pub(super) async fn create(
     api: &Api,

@@ -2,7 +2,6 @@
 
 use super::timestamp;
 use forebay_proto::v1::KeyCondition;
-use forebay_vfs::volume::objects::Object;
 use http::{
     HeaderMap,
     header::{ETAG, IF_MATCH, IF_NONE_MATCH},
@@ -15,6 +14,7 @@ use s3s::{
 
 /// The conditions of a read.
 #[expect(clippy::struct_field_names, reason = "those of the headers")]
+#[derive(Default)]
 pub(super) struct Conditions {
     pub(super) if_match: Option<ETagCondition>,
     pub(super) if_none_match: Option<ETagCondition>,
@@ -23,13 +23,20 @@ pub(super) struct Conditions {
 }
 
 impl Conditions {
+    pub(super) fn are_set(&self) -> bool {
+        self.if_match.is_some()
+            || self.if_none_match.is_some()
+            || self.if_modified_since.is_some()
+            || self.if_unmodified_since.is_some()
+    }
+
     /// In the order of RFC 9110, section 13.2.2.
-    pub(super) fn check(&self, object: &Object) -> S3Result<()> {
+    pub(super) fn check(&self, present: &str, uploaded_ns: i64) -> S3Result<()> {
         let matches = |condition: &ETagCondition| match condition {
             ETagCondition::Any => true,
-            ETagCondition::ETag(etag) => etag.value() == object.etag,
+            ETagCondition::ETag(etag) => etag.value() == present,
         };
-        let is_newer = |time: &Timestamp| timestamp(object.attr.mtime_ns) > *time;
+        let is_newer = |time: &Timestamp| timestamp(uploaded_ns) > *time;
         let holds = self.if_match.as_ref().map(matches);
         if !holds.unwrap_or_else(|| !self.if_unmodified_since.as_ref().is_some_and(is_newer)) {
             return Err(s3_error!(
@@ -40,7 +47,7 @@ impl Conditions {
         let is_known = self.if_none_match.as_ref().map(matches);
         if is_known.unwrap_or_else(|| !self.if_modified_since.as_ref().is_none_or(is_newer)) {
             let mut error = s3_error!(NotModified);
-            let etag = ETag::Strong(object.etag.clone()).to_http_header();
+            let etag = ETag::Strong(present.to_owned()).to_http_header();
             error.set_headers(etag.into_iter().map(|etag| (ETAG, etag)).collect());
             return Err(error);
         }
@@ -71,15 +78,9 @@ pub(super) fn of_write(headers: &HeaderMap) -> S3Result<KeyCondition> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::{Attr, FileKind, Ino};
 
     #[test]
     fn an_etag_decides_before_a_time() {
-        let object = Object {
-            attr: Attr::new(Ino(1), FileKind::File, 5_500_000_000),
-            etag: "e".to_owned(),
-            headers: None,
-        };
         let etag =
             |text: Option<&str>| text.map(|it| ETagCondition::ETag(ETag::Strong(it.to_owned())));
         let time = |seconds: Option<i64>| seconds.map(|it| timestamp(it * 1_000_000_000));
@@ -98,7 +99,7 @@ mod tests {
                 if_modified_since: time(modified),
                 if_unmodified_since: time(unmodified),
             };
-            let refusal = conditions.check(&object).err();
+            let refusal = conditions.check("e", 5_500_000_000).err();
             let status = refusal.map_or(200, |error| error.status_code().unwrap().as_u16());
             assert_eq!(
                 status, expected,

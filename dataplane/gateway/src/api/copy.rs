@@ -1,17 +1,18 @@
-//! `CopyObject` and `UploadPartCopy`. The bytes go through the cache, so source and copy may be in different stores.
+//! `CopyObject` and `UploadPartCopy`. They copy what the under store has now, and no byte passes the gateway.
 
 use super::{
     Answer, Api,
     conditions::Conditions,
-    get::Pieces,
     headers,
-    put::{part_number, require_size},
-    target::{require_null, to_change},
+    put::{new_object, part_number, require_size},
+    target::{no_such_key, require_null, to_change},
     timestamp,
 };
 use crate::{error, front::Exchange};
-use forebay_vfs::volume::objects::{Object, ObjectDraft};
-use futures::TryStreamExt as _;
+use forebay_client::commit::Uploads;
+use forebay_proto::v1::{ComparedKey, KeyEntry};
+use forebay_types::{Code, object::ENCRYPTION};
+use forebay_vfs::volume::objects::Kept;
 use s3s::{
     S3ErrorCode, S3Request, S3Response, S3Result,
     dto::{self, CopySource, ETag},
@@ -36,8 +37,8 @@ fn source(source: &CopySource) -> S3Result<(&str, &str)> {
 }
 
 /// The bytes to copy, by the header `x-amz-copy-source-range`.
-fn choose(object: &Object, conditions: &Conditions, range: Option<&str>) -> S3Result<Range<u64>> {
-    let checked = conditions.check(object);
+fn choose(object: &KeyEntry, conditions: &Conditions, range: Option<&str>) -> S3Result<Range<u64>> {
+    let checked = conditions.check(&object.etag, object.mtime_ns);
     checked.map_err(|_| {
         s3_error!(
             PreconditionFailed,
@@ -45,11 +46,11 @@ fn choose(object: &Object, conditions: &Conditions, range: Option<&str>) -> S3Re
         )
     })?;
     let range = match range.map(dto::Range::parse) {
-        None => 0..object.attr.size,
+        None => 0..object.size,
         Some(Ok(dto::Range::Int {
             first,
             last: Some(last),
-        })) if last < object.attr.size => first..last + 1,
+        })) if last < object.size => first..last + 1,
         Some(Ok(dto::Range::Int { last: Some(_), .. })) => {
             return Err(S3ErrorCode::InvalidRange.into());
         }
@@ -64,13 +65,49 @@ fn choose(object: &Object, conditions: &Conditions, range: Option<&str>) -> S3Re
     Ok(range)
 }
 
-async fn transfer(mut pieces: Pieces, draft: &mut ObjectDraft) -> S3Result<()> {
-    while let Some(piece) = pieces.try_next().await.map_err(error::from)? {
-        draft.write(&piece).await.map_err(error::from)?;
-        // Neither of the two waits while the source is cached.
-        tokio::task::yield_now().await;
+/// The source of a copy, as its under store has it now.
+struct Original {
+    path: String,
+    entry: KeyEntry,
+    was_outdated: bool,
+}
+
+impl Api {
+    async fn original(
+        &self,
+        exchange: &Exchange,
+        (bucket, key): (&str, &str),
+    ) -> S3Result<Original> {
+        let bucket = self.bucket(exchange.key()?, bucket).await?;
+        let place = bucket.place(key, false).map_err(|_| no_such_key())?;
+        if place.is_directory() {
+            let (path, found) = self.object(&bucket, key).await?;
+            let entry = KeyEntry {
+                etag: found.etag,
+                mtime_ns: found.attr.ctime_ns,
+                ..KeyEntry::default()
+            };
+            return Ok(Original {
+                path,
+                entry,
+                was_outdated: false,
+            });
+        }
+        let ComparedKey {
+            entry,
+            was_outdated,
+            ..
+        } = self
+            .objects
+            .compare(&place.path)
+            .await
+            .map_err(error::from)?;
+        Ok(Original {
+            path: place.path,
+            entry: entry.unwrap_or_default(),
+            was_outdated,
+        })
     }
-    Ok(())
 }
 
 pub(super) async fn object(
@@ -83,14 +120,24 @@ pub(super) async fn object(
         to_change(&bucket, exchange.key()?, &input.key)?,
         source(&input.copy_source)?,
     );
-    let replaces = input
-        .metadata_directive
-        .as_ref()
-        .is_some_and(|it| it.as_str() == dto::MetadataDirective::REPLACE);
-    if !replaces && from == (&input.bucket, &input.key) {
+    let replaces = |directive| {
+        request
+            .headers
+            .get(directive)
+            .is_some_and(|it| it == "REPLACE")
+    };
+    let kept = Kept {
+        headers: !replaces("x-amz-metadata-directive"),
+        tags: !replaces("x-amz-tagging-directive"),
+    };
+    let new = new_object(&request, &place)?;
+    if kept.headers
+        && !new.headers.contains_key(ENCRYPTION[0])
+        && from == (&input.bucket, &input.key)
+    {
         return Err(s3_error!(
             InvalidRequest,
-            "a copy of an object to itself must replace its metadata"
+            "a copy of an object to itself must replace its metadata or encryption"
         ));
     }
     let conditions = Conditions {
@@ -99,31 +146,39 @@ pub(super) async fn object(
         if_modified_since: input.copy_source_if_modified_since.clone(),
         if_unmodified_since: input.copy_source_if_unmodified_since.clone(),
     };
-    let (original, range, pieces) = api
-        .read(exchange, from, |it| choose(it, &conditions, None), None)
-        .await?;
-    let headers = if replaces {
-        headers::of_request(&request.headers)?
-    } else {
-        let kept = headers::kept(original.headers.as_deref());
-        kept.map(|(name, value)| (name.clone(), value.clone()))
-            .collect()
+    let mut attempts = Uploads::default();
+    let stored = loop {
+        let Original { path, entry, .. } = api.original(exchange, from).await?;
+        choose(&entry, &conditions, None)?;
+        if place.is_directory() || path.ends_with('/') {
+            let empty = api.start_object(&place, entry.size, new).await?;
+            break api.finish_object(&place, empty).await?;
+        }
+        match api
+            .objects
+            .copy((&path, &entry), &place.path, new.clone(), kept)
+            .await
+        {
+            Err(error) if attempts.repeats(error.code) => {}
+            copied => {
+                break copied
+                    .inspect(|_| api.served.forget(&path))
+                    .map_err(error::of_change)?;
+            }
+        }
     };
-    let mut draft = api
-        .start_object(&request, &place, range.end, headers)
-        .await?;
-    if let Some(draft) = &mut draft {
-        transfer(pieces, draft).await?;
-    }
-    let (etag, mtime_ns) = api.finish_object(&place, draft).await?;
-    Ok(S3Response::new(dto::CopyObjectOutput {
+    let output = dto::CopyObjectOutput {
         copy_object_result: Some(dto::CopyObjectResult {
-            e_tag: Some(etag),
-            last_modified: Some(timestamp(mtime_ns)),
+            e_tag: Some(ETag::Strong(stored.etag)),
+            last_modified: Some(timestamp(stored.mtime_ns)),
             ..dto::CopyObjectResult::default()
         }),
         ..dto::CopyObjectOutput::default()
-    }))
+    };
+    Ok(S3Response::with_headers(
+        output,
+        headers::shown(&stored.encryption),
+    ))
 }
 
 pub(super) async fn part(
@@ -143,21 +198,41 @@ pub(super) async fn part(
         if_modified_since: input.copy_source_if_modified_since,
         if_unmodified_since: input.copy_source_if_unmodified_since,
     };
-    let choose = |object: &Object| choose(object, &conditions, input.copy_source_range.as_deref());
-    let (_, range, pieces) = api.read(exchange, from, choose, None).await?;
-    let draft = api
+    let Original {
+        path,
+        entry,
+        was_outdated,
+    } = api.original(exchange, from).await?;
+    // The client has cut its ranges to the size of another version, and may have copied parts of that.
+    let changed = || {
+        s3_error!(
+            PreconditionFailed,
+            "the source has changed in the under store: start the copy again"
+        )
+    };
+    if was_outdated && input.copy_source_range.is_some() && conditions.if_match.is_none() {
+        return Err(changed());
+    }
+    let range = choose(&entry, &conditions, input.copy_source_range.as_deref())?;
+    let stored = match api
         .objects
-        .put_part(&place.path, part, range.end - range.start)
-        .await;
-    let mut draft = draft.map_err(error::of_upload)?;
-    transfer(pieces, &mut draft).await?;
-    let stored = draft.commit().await.map_err(error::of_upload)?;
-    Ok(S3Response::new(dto::UploadPartCopyOutput {
+        .copy_part((&path, &entry), range, &place.path, part)
+        .await
+    {
+        Err(error) if error.code == Code::Unconfirmed => return Err(changed()),
+        copied => copied.map_err(error::of_upload)?,
+    };
+    api.served.forget(&path);
+    let output = dto::UploadPartCopyOutput {
         copy_part_result: Some(dto::CopyPartResult {
             e_tag: Some(ETag::Strong(stored.etag)),
             last_modified: Some(timestamp(stored.mtime_ns)),
             ..dto::CopyPartResult::default()
         }),
         ..dto::UploadPartCopyOutput::default()
-    }))
+    };
+    Ok(S3Response::with_headers(
+        output,
+        headers::shown(&stored.encryption),
+    ))
 }

@@ -1,132 +1,169 @@
-//! `GetObject` and `HeadObject`.
+//! `GetObject`, `HeadObject` and `GetObjectAttributes`.
 
-use super::{Answer, Api, conditions::Conditions, headers, target::require_null, timestamp};
-use crate::{
-    error,
-    front::Exchange,
-    wire::sendfile::{Files, MAX_PIECE},
+use super::{
+    Answer, Api,
+    conditions::Conditions,
+    headers,
+    pieces::{self, BUFFER, Pieces},
+    target::require_null,
+    timestamp,
 };
-use bytes::Bytes;
-use forebay_client::Result;
+use crate::{error, front::Exchange};
+use forebay_client::Error;
 use forebay_types::Code;
-use forebay_vfs::volume::objects::{Object, OpenObject};
+use forebay_vfs::volume::objects::{Description, Object};
 use futures::{
-    StreamExt as _, TryStreamExt as _,
-    stream::{self, BoxStream},
+    FutureExt as _, StreamExt as _, TryStreamExt as _,
+    future::{OptionFuture, try_join},
+    stream,
 };
-use http::StatusCode;
+use http::{StatusCode, header::CONTENT_RANGE};
 use parking_lot::Mutex;
 use s3s::{
     S3Request, S3Response, S3Result,
     dto::{self, ETag, StreamingBlob},
+    s3_error,
 };
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, pin::pin};
 
-/// Bytes that are read into memory at once.
-const BUFFER: u64 = 256 << 10;
-/// A shorter response is read, and leaves with its headers in one packet.
-const MIN_SENT_FILE: u64 = 32 << 10;
-/// Pieces of a response that the worker fetches at the same time.
-const AHEAD: usize = 4;
 /// Attempts to read an object that is replaced at the same time.
-const ATTEMPTS: usize = 4;
+const ATTEMPTS: usize = 8;
 
-pub(super) type Pieces = BoxStream<'static, Result<Bytes>>;
+/// What a request asks of an object.
+#[derive(Default)]
+struct Read {
+    conditions: Conditions,
+    range: Option<dto::Range>,
+    part: Option<i32>,
+    has_body: bool,
+}
 
-/// The bytes that a request asks for.
-fn wanted(object: &Object, range: Option<dto::Range>, part: Option<i32>) -> S3Result<Range<u64>> {
-    if part.is_some_and(|number| number != 1) {
-        return Err(error::custom(
-            "InvalidPartNumber",
-            StatusCode::RANGE_NOT_SATISFIABLE,
-            "an object has one part",
-        ));
+struct Found {
+    object: Object,
+    description: Description,
+    range: Range<u64>,
+    pieces: Pieces,
+}
+
+impl Read {
+    fn range(&self, size: u64) -> S3Result<Range<u64>> {
+        if self.part.is_some_and(|number| number != 1) {
+            return Err(error::custom(
+                "InvalidPartNumber",
+                StatusCode::RANGE_NOT_SATISFIABLE,
+                "an object has one part",
+            ));
+        }
+        self.range
+            .map_or(Ok(0..size), |range| range.check(size))
+            .map_err(|_| {
+                let mut error = s3_error!(
+                    InvalidRange,
+                    "the range starts beyond the end of the object"
+                );
+                error.set_headers(
+                    format!("bytes */{size}")
+                        .parse()
+                        .into_iter()
+                        .map(|all| (CONTENT_RANGE, all))
+                        .collect(),
+                );
+                error
+            })
     }
-    let size = object.attr.size;
-    Ok(range.map_or(Ok(0..size), |range| range.check(size))?)
-}
 
-fn content_range(object: &Object, range: &Range<u64>, is_asked: bool) -> Option<String> {
-    (is_asked && !range.is_empty()).then(|| {
-        format!(
-            "bytes {}-{}/{}",
-            range.start,
-            range.end - 1,
-            object.attr.size
-        )
-    })
-}
-
-fn split(range: Range<u64>, length: u64) -> impl Iterator<Item = Range<u64>> {
-    let end = range.end;
-    range
-        .step_by(length as usize)
-        .map(move |start| start..end.min(start + length))
-}
-
-fn read(open: OpenObject, range: Range<u64>) -> Pieces {
-    let read = move |piece| {
-        let open = open.clone();
-        async move { open.read(piece).await }
-    };
-    stream::iter(split(range, BUFFER)).then(read).boxed()
-}
-
-/// With `files`, cached bytes are placeholders.
-fn pieces(open: OpenObject, range: Range<u64>, files: Option<Arc<Files>>) -> Pieces {
-    let cached = stream::iter(split(range, MAX_PIECE)).map(move |piece| {
-        let open = open.clone();
-        async move { Ok((open.cached(piece.clone()).await?, open, piece)) }
-    });
-    let pieces =
-        cached
-            .buffered(AHEAD)
-            .map_ok(move |(file, open, piece)| match file.zip(files.as_ref()) {
-                Some((file, files)) => stream::iter([Ok(files.placeholder(file, piece))]).boxed(),
-                None => read(open, piece),
-            });
-    pieces.try_flatten().boxed()
+    fn content_range(&self, Found { object, range, .. }: &Found) -> Option<String> {
+        let is_asked = self.range.is_some() || self.part.is_some();
+        (is_asked && !range.is_empty()).then(|| {
+            format!(
+                "bytes {}-{}/{}",
+                range.start,
+                range.end - 1,
+                object.attr.size
+            )
+        })
+    }
 }
 
 impl Api {
-    /// Finds an object, and starts to read the range that `choose` returns. An object that turns out to be replaced is looked
-    /// up again; later, the stream fails.
-    pub(super) async fn read(
+    /// Finds an object, and starts to read it. One that turns out to be replaced is looked up again; later, the stream fails.
+    async fn read(
         &self,
         exchange: &Exchange,
         (bucket, key): (&str, &str),
-        choose: impl Fn(&Object) -> S3Result<Range<u64>>,
-        files: Option<&Arc<Files>>,
-    ) -> S3Result<(Object, Range<u64>, Pieces)> {
+        read: &Read,
+    ) -> S3Result<Found> {
         let (bucket, mut attempts) = (self.bucket(exchange.key()?, bucket).await?, 0);
         loop {
             attempts += 1;
-            let object = self.object(&bucket, key).await?;
-            let range = choose(&object)?;
-            let length = range.end - range.start;
-            if attempts == 1 {
-                // One piece is being sent while the next is read.
-                exchange.reserve(length.min(2 * BUFFER) as u32)?;
-            }
-            let started = async {
-                if length == 0 {
-                    return Ok(stream::empty().boxed());
-                }
-                let open = self.objects.open(&object).await?;
-                if length < MIN_SENT_FILE {
-                    return Ok(stream::iter([Ok(open.read(range.clone()).await?)]).boxed());
-                }
-                let mut pieces = pieces(open, range.clone(), files.cloned());
-                let first = pieces.try_next().await?;
-                Result::Ok(stream::iter(first.map(Ok)).chain(pieces).boxed())
-            };
-            match started.await {
+            let (path, object) = self.object(&bucket, key).await?;
+            match self.try_read(exchange, &path, object, read).await {
                 Err(error) if error.code == Code::Stale && attempts < ATTEMPTS => {
                     self.objects.catch_up().await.map_err(error::from)?;
                 }
-                pieces => return Ok((object, range, pieces.map_err(error::from)?)),
+                found => {
+                    let found = found.map_err(error::from)??;
+                    if read.has_body && bucket.is_writable() {
+                        self.served.note(&path, &found.object.etag);
+                    }
+                    return Ok(found);
+                }
             }
         }
+    }
+
+    /// The inner error is a refusal of the request.
+    async fn try_read(
+        &self,
+        exchange: &Exchange,
+        path: &str,
+        object: Object,
+        read: &Read,
+    ) -> Result<S3Result<Found>, Error> {
+        let mut checked = Ok(());
+        if read.conditions.are_set() {
+            checked = read.conditions.check(
+                &object.etag,
+                self.objects.describe(path, &object).await?.uploaded_ns,
+            );
+        }
+        let range = match checked.and_then(|()| read.range(object.attr.size)) {
+            Ok(range) => range,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        let length = if read.has_body {
+            range.end - range.start
+        } else {
+            0
+        };
+        // One piece is being sent while the next is read.
+        if let Err(refusal) = exchange.reserve(length.min(2 * BUFFER) as u32) {
+            return Ok(Err(refusal));
+        }
+        let open = OptionFuture::from((length > 0).then(|| self.objects.open(&object)))
+            .await
+            .transpose()?;
+        let mut describe = pin!(self.objects.describe(path, &object));
+        let description = match ((&mut describe).now_or_never(), &open) {
+            (Some(known), _) => known?,
+            (None, Some(open)) => {
+                try_join(describe, pieces::fetch_start(open, &range))
+                    .await?
+                    .0
+            }
+            (None, None) => describe.await?,
+        };
+        // Only now, because a placeholder that is dropped ends its connection.
+        let pieces = match open {
+            Some(open) => pieces::start(open, range.clone(), exchange.files().cloned()).await?,
+            None => stream::empty().boxed(),
+        };
+        Ok(Ok(Found {
+            object: object.clone(),
+            description,
+            range,
+            pieces,
+        }))
     }
 }
 
@@ -142,44 +179,33 @@ pub(super) async fn get(
         if_modified_since: input.if_modified_since,
         if_unmodified_since: input.if_unmodified_since,
     };
-    let choose = |object: &Object| {
-        conditions.check(object)?;
-        wanted(object, input.range, input.part_number)
+    let read = Read {
+        conditions,
+        range: input.range,
+        part: input.part_number,
+        has_body: true,
     };
-    let (object, range, pieces) = api
-        .read(
-            exchange,
-            (&input.bucket, &input.key),
-            choose,
-            exchange.files(),
-        )
+    let found = api
+        .read(exchange, (&input.bucket, &input.key), &read)
         .await?;
-    let overrides = [
-        input.response_cache_control.as_deref(),
-        input.response_content_disposition.as_deref(),
-        input.response_content_encoding.as_deref(),
-        input.response_content_language.as_deref(),
-        input.response_content_type.as_deref(),
-        None,
-    ];
-    let mut headers = headers::of_response(object.headers.as_deref(), overrides);
-    if input.response_expires.is_some() {
-        // `s3s` sets it.
-        headers.remove(http::header::EXPIRES);
-    }
-    let pieces = pieces.inspect_err(|error| {
+    let headers = headers::of_response(
+        &found.description.headers,
+        request.uri.query().unwrap_or_default(),
+    );
+    let content_range = read.content_range(&found);
+    let pieces = found.pieces.inspect_err(|error| {
         tracing::debug!(%error, "closing a connection in the middle of a response");
     });
     // `s3s` wants a stream that is `Sync`.
     let pieces = Mutex::new(pieces);
     let pieces = stream::poll_fn(move |cx| pieces.lock().poll_next_unpin(cx));
     let output = dto::GetObjectOutput {
-        accept_ranges: Some("bytes".to_owned()),
         body: Some(StreamingBlob::wrap(pieces)),
-        content_length: Some((range.end - range.start) as i64),
-        content_range: content_range(&object, &range, input.range.is_some()),
-        last_modified: Some(timestamp(object.attr.mtime_ns)),
-        e_tag: Some(ETag::Strong(object.etag)),
+        content_range,
+        accept_ranges: Some("bytes".to_owned()),
+        content_length: Some((found.range.end - found.range.start) as i64),
+        last_modified: Some(timestamp(found.description.uploaded_ns)),
+        e_tag: Some(ETag::Strong(found.object.etag)),
         ..dto::GetObjectOutput::default()
     };
     Ok(S3Response::with_headers(output, headers))
@@ -191,24 +217,58 @@ pub(super) async fn head(
 ) -> Answer<dto::HeadObjectOutput> {
     let (exchange, input) = (Exchange::of(&request.extensions), request.input);
     require_null(input.version_id.as_deref())?;
-    let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
-    let object = api.object(&bucket, &input.key).await?;
     let conditions = Conditions {
         if_match: input.if_match,
         if_none_match: input.if_none_match,
         if_modified_since: input.if_modified_since,
         if_unmodified_since: input.if_unmodified_since,
     };
-    conditions.check(&object)?;
-    let range = wanted(&object, input.range, input.part_number)?;
-    let headers = headers::of_response(object.headers.as_deref(), [None; 6]);
+    let read = Read {
+        conditions,
+        range: input.range,
+        part: input.part_number,
+        has_body: false,
+    };
+    let found = api
+        .read(exchange, (&input.bucket, &input.key), &read)
+        .await?;
+    let headers = headers::of_response(
+        &found.description.headers,
+        request.uri.query().unwrap_or_default(),
+    );
     let output = dto::HeadObjectOutput {
+        content_range: read.content_range(&found),
         accept_ranges: Some("bytes".to_owned()),
-        content_length: Some((range.end - range.start) as i64),
-        content_range: content_range(&object, &range, input.range.is_some()),
-        last_modified: Some(timestamp(object.attr.mtime_ns)),
-        e_tag: Some(ETag::Strong(object.etag)),
+        content_length: Some((found.range.end - found.range.start) as i64),
+        last_modified: Some(timestamp(found.description.uploaded_ns)),
+        e_tag: Some(ETag::Strong(found.object.etag)),
         ..dto::HeadObjectOutput::default()
     };
     Ok(S3Response::with_headers(output, headers))
+}
+
+pub(super) async fn attributes(
+    api: &Api,
+    request: S3Request<dto::GetObjectAttributesInput>,
+) -> Answer<dto::GetObjectAttributesOutput> {
+    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    require_null(input.version_id.as_deref())?;
+    let found = api
+        .read(exchange, (&input.bucket, &input.key), &Read::default())
+        .await?;
+    let wants = |name| {
+        input
+            .object_attributes
+            .iter()
+            .flat_map(|list| list.as_str().split(','))
+            .any(|it| it.trim() == name)
+    };
+    Ok(S3Response::new(dto::GetObjectAttributesOutput {
+        last_modified: Some(timestamp(found.description.uploaded_ns)),
+        object_size: wants("ObjectSize").then_some(found.object.attr.size as i64),
+        storage_class: wants("StorageClass")
+            .then(|| dto::StorageClass::from_static(dto::StorageClass::STANDARD)),
+        e_tag: wants("ETag").then_some(ETag::Strong(found.object.etag)),
+        ..dto::GetObjectAttributesOutput::default()
+    }))
 }

@@ -1,31 +1,33 @@
-//! The content headers and user metadata of objects. Pure.
+//! The content headers, user metadata and encryption of objects. Pure.
 
+use super::tags;
+use crate::front::{Exchange, parameters};
 use forebay_client::object::{self, Headers, METADATA};
+use forebay_types::object::{CONTENT, TAGGING, is_content, is_encryption};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
-use s3s::{S3Result, s3_error};
+use s3s::{S3Request, S3Result, s3_error};
 
-const CONTENT: [&str; 6] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
 /// Most bytes of the names and values of user metadata.
 const MAX_METADATA: usize = 2 << 10;
 
-fn is_kept(name: &str) -> bool {
-    CONTENT.contains(&name)
-        || name
-            .strip_prefix(METADATA)
-            .is_some_and(|key| !key.is_empty())
+fn is_shown(name: &str) -> bool {
+    is_content(name) || is_encryption(name)
 }
 
 /// Those that a request gives its object.
-pub(super) fn of_request(request: &HeaderMap) -> S3Result<Headers> {
+pub(super) fn of_request<T>(request: &S3Request<T>) -> S3Result<Headers> {
+    let withheld = Exchange::of(&request.extensions)
+        .verified
+        .get()
+        .map(|it| &it.withheld);
+    among(request.headers.iter().chain(withheld.into_iter().flatten()))
+}
+
+fn among<'a>(
+    request: impl Iterator<Item = (&'a HeaderName, &'a HeaderValue)>,
+) -> S3Result<Headers> {
     let mut headers = Headers::new();
-    for (name, value) in request.iter().filter(|(name, _)| is_kept(name.as_str())) {
+    for (name, value) in request.filter(|(name, _)| is_shown(name.as_str()) || *name == TAGGING) {
         let value = str::from_utf8(value.as_bytes());
         let mut value = value
             .map_err(|_| s3_error!(InvalidArgument, "the header {name} is not UTF-8"))?
@@ -36,9 +38,11 @@ pub(super) fn of_request(request: &HeaderMap) -> S3Result<Headers> {
                 .filter(|coding| coding.trim() != "aws-chunked");
             let codings = codings.collect::<Vec<_>>().join(",");
             codings.trim().clone_into(&mut value);
-            if value.is_empty() {
-                continue;
-            }
+        } else if name == TAGGING {
+            value = tags::encode(&tags::decode(&value))?;
+        }
+        if value.is_empty() && (name == "content-encoding" || name == TAGGING) {
+            continue;
         }
         headers.insert(name.as_str().to_owned(), value);
     }
@@ -55,34 +59,34 @@ pub(super) fn of_request(request: &HeaderMap) -> S3Result<Headers> {
     Ok(headers)
 }
 
-/// Those of an object that are headers at all: a program can set any extended attribute.
-pub(super) fn kept(headers: Option<&Headers>) -> impl Iterator<Item = (&String, &String)> {
-    headers
-        .into_iter()
-        .flatten()
-        .filter(|(name, _)| is_kept(name))
-}
-
-/// The headers of a response. `overrides`: what the request wants for each content header, in alphabetical order.
-pub(super) fn of_response(headers: Option<&Headers>, overrides: [Option<&str>; 6]) -> HeaderMap {
-    let kept = kept(headers).map(|(name, value)| (name.as_str(), value.as_str()));
-    let overrides = CONTENT
-        .into_iter()
-        .zip(overrides)
-        .filter_map(|(name, value)| Some((name, value?)));
-    let mut response = HeaderMap::from_iter([(
-        CONTENT_TYPE,
-        HeaderValue::from_static("application/octet-stream"),
-    )]);
-    for (name, value) in kept.chain(overrides) {
-        if let (Ok(name), Ok(value)) = (
-            HeaderName::try_from(name),
-            HeaderValue::from_bytes(value.as_bytes()),
-        ) {
+/// The headers of a response to a read. Its query may override each content header.
+pub(super) fn of_response(headers: &Headers, query: &str) -> HeaderMap {
+    let mut response = shown(headers);
+    response
+        .entry(CONTENT_TYPE)
+        .or_insert(HeaderValue::from_static("application/octet-stream"));
+    for [name, value] in parameters(query) {
+        let name = CONTENT
+            .into_iter()
+            .find(|known| name.strip_prefix("response-") == Some(known));
+        if let (Some(name), Ok(value)) = (name, HeaderValue::try_from(&*value)) {
             response.insert(name, value);
         }
     }
     response
+}
+
+/// Those of an object that are headers at all: a program can set any extended attribute.
+pub(super) fn shown(headers: &Headers) -> HeaderMap {
+    let shown = headers.iter().filter(|(name, _)| is_shown(name));
+    shown
+        .filter_map(|(name, value)| {
+            Some((
+                HeaderName::try_from(name).ok()?,
+                HeaderValue::try_from(value).ok()?,
+            ))
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -102,10 +106,10 @@ mod tests {
                 HeaderValue::from_static(value),
             )
         });
-        let mut headers = of_request(&request.into_iter().collect()).unwrap();
+        let mut headers = among(HeaderMap::from_iter(request).iter()).unwrap();
         assert_eq!(headers.values().collect::<Vec<_>>(), ["gzip", "1"]);
         headers.insert("content-length".to_owned(), "0".to_owned());
-        let response = of_response(Some(&headers), [None, None, Some("br"), None, None, None]);
+        let response = of_response(&headers, "response-content-encoding=br");
         assert_eq!(
             (response.len(), &response["content-encoding"]),
             (3, &HeaderValue::from_static("br"))

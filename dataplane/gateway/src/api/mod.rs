@@ -10,18 +10,35 @@ mod get;
 mod headers;
 mod list;
 mod multipart;
+mod pieces;
 mod put;
+mod served;
+mod tags;
 mod target;
 
 use forebay_vfs::volume::objects::Objects;
 use s3s::{S3, S3Request, S3Response, S3Result, dto};
-use std::time::{Duration, UNIX_EPOCH};
+use served::Served;
+use std::{
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 
 type Answer<T> = S3Result<S3Response<T>>;
 
 #[derive(Clone)]
 pub(crate) struct Api {
-    pub(crate) objects: Objects,
+    objects: Objects,
+    served: Arc<Served>,
+}
+
+impl Api {
+    pub(crate) fn new(objects: Objects) -> Api {
+        Api {
+            objects,
+            served: Arc::default(),
+        }
+    }
 }
 
 /// In whole seconds, as headers have it, and within the years that they can name.
@@ -80,6 +97,13 @@ impl S3 for Api {
         delete::one(self, request).await
     }
 
+    async fn delete_object_tagging(
+        &self,
+        request: S3Request<dto::DeleteObjectTaggingInput>,
+    ) -> Answer<dto::DeleteObjectTaggingOutput> {
+        tags::delete(self, request).await
+    }
+
     async fn delete_objects(
         &self,
         request: S3Request<dto::DeleteObjectsInput>,
@@ -94,11 +118,32 @@ impl S3 for Api {
         buckets::location(self, request).await
     }
 
+    async fn get_bucket_versioning(
+        &self,
+        request: S3Request<dto::GetBucketVersioningInput>,
+    ) -> Answer<dto::GetBucketVersioningOutput> {
+        buckets::versioning(self, request).await
+    }
+
     async fn get_object(
         &self,
         request: S3Request<dto::GetObjectInput>,
     ) -> Answer<dto::GetObjectOutput> {
         get::get(self, request).await
+    }
+
+    async fn get_object_attributes(
+        &self,
+        request: S3Request<dto::GetObjectAttributesInput>,
+    ) -> Answer<dto::GetObjectAttributesOutput> {
+        get::attributes(self, request).await
+    }
+
+    async fn get_object_tagging(
+        &self,
+        request: S3Request<dto::GetObjectTaggingInput>,
+    ) -> Answer<dto::GetObjectTaggingOutput> {
+        tags::get(self, request).await
     }
 
     async fn head_bucket(
@@ -162,6 +207,13 @@ impl S3 for Api {
         request: S3Request<dto::PutObjectInput>,
     ) -> Answer<dto::PutObjectOutput> {
         put::object(self, request).await
+    }
+
+    async fn put_object_tagging(
+        &self,
+        request: S3Request<dto::PutObjectTaggingInput>,
+    ) -> Answer<dto::PutObjectTaggingOutput> {
+        tags::put(self, request).await
     }
 
     async fn upload_part(

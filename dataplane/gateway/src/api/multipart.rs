@@ -24,14 +24,12 @@ pub(super) async fn create(
     api: &Api,
     request: S3Request<dto::CreateMultipartUploadInput>,
 ) -> Answer<dto::CreateMultipartUploadOutput> {
+    let headers = headers::of_request(&request)?;
     let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = to_change(&bucket, caller, &input.key)?;
     require_file(&place)?;
-    let id = api
-        .objects
-        .create_upload(&place.path, headers::of_request(&request.headers)?)
-        .await;
+    let id = api.objects.create_upload(&place.path, headers).await;
     Ok(S3Response::new(dto::CreateMultipartUploadOutput {
         upload_id: Some(id.map_err(error::from)?),
         bucket: Some(input.bucket),
@@ -115,14 +113,19 @@ pub(super) async fn complete(
     let made = api
         .objects
         .complete_upload((&place.path, &input.upload_id), parts, condition)
-        .await;
-    Ok(S3Response::new(dto::CompleteMultipartUploadOutput {
-        e_tag: Some(ETag::Strong(made.map_err(error::of_upload)?.etag)),
+        .await
+        .map_err(error::of_upload)?;
+    let output = dto::CompleteMultipartUploadOutput {
+        e_tag: Some(ETag::Strong(made.etag)),
         location: Some(request.uri.path().to_owned()),
         bucket: Some(input.bucket),
         key: Some(input.key),
         ..dto::CompleteMultipartUploadOutput::default()
-    }))
+    };
+    Ok(S3Response::with_headers(
+        output,
+        headers::shown(&made.encryption),
+    ))
 }
 
 pub(super) async fn abort(

@@ -2,11 +2,12 @@
 
 use super::{Answer, Api, checksum::Checksums, conditions, headers, target::to_change};
 use crate::{access::bucket::Place, error, front::Exchange};
-use forebay_client::object::{EMPTY_ETAG, Headers};
+use forebay_client::object::EMPTY_ETAG;
+use forebay_proto::v1::KeyEntry;
 use forebay_types::Code;
 use forebay_vfs::volume::objects::{NewObject, ObjectDraft};
 use futures::TryStreamExt as _;
-use http::{HeaderMap, StatusCode};
+use http::HeaderMap;
 use ring::digest::{SHA256, digest};
 use s3s::{
     S3Error, S3Request, S3Response, S3Result, StdError,
@@ -55,11 +56,7 @@ fn announced_size(headers: &HeaderMap) -> S3Result<u64> {
 /// The types of these errors are private to `s3s`.
 fn damaged(error: &StdError) -> S3Error {
     match error.to_string() {
-        text if text.ends_with("Sha256Mismatch") => error::custom(
-            "XAmzContentSHA256Mismatch",
-            StatusCode::BAD_REQUEST,
-            "the body does not have the hash in x-amz-content-sha256",
-        ),
+        text if text.ends_with("Sha256Mismatch") => error::wrong_hash(),
         text if text.ends_with("SignatureMismatch") => s3_error!(
             SignatureDoesNotMatch,
             "a chunk of the body has a wrong signature"
@@ -98,36 +95,41 @@ async fn receive<T>(
     if received < size {
         return Err(wrong_size());
     }
-    let trailers = request
-        .trailing_headers
+    let verified = Exchange::of(&request.extensions).verified.get();
+    let trailers = verified
+        .map_or(&request.trailing_headers, |it| &it.trailers)
         .as_ref()
         .and_then(s3s::TrailingHeaders::take);
     checksums.verify(&request.headers, &trailers.unwrap_or_default())
 }
 
+/// How a request wants its object to be written.
+pub(super) fn new_object<T>(request: &S3Request<T>, place: &Place<'_>) -> S3Result<NewObject> {
+    // The SDKs of AWS send the same ID with each attempt.
+    let attempt = request.headers.get("amz-sdk-invocation-id").and_then(|id| {
+        let hash = digest(&SHA256, &[id.as_bytes(), place.path.as_bytes()].concat());
+        Some(u128::from_be_bytes(*hash.as_ref().first_chunk()?))
+    });
+    Ok(NewObject {
+        headers: headers::of_request(request)?,
+        condition: conditions::of_write(&request.headers)?,
+        attempt,
+    })
+}
+
 impl Api {
     /// Starts the object that a request writes. `None`: the key is that of a directory.
-    pub(super) async fn start_object<T: Sync>(
+    pub(super) async fn start_object(
         &self,
-        request: &S3Request<T>,
         place: &Place<'_>,
         size: u64,
-        headers: Headers,
+        new: NewObject,
     ) -> S3Result<Option<ObjectDraft>> {
         if place.is_directory() && size == 0 {
             return Ok(None);
         }
         require_file(place)?;
-        // The SDKs of AWS send the same ID with each attempt.
-        let attempt = request.headers.get("amz-sdk-invocation-id").and_then(|id| {
-            let hash = digest(&SHA256, &[id.as_bytes(), place.path.as_bytes()].concat());
-            Some(u128::from_be_bytes(*hash.as_ref().first_chunk()?))
-        });
-        let new = NewObject {
-            headers,
-            condition: conditions::of_write(&request.headers)?,
-            attempt,
-        };
+
         let draft = self.objects.put(&place.path, size, new).await;
         draft.map(Some).map_err(|error| match error.code {
             Code::Stale => super::target::no_such_key(),
@@ -135,15 +137,14 @@ impl Api {
         })
     }
 
-    /// Stores it, and returns its ETag and time.
+    /// Stores it.
     pub(super) async fn finish_object(
         &self,
         place: &Place<'_>,
         draft: Option<ObjectDraft>,
-    ) -> S3Result<(ETag, i64)> {
+    ) -> S3Result<KeyEntry> {
         if let Some(draft) = draft {
-            let stored = draft.commit().await.map_err(error::of_change)?;
-            return Ok((ETag::Strong(stored.etag), stored.mtime_ns));
+            return draft.commit().await.map_err(error::of_change);
         }
         if !place.is_top() {
             self.objects
@@ -151,7 +152,11 @@ impl Api {
                 .await
                 .map_err(error::from)?;
         }
-        Ok((ETag::Strong(EMPTY_ETAG.to_owned()), forebay_vfs::now_ns()))
+        Ok(KeyEntry {
+            etag: EMPTY_ETAG.to_owned(),
+            mtime_ns: forebay_vfs::now_ns(),
+            ..KeyEntry::default()
+        })
     }
 }
 
@@ -177,13 +182,16 @@ pub(super) async fn object(
         announced_size(&request.headers)?,
         Checksums::announced(&request.headers)?,
     );
-    let headers = headers::of_request(&request.headers)?;
-    let mut draft = api.start_object(&request, &place, size, headers).await?;
-    let verified = receive(&request, (body, size), checksums, draft.as_mut()).await?;
+    let mut draft = api
+        .start_object(&place, size, new_object(&request, &place)?)
+        .await?;
+    let mut verified = receive(&request, (body, size), checksums, draft.as_mut()).await?;
+    let stored = api.finish_object(&place, draft).await?;
     let output = dto::PutObjectOutput {
-        e_tag: Some(api.finish_object(&place, draft).await?.0),
+        e_tag: Some(ETag::Strong(stored.etag)),
         ..dto::PutObjectOutput::default()
     };
+    verified.extend(headers::shown(&stored.encryption));
     Ok(S3Response::with_headers(output, verified))
 }
 
@@ -205,11 +213,12 @@ pub(super) async fn part(
         .put_part(&place.path, part, size)
         .await
         .map_err(error::of_upload)?;
-    let verified = receive(&request, (body, size), checksums, Some(&mut draft)).await?;
+    let mut verified = receive(&request, (body, size), checksums, Some(&mut draft)).await?;
     let stored = draft.commit().await.map_err(error::of_upload)?;
     let output = dto::UploadPartOutput {
         e_tag: Some(ETag::Strong(stored.etag)),
         ..dto::UploadPartOutput::default()
     };
+    verified.extend(headers::shown(&stored.encryption));
     Ok(S3Response::with_headers(output, verified))
 }

@@ -8,7 +8,7 @@ use crate::{
     },
     error,
 };
-use forebay_proto::v1::gateway_access::Window;
+use forebay_proto::v1::{ListKeysRequest, gateway_access::Window};
 use forebay_types::{FileKind, Name, policy::is_within};
 use forebay_vfs::volume::objects::Object;
 use s3s::{S3Error, S3Result, s3_error};
@@ -61,11 +61,11 @@ impl Api {
         let granted = tenant.buckets.get(name);
         if let (Some(tree), Ok(_)) = (&tenant.tree, Name::new(name.to_owned())) {
             let path = format!("/{name}");
-            let mut found = self.objects.stat(&path).await.map_err(error::from)?;
+            let mut found = self.objects.find(&path).await.map_err(error::from)?;
             if found.is_none() && granted.is_none() {
                 // Another gateway may have just created it.
                 self.objects.catch_up().await.map_err(error::from)?;
-                found = self.objects.stat(&path).await.map_err(error::from)?;
+                found = self.objects.find(&path).await.map_err(error::from)?;
             }
             if found.is_some_and(|found| found.attr.kind == FileKind::Directory) {
                 let overlaps = |mount: &String| {
@@ -80,7 +80,7 @@ impl Api {
                     path,
                     ..Window::default()
                 };
-                return Ok(Bucket::new(vec![window]));
+                return self.with_aliases(window, granted).await;
             }
         }
         let what = if tenant.tree.is_some() {
@@ -96,19 +96,63 @@ impl Api {
         })
     }
 
-    /// The object with a key, as of now if the bucket can be changed.
-    pub(super) async fn object(&self, bucket: &Bucket, key: &str) -> S3Result<Object> {
+    /// A top-level directory that has the name of a mounted bucket also shows those mounts under the keys of their store, unless
+    /// it has such a path itself.
+    async fn with_aliases(&self, top: Window, mounts: Option<&Bucket>) -> S3Result<Bucket> {
+        let mut windows = Vec::new();
+        for alias in mounts
+            .map_or(&[][..], Bucket::all)
+            .iter()
+            .filter(|it| !it.prefix.is_empty())
+        {
+            let path = format!("{}/{}", top.path, alias.prefix.trim_end_matches('/'));
+            windows.push(match self.objects.find(&path).await.map_err(error::from)? {
+                None => alias.clone(),
+                // As the top of a window, it outlasts its last object, so no deletion gives its keys another meaning.
+                Some(_) => Window {
+                    prefix: alias.prefix.clone(),
+                    path,
+                    ..top.clone()
+                },
+            });
+        }
+        windows.push(top);
+        Ok(Bucket::with_aliases(windows))
+    }
+
+    /// Whether a listing shows the key of a directory. The top of a window counts while it is empty.
+    async fn is_listed(&self, place: &Place<'_>, key: &str) -> S3Result<bool> {
+        let request = ListKeysRequest {
+            path: place.window.path.clone().into(),
+            base: place.window.prefix.clone().into(),
+            prefix: key.to_owned().into(),
+            delimiter: "/".into(),
+            limit: 1,
+            ..ListKeysRequest::default()
+        };
+        let page = self.objects.list(request).await.map_err(error::from)?;
+        Ok(page
+            .entries
+            .first()
+            .map_or(place.is_top(), |first| first.key == key))
+    }
+
+    /// The path and the object of a key, as of now if the bucket can be changed.
+    pub(super) async fn object(&self, bucket: &Bucket, key: &str) -> S3Result<(String, Object)> {
         let place = bucket.place(key, false).map_err(|_| no_such_key())?;
         if bucket.is_writable() {
             self.objects.catch_up().await.map_err(error::from)?;
         }
-        let found = self.objects.stat(&place.path).await.map_err(error::from)?;
+        let found = self.objects.find(&place.path).await.map_err(error::from)?;
         let is_meant =
             |found: &Object| (found.attr.kind == FileKind::Directory) == place.is_directory();
         let mut found = found.filter(is_meant).ok_or_else(no_such_key)?;
         if place.is_directory() {
+            if !Box::pin(self.is_listed(&place, key)).await? {
+                return Err(no_such_key());
+            }
             found.attr.size = 0;
         }
-        Ok(found)
+        Ok((place.path, found))
     }
 }
