@@ -1,11 +1,12 @@
 //! Meters the body of a request: the bytes that have left the connection and are not stored yet count towards the budget
 //! of the gateway. `s3s` holds a whole chunk of `aws-chunked`, and a whole XML document.
 
-use crate::wire::STALL;
+use crate::{error, wire::STALL};
 use futures::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use parking_lot::Mutex;
+use ring::digest::{Context as Hasher, SHA256};
 use s3s::{Body, S3Error, S3Result, s3_error};
 use std::{
     io,
@@ -40,19 +41,36 @@ impl Inflow {
         }
     }
 
-    pub(super) fn meter(self: &Arc<Self>, body: Incoming) -> Body {
-        let size = body.size_hint();
-        let frames =
-            stream::try_unfold(
-                (self.clone(), body),
-                async |(inflow, mut body)| match inflow.next(&mut body).await {
-                    Ok(frame) => Ok(frame.map(|frame| (frame, (inflow, body)))),
+    /// `hash`: the SHA-256 that the body must have, unless `s3s` sees to that.
+    pub(super) fn meter(self: &Arc<Self>, body: Incoming, hash: Option<Vec<u8>>) -> Body {
+        let (size, hashing) = (
+            body.size_hint(),
+            hash.map(|hash| Box::new((Hasher::new(&SHA256), hash))),
+        );
+        let frames = stream::try_unfold(
+            (self.clone(), body, hashing),
+            async |(inflow, mut body, mut hashing)| {
+                let mut next = inflow.next(&mut body).await;
+                match (&next, hashing.as_deref_mut()) {
+                    (Ok(Some(frame)), Some((hasher, _))) => {
+                        hasher.update(frame.data_ref().map_or(&[], |data| data));
+                    }
+                    (Ok(None), Some((hasher, hash)))
+                        if hasher.clone().finish().as_ref() != *hash =>
+                    {
+                        next = Err(error::wrong_hash);
+                    }
+                    _ => {}
+                }
+                match next {
+                    Ok(frame) => Ok(frame.map(|frame| (frame, (inflow, body, hashing)))),
                     Err(failure) => {
                         *inflow.failure.lock() = Some(failure);
                         Err(io::Error::other("the body has failed"))
                     }
-                },
-            );
+                }
+            },
+        );
         Body::http_body_unsync(WithSize(StreamBody::new(frames.boxed()), size))
     }
 

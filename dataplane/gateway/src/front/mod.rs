@@ -1,7 +1,11 @@
 //! What happens to every request before and after `s3s`.
 
 pub(crate) mod inflow;
+mod lenient;
+mod response;
 mod screen;
+
+pub(crate) use screen::parameters;
 
 use crate::{
     access::{Directory, Key, Secrets},
@@ -10,11 +14,14 @@ use crate::{
     wire::{line::Busy, sendfile::Files},
 };
 use forebay_vfs::volume::objects::Objects;
+use futures::FutureExt as _;
 use http::{Extensions, Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use inflow::Inflow;
+use lenient::{Lenient, Verified};
 use parking_lot::Mutex;
+use response::{SILENCE, SLOW};
 use s3s::{
     Body, S3Error, S3Result,
     access::{S3Access, S3AccessContext},
@@ -25,16 +32,18 @@ use s3s::{
     validation::NameValidation,
 };
 use std::{
-    hash::{BuildHasher as _, RandomState},
     sync::{Arc, OnceLock},
     time::Instant,
 };
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
 
 /// Most bytes of a request that is not the content of an object.
 pub(crate) const MAX_DOCUMENT: usize = 2 << 20;
 /// The operations that metrics name.
-const OPERATIONS: [&str; 20] = [
+const OPERATIONS: [&str; 21] = [
     "GetObject",
     "HeadObject",
     "ListObjectsV2",
@@ -48,6 +57,7 @@ const OPERATIONS: [&str; 20] = [
     "DeleteBucket",
     "DeleteObject",
     "DeleteObjects",
+    "GetObjectAttributes",
     "HeadBucket",
     "ListBuckets",
     "ListMultipartUploads",
@@ -59,6 +69,8 @@ const OPERATIONS: [&str; 20] = [
 
 pub(crate) struct Front {
     service: S3Service,
+    /// For the second pass of [`lenient`] requests.
+    second: S3Service,
     directory: Arc<Directory>,
     /// A permit is a byte of bodies in memory.
     buffers: Arc<Semaphore>,
@@ -73,6 +85,7 @@ pub(crate) struct Exchange {
     /// Set once the signature was checked, with the name of the operation.
     caller: OnceLock<(Arc<Key>, &'static str)>,
     permits: Mutex<Vec<OwnedSemaphorePermit>>,
+    pub(crate) verified: OnceLock<Verified>,
 }
 
 impl Exchange {
@@ -84,8 +97,10 @@ impl Exchange {
 
     /// Lets the request in as one of its key.
     pub(crate) fn admit(&self, credentials: Option<&Credentials>, operation: &str) -> S3Result<()> {
-        let credentials = credentials.ok_or_else(unsigned)?;
-        let key = self.front.directory.key(&credentials.access_key)?;
+        let id = credentials
+            .map(|it| &it.access_key)
+            .or(self.verified.get().map(|it| &it.key));
+        let key = self.front.directory.key(id.ok_or_else(unsigned)?)?;
         let permit = key.requests.clone().try_acquire_owned();
         let permit =
             permit.map_err(|_| s3_error!(SlowDown, "too many requests of this key are running"))?;
@@ -94,6 +109,10 @@ impl Exchange {
         self.caller
             .get_or_init(|| (key, operation.unwrap_or("Other")));
         Ok(())
+    }
+
+    fn operation(&self) -> &'static str {
+        self.caller.get().map_or("Other", |caller| caller.1)
     }
 
     pub(crate) fn key(&self) -> S3Result<&Key> {
@@ -113,25 +132,6 @@ impl Exchange {
     pub(crate) fn files(&self) -> Option<&Arc<Files>> {
         self.busy.0.files.as_ref()
     }
-}
-
-/// Gives a refusal the ID that clients quote, and logs it with that.
-fn with_id(mut response: Response<Body>) -> Response<Body> {
-    let document = response
-        .body()
-        .bytes()
-        .filter(|_| response.status().as_u16() >= 400);
-    let Some(document) = document else {
-        return response;
-    };
-    let (id, document) = (
-        RandomState::new().hash_one(0),
-        String::from_utf8_lossy(&document),
-    );
-    let document = document.replace("</Error>", &format!("<RequestId>{id}</RequestId></Error>"));
-    tracing::debug!(document, "refused a request");
-    response.headers_mut().insert("x-amz-request-id", id.into());
-    response.map(|_| document.into())
 }
 
 fn unsigned() -> S3Error {
@@ -175,17 +175,27 @@ impl Front {
         buffers: u64,
         metrics: Metrics,
     ) -> Front {
-        let api = Api { objects };
-        let mut config = S3Config::default();
-        config.xml_max_body_size = MAX_DOCUMENT;
-        let mut service = S3ServiceBuilder::new(api.clone());
-        service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-        service.set_auth(Secrets(directory.clone()));
-        service.set_access(Admission);
-        service.set_route(Ahead(api));
-        service.set_validation(AnyName);
+        let api = Api::new(objects);
+        let builder = || {
+            let mut config = S3Config::default();
+            config.xml_max_body_size = MAX_DOCUMENT;
+            let mut service = S3ServiceBuilder::new(api.clone());
+            service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+            service.set_auth(Secrets(directory.clone()));
+            service.set_access(Admission);
+            service.set_validation(AnyName);
+            service
+        };
+        let (mut service, mut second) = (builder(), builder());
+        second.set_route(Ahead(api.clone()));
+        let second = second.build();
+        service.set_route(Lenient {
+            second: second.clone(),
+            ahead: Ahead(api),
+        });
         Front {
             service: service.build(),
+            second,
             directory,
             buffers: Arc::new(Semaphore::new(buffers as usize)),
             metrics,
@@ -199,14 +209,36 @@ impl Front {
     ) -> Response<
         impl hyper::body::Body<Data = bytes::Bytes, Error = s3s::StdError> + Send + Unpin + use<>,
     > {
-        let started = Instant::now();
         let exchange = Arc::new(Exchange {
             busy,
             inflow: Arc::new(Inflow::new(self.buffers.clone())),
             front: self.clone(),
             caller: OnceLock::new(),
             permits: Mutex::default(),
+            verified: OnceLock::new(),
         });
+        let mut real = self.respond(request, exchange.clone()).boxed();
+        let response = loop {
+            match timeout(SILENCE, &mut real).await {
+                Ok(response) => break response,
+                Err(_) if SLOW.contains(&exchange.operation()) => break response::early(real),
+                Err(_) => {}
+            }
+        };
+        response.map(|body| {
+            body.map_err(move |error| {
+                let _lives_with_the_body = &exchange;
+                error
+            })
+        })
+    }
+
+    async fn respond(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        exchange: Arc<Exchange>,
+    ) -> Response<Body> {
+        let started = Instant::now();
         let response = self
             .pass(request, &exchange)
             .await
@@ -216,21 +248,16 @@ impl Front {
             *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
             response
         });
-        let response = with_id(response);
+
         let labels = RequestLabels {
-            operation: exchange.caller.get().map_or("Other", |caller| caller.1),
+            operation: exchange.operation(),
             status: response.status().as_u16(),
         };
         self.metrics.requests.get_or_create(&labels).inc();
         self.metrics
             .latency
             .observe(started.elapsed().as_secs_f64());
-        response.map(|body| {
-            body.map_err(move |error| {
-                let _lives_with_the_body = &exchange;
-                error
-            })
-        })
+        response::complete(response, exchange.operation())
     }
 
     async fn pass(
@@ -241,14 +268,26 @@ impl Front {
         let (mut head, body) = request.into_parts();
         screen::require_safe(&head)?;
         head.extensions.insert(exchange.clone());
-        let body = if body.is_end_stream() {
+        let (mut service, mut hash) = (&self.service, None);
+        if lenient::has_odd_region(&head) {
+            match Box::pin(lenient::verify(service, &head)).await? {
+                Ok(key) => lenient::unsign(&mut head, key, None)?,
+                Err(refusal) => return Ok(refusal),
+            }
+            service = &self.second;
+            hash = head
+                .headers
+                .get("x-amz-content-sha256")
+                .and_then(|hash| hex::decode(hash).ok());
+        }
+        let body = if body.is_end_stream() && hash.is_none() {
             Body::empty()
         } else {
-            exchange.inflow.meter(body)
+            exchange.inflow.meter(body, hash)
         };
-        let response = self.service.call(Request::from_parts(head, body)).await;
+        let response = lenient::call(service, head, body).await;
         // `s3s` knows only that the body has failed.
         exchange.inflow.check()?;
-        response.map_err(|_| s3_error!(InternalError, "the response cannot be encoded"))
+        response
     }
 }

@@ -1,12 +1,12 @@
 //! Refuses requests by their heads. Pure.
 
 use super::MAX_DOCUMENT;
+use forebay_types::object::is_encryption;
 use http::{
     HeaderMap, Method,
     header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE},
     request::Parts,
 };
-use percent_encoding::percent_decode_str;
 use s3s::{S3Result, s3_error};
 use std::borrow::Cow;
 
@@ -24,30 +24,32 @@ const UNSUPPORTED: [&str; 8] = [
     "x-amz-mfa",
 ];
 /// Headers, and their values that ask for nothing.
-const HARMLESS: [(&str, &[&str]); 4] = [
+const HARMLESS: [(&str, &[&str]); 3] = [
     ("x-amz-acl", &["", "private", "bucket-owner-full-control"]),
     ("x-amz-storage-class", &["", "STANDARD"]),
-    ("x-amz-tagging", &[""]),
     ("x-amz-bucket-object-lock-enabled", &["false"]),
 ];
 
 /// The parameters without a value that select an operation which the gateway has.
-const SELECTORS: [(&str, &str); 5] = [
+const SELECTORS: [(&str, &str); 10] = [
+    ("attributes", "GetObjectAttributes"),
     ("delete", "DeleteObjects"),
     ("location", "GetBucketLocation"),
+    ("tagging", "DeleteObjectTagging"),
+    ("tagging", "GetObjectTagging"),
+    ("tagging", "PutObjectTagging"),
     ("uploads", "CreateMultipartUpload"),
     ("uploads", "ListMultipartUploads"),
+    ("versioning", "GetBucketVersioning"),
     ("versions", "ListObjectVersions"),
 ];
 /// What the arguments of those operations start with that clients leave empty.
 const ARGUMENTS: &str = "bucket-region continuation-token delimiter encoding-type fetch-owner key-marker marker max- \
     part-number-marker prefix response- start-after upload-id-marker version-id-marker versionId X- x-";
 
-fn parameters(query: &str) -> impl Iterator<Item = [Cow<'_, str>; 2]> {
-    query.split('&').map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        [name, value].map(|text| percent_decode_str(text).decode_utf8_lossy())
-    })
+/// Names and values, decoded as for the signature.
+pub(crate) fn parameters(query: &str) -> impl Iterator<Item = [Cow<'_, str>; 2]> {
+    url::form_urlencoded::parse(query.as_bytes()).map(Into::into)
 }
 
 fn parameter<'a>(query: &'a str, wanted: &str) -> Option<Cow<'a, str>> {
@@ -84,6 +86,18 @@ fn field<'a>(authorization: &'a str, name: &str) -> Option<Cow<'a, str>> {
         .map(Cow::from)
 }
 
+/// The ID of the key and the scope for which a request is signed.
+pub(super) fn credential(head: &Parts) -> Option<Cow<'_, str>> {
+    let query = head.uri.query().unwrap_or_default();
+    if parameter(query, "X-Amz-Signature").is_some() {
+        return parameter(query, "X-Amz-Credential");
+    }
+    field(
+        head.headers.get(AUTHORIZATION)?.to_str().ok()?,
+        "Credential=",
+    )
+}
+
 /// Refuses what `s3s` would accept with a weak signature, or read before it has checked one.
 pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
     let (query, headers) = (head.uri.query().unwrap_or_default(), &head.headers);
@@ -117,7 +131,7 @@ pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
             "this kind of signature is not supported: use AWS4-HMAC-SHA256 (boto3: signature_version='s3v4')"
         ));
     }
-    let (scope, signed) = if parameter(query, "X-Amz-Signature").is_some() {
+    let signed = if parameter(query, "X-Amz-Signature").is_some() {
         let expiry = parameter(query, "X-Amz-Expires").and_then(|it| it.parse::<u64>().ok());
         if expiry.is_some_and(|seconds| seconds > MAX_EXPIRY) {
             return Err(s3_error!(
@@ -125,20 +139,16 @@ pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
                 "X-Amz-Expires may be at most {MAX_EXPIRY} seconds"
             ));
         }
-        (
-            parameter(query, "X-Amz-Credential"),
-            parameter(query, "X-Amz-SignedHeaders"),
-        )
+        parameter(query, "X-Amz-SignedHeaders")
     } else if let Some(authorization) = authorization {
-        (
-            field(authorization, "Credential="),
-            field(authorization, "SignedHeaders="),
-        )
+        field(authorization, "SignedHeaders=")
     } else {
         return Ok(());
     };
-    let (Some(true), Some(signed)) = (scope.map(|it| it.ends_with("/s3/aws4_request")), signed)
-    else {
+    let (Some(true), Some(signed)) = (
+        credential(head).map(|it| it.ends_with("/s3/aws4_request")),
+        signed,
+    ) else {
         return Err(s3_error!(
             AuthorizationHeaderMalformed,
             "the request must be signed for the service s3"
@@ -157,11 +167,11 @@ pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
     }
 }
 
-/// Refuses a request that asks for encryption, permissions or the like, which would be ignored.
+/// Refuses a request that asks for a key of its own, permissions or the like, which would be ignored.
 pub(super) fn require_supported(headers: &HeaderMap) -> S3Result<()> {
     for (name, value) in headers
         .iter()
-        .filter(|(name, _)| name.as_str().starts_with("x-amz-"))
+        .filter(|(name, _)| name.as_str().starts_with("x-amz-") && !is_encryption(name.as_str()))
     {
         let is_harmful = |(known, values): (&str, &[&str])| {
             name == known && !values.iter().any(|it| value == it)
@@ -244,7 +254,7 @@ mod tests {
             ),
             (
                 "/b/k",
-                &[("x-amz-server-side-encryption", "AES256")],
+                &[("x-amz-server-side-encryption-customer-algorithm", "AES256")],
                 "NotImplemented",
             ),
         ];

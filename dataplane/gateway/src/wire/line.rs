@@ -9,7 +9,10 @@ use parking_lot::Mutex;
 use std::{
     io::{self, IoSlice},
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
@@ -26,10 +29,14 @@ pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 /// How often a connection is checked against its time limits.
 const TICK: Duration = Duration::from_secs(1);
 
+const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
+
 /// What a connection shares with its requests.
 pub(crate) struct Shared {
     /// With the time since when writes have been blocked.
     state: Mutex<(Phase, Option<Instant>)>,
+    /// The bytes of [`CONTINUE`] that have to precede the next response.
+    owed: AtomicUsize,
     /// `None` with TLS.
     pub(crate) files: Option<Arc<Files>>,
 }
@@ -50,6 +57,11 @@ impl Shared {
             files.release();
         }
         Busy(self.clone())
+    }
+
+    /// hyper does not ask for an empty body. Older versions of botocore then misread the next response.
+    pub(super) fn owe_continue(&self) {
+        self.owed.store(CONTINUE.len(), Relaxed);
     }
 
     /// Whether the client has sent all that headers may have.
@@ -82,6 +94,7 @@ impl Line {
     pub(super) fn new(stream: Stream, metrics: Metrics) -> Line {
         let shared = Arc::new(Shared {
             state: Mutex::new((Phase::Idle(Instant::now()), None)),
+            owed: AtomicUsize::new(0),
             files: matches!(stream, Either::Left(_)).then(Arc::default),
         });
         metrics.connections.inc();
@@ -102,6 +115,14 @@ impl Line {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        while let owed @ 1.. = self.shared.owed.load(Relaxed) {
+            match ready!(
+                Pin::new(&mut self.stream).poll_write(cx, &CONTINUE[CONTINUE.len() - owed..])
+            )? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                sent => self.shared.owed.store(owed - sent, Relaxed),
+            }
+        }
         let (Either::Left(socket), Some(files)) = (&mut self.stream, &self.shared.files) else {
             return match &mut self.stream {
                 Either::Left(stream) => Pin::new(stream).poll_write_vectored(cx, slices),

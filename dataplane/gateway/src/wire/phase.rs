@@ -8,6 +8,9 @@ pub(super) const MAX_HEAD: usize = 16 << 10;
 pub(super) const HEAD: Duration = Duration::from_secs(10);
 /// How long a body may make no progress.
 pub(crate) const STALL: Duration = Duration::from_secs(30);
+/// How long a socket may take no more bytes. It does so only when megabytes have left, so it is the kernel that applies
+/// [`STALL`] to a response.
+const BLOCKED: Duration = Duration::from_mins(30);
 /// How long a connection stays open between requests: longer than the SDKs keep theirs.
 const IDLE: Duration = Duration::from_secs(100);
 
@@ -44,7 +47,8 @@ impl Phase {
     /// `blocked`: since when the client has not taken what is written.
     pub(super) fn is_late(self, blocked: Option<Instant>, now: Instant) -> bool {
         match (self, blocked) {
-            (_, Some(since)) | (Phase::Closing(since), _) => now >= since + STALL,
+            (_, Some(since)) => now >= since + BLOCKED,
+            (Phase::Closing(since), _) => now >= since + STALL,
             (Phase::Idle(since), _) => now >= since + IDLE,
             (Phase::Head(since, _), _) => now >= since + HEAD,
             (Phase::Busy, _) => false,
@@ -65,7 +69,7 @@ mod tests {
         assert!(!later.is_late(None, start + IDLE / 2 + HEAD / 2));
         assert!(later.is_late(None, start + IDLE / 2 + HEAD));
         assert!(!Phase::Busy.is_late(None, start + IDLE * 9));
-        assert!(Phase::Busy.is_late(Some(start), start + STALL));
+        assert!(Phase::Busy.is_late(Some(start), start + BLOCKED));
         assert!(!Phase::Idle(start).is_late(Some(start + IDLE), start + IDLE));
     }
 }

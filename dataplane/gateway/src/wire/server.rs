@@ -2,7 +2,7 @@
 
 use super::{
     line::{Line, Stream},
-    phase::{HEAD, MAX_HEAD},
+    phase::{HEAD, MAX_HEAD, STALL},
     tls::Certificates,
 };
 use crate::front::Front;
@@ -10,11 +10,13 @@ use forebay_rpc::accept;
 use forebay_service::Shutdown;
 use futures::{FutureExt as _, future::poll_fn};
 use hyper::{
+    body::Body as _,
     header::{CONNECTION, EXPECT, HeaderValue},
     server::conn::http1,
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
+use rustix::net::sockopt::set_tcp_user_timeout;
 use std::{convert::Infallible, io, pin::Pin, sync::Arc};
 use tokio::{
     io::AsyncWriteExt as _,
@@ -79,6 +81,7 @@ impl Server {
 
     async fn connection(&self, socket: TcpStream) -> io::Result<()> {
         socket.set_nodelay(true)?;
+        set_tcp_user_timeout(&socket, STALL.as_millis() as u32)?;
         let stream: Stream = match &self.certificates {
             None => Either::Left(socket),
             Some(certificates) => {
@@ -119,6 +122,9 @@ impl Server {
         let (_active, shared) = (self.active.token(), line.shared.clone());
         let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
             let may_keep_body = request.headers().contains_key(EXPECT);
+            if may_keep_body && request.body().is_end_stream() {
+                shared.owe_continue();
+            }
             let (front, busy) = (self.front.clone(), shared.start_request());
             async move {
                 let mut response = front.answer(request, busy).await;
