@@ -352,7 +352,14 @@ impl S3 for Service {
         };
         let source = self.backend.open(&bucket, &key).map_err(refusal)?;
         check(&source.meta, input.copy_source_if_match.as_ref(), None)?;
-        let metadata = self.uploads.metadata(&source.meta.etag);
+        let replaces = input
+            .metadata_directive
+            .is_some_and(|it| it.as_str() == "REPLACE");
+        let metadata = if replaces {
+            input.metadata
+        } else {
+            self.uploads.metadata(&source.meta.etag)
+        };
         let object = (input.bucket, input.key);
         let etag = self.store(object, source.content, metadata)?;
         let copied = CopyObjectResult {

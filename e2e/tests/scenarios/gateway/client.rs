@@ -19,6 +19,7 @@ pub(crate) struct Client {
 pub(crate) struct Request<'a> {
     client: &'a Client,
     method: &'a str,
+    region: &'a str,
     path: String,
     query: BTreeMap<String, String>,
     headers: BTreeMap<String, String>,
@@ -62,6 +63,7 @@ impl Client {
         Request {
             client: self,
             method,
+            region: "anywhere",
             path: format!("/{}", encode(path, b"/")),
             query: BTreeMap::new(),
             headers: BTreeMap::new(),
@@ -154,6 +156,10 @@ impl<'a> Request<'a> {
         self
     }
 
+    pub(crate) fn region(self, region: &'a str) -> Self {
+        Request { region, ..self }
+    }
+
     pub(crate) fn body(self, body: &'a [u8]) -> Self {
         Request { body, ..self }
     }
@@ -188,7 +194,7 @@ impl<'a> Request<'a> {
             "{method}\n{path}\n{query}\n{}\n\n{names}\n{payload}",
             lines.join("\n")
         );
-        let scope = format!("{}/anywhere/s3/aws4_request", &now[..8]);
+        let scope = format!("{}/{}/s3/aws4_request", &now[..8], self.region);
         let signed = format!(
             "AWS4-HMAC-SHA256\n{now}\n{scope}\n{}",
             sha256(canonical.as_bytes())
@@ -252,7 +258,30 @@ impl Connection {
         self.finish(head)
     }
 
+    /// The status is 0 if the last one is missing.
+    fn chunks(&mut self, mut response: Response) -> Response {
+        loop {
+            let line = (&mut self.0)
+                .lines()
+                .map_while(Result::ok)
+                .find(|line| !line.is_empty());
+            match line.map(|line| u64::from_str_radix(&line, 16).unwrap()) {
+                None => {
+                    return Response {
+                        status: 0,
+                        ..response
+                    };
+                }
+                Some(0) => return response,
+                Some(length) => drop((&mut self.0).take(length).read_to_end(&mut response.body)),
+            }
+        }
+    }
+
     pub(crate) fn finish(&mut self, mut head: Response) -> Response {
+        if head.header("transfer-encoding") == "chunked" {
+            return self.chunks(head);
+        }
         let length = head.header("content-length").parse().unwrap_or(0);
         // What has come stays in the body.
         let _ = (&mut self.0).take(length).read_to_end(&mut head.body);

@@ -62,7 +62,11 @@ fn a_request_beyond_a_limit_is_refused_before_its_body() {
             "400 EntityTooLarge",
         ),
         (
-            put("k").header("x-amz-tagging", "a=b"),
+            put("k").header("x-amz-tagging", "a=b&a=c"),
+            "400 InvalidTag",
+        ),
+        (
+            put("k").header("x-amz-acl", "public-read"),
             "501 NotImplemented",
         ),
         (part("10000"), "100"),

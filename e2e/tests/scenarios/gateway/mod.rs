@@ -1,6 +1,8 @@
 //! The S3 gateway of `forebay local`, request by request. `clients/s3` has the tests with real clients.
 
 pub(crate) mod client;
+mod copies;
+mod headers;
 mod limits;
 mod objects;
 
@@ -36,11 +38,19 @@ impl Gateway {
     }
 
     fn on_bucket(more: &[&str]) -> Gateway {
+        Gateway::with_objects(&[], more)
+    }
+
+    /// On a bucket that has these before.
+    fn with_objects(objects: &[(&str, &[u8])], more: &[&str]) -> Gateway {
         let store = Store {
             world: World::new(),
             is_directory: false,
             options: OPTIONS,
         };
+        for (key, content) in objects {
+            store.put(key, content);
+        }
         Gateway::start(store, more)
     }
 

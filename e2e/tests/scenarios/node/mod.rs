@@ -20,6 +20,7 @@ mod scratch;
 mod settings;
 mod training;
 mod write_back;
+mod writers;
 mod writing;
 
 use crate::world::{BUCKET, World, assert_same, eventually};

@@ -1,0 +1,150 @@
+//! Copies and moves, also after changes that the cluster has not seen.
+
+use super::{Gateway, client::Request, noise};
+use crate::world::eventually;
+use forebay_testkit::s3::{Effect, Fault, Op};
+use std::time::Duration;
+
+impl Gateway {
+    pub(super) fn copy<'a>(&'a self, from: &str, to: &str) -> Request<'a> {
+        self.request("PUT", to).header("x-amz-copy-source", from)
+    }
+}
+
+#[test]
+fn a_bucket_copies_objects_and_parts_by_itself() {
+    let (gateway, content) = (Gateway::on_bucket(&[]), noise(1, 6 << 20));
+    gateway.store.put("box/a", &content);
+    let reads = gateway
+        .store
+        .world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Get));
+    gateway.copy("box/a", "box/b").send().ok();
+    let id = gateway.start_upload("box/c");
+    let part = gateway
+        .copy("box/a", "box/c")
+        .query(&[("uploadId", &id), ("partNumber", "1")]);
+    let part = part
+        .header(
+            "x-amz-copy-source-range",
+            format!("bytes=0-{}", content.len() - 1),
+        )
+        .send()
+        .ok();
+    gateway
+        .complete("box/c", &id, &[(1, &part.all("ETag")[0])])
+        .ok();
+    assert_eq!(reads.hits(), 0);
+    gateway.store.assert_has("box/b", &content);
+    gateway.store.assert_has("box/c", &content);
+}
+
+#[test]
+fn a_worker_makes_conditional_copies_of_any_size() {
+    for gateway in Gateway::both(&[]) {
+        for (size, to) in [(0, "box/empty"), (17 << 20, "box/large")] {
+            let content = noise(2, size);
+            gateway.store.put("box/a", &content);
+            let copy = || {
+                gateway
+                    .copy("box/a", to)
+                    .header("if-none-match", "*")
+                    .send()
+                    .outcome()
+            };
+            assert_eq!([copy(), copy()], ["200", "412 PreconditionFailed"]);
+            gateway.store.assert_has(to, &content);
+        }
+    }
+}
+
+#[test]
+fn changes_go_by_what_the_store_has_now() {
+    for gateway in Gateway::both(&[]) {
+        gateway.put("box/a", b"old").ok();
+        assert_eq!(gateway.list("box", &[]), ["a"]);
+        for key in ["box/a", "box/new/source", "box/other/victim"] {
+            gateway.store.put(key, b"newer");
+        }
+        assert_eq!(gateway.get("box/a").body, b"old");
+        gateway.copy("box/a", "box/b").send().ok();
+        gateway.delete("box/a").ok();
+        gateway.copy("box/new/source", "box/c").send().ok();
+        gateway.delete("box/other/victim").ok();
+        for key in ["box/b", "box/c"] {
+            gateway.store.assert_has(key, b"newer");
+        }
+        assert_eq!(
+            ["box/a", "box/other/victim"].map(|key| gateway.store.get(key)),
+            [None, None]
+        );
+    }
+}
+
+#[test]
+fn parts_that_were_cut_to_an_outdated_size_are_refused() {
+    for gateway in Gateway::both(&[]) {
+        gateway.put("box/a", b"old").ok();
+        gateway.store.put("box/a", b"new and longer");
+        gateway
+            .request("GET", "box/a")
+            .query(&[("tagging", "")])
+            .send()
+            .ok();
+        let id = gateway.start_upload("box/b");
+        let part = gateway
+            .copy("box/a", "box/b")
+            .query(&[("uploadId", &id), ("partNumber", "1")]);
+        assert_eq!(
+            part.header("x-amz-copy-source-range", "bytes=0-2")
+                .send()
+                .outcome(),
+            "412 PreconditionFailed"
+        );
+        assert_eq!(gateway.get("box/a").body, b"new and longer");
+    }
+}
+
+#[test]
+fn a_download_of_outdated_bytes_is_not_followed_by_the_deletion_of_the_new_ones() {
+    for gateway in Gateway::both(&[]) {
+        gateway.put("box/a", b"old").ok();
+        gateway.store.put("box/a", b"newer");
+        let stored = jiff::Timestamp::now().as_second();
+        eventually(
+            "it is a later second for the store",
+            Duration::from_secs(5),
+            || jiff::Timestamp::now().as_second() > stored,
+        );
+        assert_eq!(gateway.get("box/a").body, b"old");
+        assert_eq!(gateway.delete("box/a").outcome(), "409 OperationAborted");
+        assert_eq!(gateway.get("box/a").body, b"newer");
+        gateway.delete("box/a").ok();
+        assert_eq!(gateway.store.get("box/a"), None);
+    }
+}
+
+#[test]
+fn a_long_copy_is_answered_early_and_a_failed_one_never_ends_well() {
+    let gateway = Gateway::on_bucket(&[]);
+    for key in ["box/kept", "box/gone"] {
+        gateway.put(key, key.as_bytes()).ok();
+    }
+    let slow = gateway
+        .store
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Put).below("box/copy"));
+    let [mut good, mut bad] = ["kept", "gone"].map(|name| {
+        gateway
+            .copy(&format!("box/{name}"), &format!("box/copy-{name}"))
+            .start()
+    });
+    let heads = (good.head().ok(), bad.head().ok());
+    gateway.delete("box/gone").ok();
+    slow.lift();
+    assert_eq!(good.finish(heads.0).ok().all("ETag").len(), 1);
+    assert_eq!(bad.finish(heads.1).status, 0);
+    gateway.store.assert_has("box/copy-kept", b"box/kept");
+}
