@@ -17,8 +17,9 @@ s3a:
 	@clients/hadoop/install-spark $(S3_SPARK) 4.0.1
 	@clients/s3/install $(TOOLS) s3a
 
-# boto3, pyarrow, pandas, DuckDB, rclone and deltalake, with MinIO as the under store. TEST=name selects tests.
+# Python libraries and command-line clients, with MinIO as the under store. TEST=name selects tests.
 test-s3: test-build s3-clients rclone
+	@clients/s3/install $(TOOLS) commands
 	$(S3_PYTEST) clients/s3/tests --ignore clients/s3/tests/engines
 
 # Spark with S3A: Parquet, the magic committer, Delta Lake and Iceberg.

@@ -7,7 +7,7 @@ from pathlib import Path
 from lake import Lake, extension_file, recipes
 
 
-def test_the_recipes_for_python_and_rclone(lake: Lake, tmp_path: Path) -> None:
+def test_the_recipes_for_python_and_the_shell(lake: Lake, tmp_path: Path) -> None:
     environment = lake.bed.environment | lake.serve().variables
     del environment["AWS_REGION"]
 
@@ -21,11 +21,12 @@ def test_the_recipes_for_python_and_rclone(lake: Lake, tmp_path: Path) -> None:
         f"import duckdb; duckdb.install_extension('{extension_file('httpfs')}')",
     )
     outputs = [run(sys.executable, "-c", recipe) for recipe in recipes("python")]
-    expected = ["X-Amz-Signature=", "1   2", "id: [[1,2]]", " 2 │", "0\n"]
+    expected = ["X-Amz-Signature=", "1   2", "id: [[1,2]]", "[1, 2]", " 2 │", "0\n"]
     assert all(text in output for text, output in zip(expected, outputs, strict=True)), outputs
 
     (tmp_path / "reports").mkdir()
-    (tmp_path / "reports/file").write_bytes(b"1")
-    (rclone,) = (recipe for recipe in recipes("sh") if recipe.startswith("rclone"))
-    run("sh", "-ec", rclone)
-    assert lake.get("reports/file") == b"1"
+    for program in "aws", "s5cmd", "s3cmd", "rclone":
+        (tmp_path / "reports" / program).write_bytes(b"1")
+        (recipe,) = (recipe for recipe in recipes("sh") if recipe.startswith(program))
+        run("sh", "-ec", recipe)
+        assert lake.get(f"reports/{program}") == b"1"

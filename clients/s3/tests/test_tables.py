@@ -1,4 +1,4 @@
-"""pyarrow, pandas, DuckDB and deltalake, unmodified, on the gateway."""
+"""pyarrow, pandas, Polars, DuckDB and deltalake, unmodified, on the gateway."""
 
 import io
 import subprocess
@@ -8,6 +8,7 @@ from collections.abc import Callable
 import deltalake
 import numpy as np
 import pandas as pd
+import polars as pl
 import pyarrow as pa
 import pyarrow.dataset as ds
 import pyarrow.fs
@@ -47,12 +48,23 @@ def delta(service: Service) -> dict[str, str]:
     return service.variables | options
 
 
+def polars(service: Service) -> dict[str, str]:
+    """Without a region, Polars would ask Amazon for that of the bucket."""
+    key = {"aws_access_key_id": service.key, "aws_secret_access_key": service.secret}
+    return {**key, "aws_endpoint_url": service.endpoint, "aws_region": "us-east-1"}
+
+
 def read_with_pyarrow(service: Service) -> pd.DataFrame:
     return ds.dataset("events/table", filesystem=arrow(service)).to_table().to_pandas()
 
 
 def read_with_pandas(service: Service) -> pd.DataFrame:
     return pd.read_parquet("s3://events/table", storage_options=s3fs(service))
+
+
+def read_with_polars(service: Service) -> pd.DataFrame:
+    table = pl.scan_parquet("s3://events/table/*.parquet", storage_options=polars(service))
+    return table.collect().to_pandas()
 
 
 def read_with_duckdb(service: Service) -> pd.DataFrame:
@@ -70,6 +82,11 @@ def write_with_pandas(service: Service) -> None:
     EVENTS.to_parquet("s3://events/table/all.parquet", storage_options=s3fs(service))
 
 
+def write_with_polars(service: Service) -> None:
+    table = pl.from_pandas(EVENTS)
+    table.write_parquet("s3://events/table/all.parquet", storage_options=polars(service))
+
+
 def write_with_duckdb(service: Service) -> None:
     with duckdb_on(service) as connection:
         connection.from_df(EVENTS).write_parquet("s3://events/table/all.parquet")
@@ -78,7 +95,9 @@ def write_with_duckdb(service: Service) -> None:
 Read = Callable[[Service], pd.DataFrame]
 
 
-@pytest.mark.parametrize("read", [read_with_pyarrow, read_with_pandas, read_with_duckdb])
+@pytest.mark.parametrize(
+    "read", [read_with_pyarrow, read_with_pandas, read_with_polars, read_with_duckdb]
+)
 def test_a_table_is_read_from_the_store_only_once(lake: Lake, read: Read) -> None:
     for day, rows in EVENTS.groupby("day"):
         lake.put(f"table/{day}.parquet", rows.to_parquet(index=False, row_group_size=50_000))
@@ -92,6 +111,7 @@ def test_a_table_is_read_from_the_store_only_once(lake: Lake, read: Read) -> Non
         (write_with_pyarrow, read_with_duckdb),
         (write_with_pandas, read_with_pyarrow),
         (write_with_duckdb, read_with_pandas),
+        (write_with_polars, read_with_polars),
     ],
 )
 def test_a_written_and_replaced_table_is_in_the_store(
