@@ -216,6 +216,14 @@ def test_deleting_what_is_listed_also_removes_markers(lake: Lake, s3: S3) -> Non
     assert s3.list_objects_v2(Bucket="events", Prefix="d/")["KeyCount"] == 0
 
 
+def test_a_directory_that_was_emptied_in_the_store_can_be_deleted(lake: Lake, s3: S3) -> None:
+    for key in "d/", "d/file":
+        s3.put_object(Bucket="events", Key=key)
+    lake.store.delete_object(Bucket="lake", Key=f"{lake.prefix}/d/file")
+    s3.delete_object(Bucket="events", Key="d/")
+    assert lake.keys("d") == []
+
+
 def test_presigned_urls(lake: Lake, s3: S3) -> None:
     place = {"Bucket": "events", "Key": "d/a +ä"}
     assert send("PUT", s3.generate_presigned_url("put_object", place), b"1")[0] == 200
@@ -232,6 +240,19 @@ def test_the_name_of_the_store_reaches_only_the_mounted_prefix(lake: Lake) -> No
     assert download(s3, f"{lake.prefix}/d/k", "lake") == digest(b"inside")
     with refused("NoSuchKey", "AccessDenied"):
         s3.get_object(Bucket="lake", Key=f"{lake.prefix}-beside/k")
+
+
+def test_a_bucket_with_the_name_of_its_store_has_both_forms_of_keys(lake: Lake) -> None:
+    """`lake=s3://lake/events` serves `lake/x` and `lake/events/x`."""
+    lake.put("d/x", b"1")
+    s3 = client(lake.serve(name="lake"))
+    s3.put_object(Bucket="lake", Key="d/y", Body=b"1")
+    s3.put_object(Bucket="lake", Key=f"{lake.prefix}/d/z", Body=b"1")
+    assert lake.keys("d") == ["x", "y", "z"]
+    for prefix in "d/", f"{lake.prefix}/d/":
+        keys = [one["Key"] for one in s3.list_objects_v2(Bucket="lake", Prefix=prefix)["Contents"]]
+        assert keys == [prefix + name for name in "xyz"]
+        assert {download(s3, key, "lake") for key in keys} == {digest(b"1")}
 
 
 def test_refusals_have_the_codes_of_s3(lake: Lake) -> None:

@@ -13,7 +13,8 @@ IMPLEMENTED = {
     *("CreateMultipartUpload", "DeleteBucket", "DeleteObject", "DeleteObjects", "GetObject"),
     *("GetBucketLocation", "HeadBucket", "HeadObject", "ListBuckets", "ListMultipartUploads"),
     *("ListObjectVersions", "ListObjects", "ListObjectsV2", "ListParts", "PutObject"),
-    *("UploadPart", "UploadPartCopy"),
+    *("UploadPart", "UploadPartCopy", "GetBucketVersioning", "GetObjectAttributes"),
+    *("DeleteObjectTagging", "GetObjectTagging", "PutObjectTagging"),
     # The request of ListBuckets, to another host.
     "ListDirectoryBuckets",
 }
