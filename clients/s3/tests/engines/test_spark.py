@@ -32,6 +32,22 @@ def test_parquet_with_the_default_committer_is_read_only_once(lake: Lake) -> Non
     assert lake.read_twice(lambda: spark.query(lake.bed, settings, query)) == [[expected]] * 2
 
 
+def test_files_are_written_and_renamed_in_a_bucket_with_kms(kms_lake: Lake) -> None:
+    """The default committer renames each file from a temporary directory."""
+    *_, expected, served = spark.query(
+        kms_lake.bed,
+        on(kms_lake.serve()),
+        f"CREATE TABLE t USING parquet LOCATION 's3a://events/t' AS {ROWS}",
+        f"SELECT {SUMMARY} FROM ({ROWS})",
+        f"SELECT {SUMMARY} FROM t",
+    )
+    assert served == expected
+    assert any("_temporary" in request for request in kms_lake.requests())
+    keys = [key for key in kms_lake.keys("t") if key]
+    assert [key for key in keys if not key.startswith("part-")] == ["_SUCCESS"]
+    assert {kms_lake.head(f"t/{key}")["ServerSideEncryption"] for key in keys} == {"aws:kms"}
+
+
 def test_the_recipe(lake: Lake, tmp_path: Path) -> None:
     lake.put("2026/a.parquet", pd.DataFrame({"id": range(42)}).to_parquet())
     (recipe,) = (recipe for recipe in recipes("sh") if recipe.startswith("spark-sql"))
