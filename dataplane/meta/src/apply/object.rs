@@ -28,6 +28,11 @@ pub(super) fn uploaded(txn: &Txn, row: InodeRow) -> InodeRow {
     })
 }
 
+/// The row of a file that is in the other store of its mount now. For sync tools, nothing has happened.
+pub(super) fn moved(txn: &Txn, row: InodeRow) -> InodeRow {
+    with_object(txn, row, |object| object.headers = None)
+}
+
 /// The row of a file before a change of its attributes, of which the store learns nothing.
 pub(super) fn unchanged(txn: &Txn, row: InodeRow) -> InodeRow {
     let uploaded_ns = Some(row.uploaded_ns());

@@ -1,7 +1,7 @@
 //! Keeps the inode of a file whose object moves to the other store of its mount (decision 55).
 
 use super::{
-    changed,
+    changed, object,
     store_rename::adopt,
     txn::{Fault, Txn, refused},
 };
@@ -43,7 +43,7 @@ pub(super) fn apply(txn: &mut Txn, change: &Relocate) -> Result<Reply, Fault> {
         .is_some_and(|file| file.matches(&row.source))
     {
         // Also without a copy, to fix the modification time: the copy may get the same ETag.
-        adopt(txn, edge.ino, copy.unwrap_or(&row.source))?;
+        adopt(txn, edge.ino, copy.unwrap_or(&row.source), object::moved)?;
         if copy.is_some_and(|copy| *copy != row.source) {
             txn.invalidate_inode(edge.ino);
         }
@@ -100,7 +100,7 @@ pub(super) fn follow(txn: &mut Txn, dir: &Owner, edge: Edge, entry: &UfsEntry) -
         return Ok(false);
     };
     if row.twin(&known) == Some(found) {
-        adopt(txn, edge.ino, found)?;
+        adopt(txn, edge.ino, found, object::moved)?;
         txn.invalidate_inode(edge.ino);
         return Ok(true);
     }

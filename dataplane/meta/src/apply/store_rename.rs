@@ -59,7 +59,7 @@ pub(super) fn apply(txn: &mut Txn, rename: &StoreRename) -> Result<Reply, Fault>
     }
     match &rename.moved {
         Moved::File(content) => {
-            adopt(txn, ino, content)?;
+            adopt(txn, ino, content, object::uploaded)?;
             Ok(Reply::Attr(txn.known_inode(ino)?.attr(ino)))
         }
         Moved::Directory(copies) => {
@@ -69,15 +69,20 @@ pub(super) fn apply(txn: &mut Txn, rename: &StoreRename) -> Result<Reply, Fault>
     }
 }
 
-/// Gives a file the fingerprint that its content has in its new place.
-pub(super) fn adopt(txn: &mut Txn, ino: Ino, content: &Fingerprint) -> Result<()> {
+/// Gives a file the fingerprint that its content has in its new place. `how`: [`object::uploaded`] or [`object::moved`].
+pub(super) fn adopt(
+    txn: &mut Txn,
+    ino: Ino,
+    content: &Fingerprint,
+    how: fn(&Txn, InodeRow) -> InodeRow,
+) -> Result<()> {
     let mut row = InodeRow::clone(&*txn.known_inode(ino)?);
     // Otherwise the next comparison would show the time of the copy.
     row.access = Some(shown_access(txn, &row));
     if let Body::File(file) = &mut row.body {
         file.set_fingerprint(content);
     }
-    txn.put_inode(ino, object::uploaded(txn, row));
+    txn.put_inode(ino, how(txn, row));
     Ok(())
 }
 
@@ -107,7 +112,7 @@ fn rekey(txn: &mut Txn, top: Ino, owner: Owner, copies: &[ObjectCopy]) -> Result
                     // Otherwise the tree was outdated, and the copy has other bytes.
                     && file.matches(&copy.original)
                 {
-                    adopt(txn, edge.ino, &copy.copy)?;
+                    adopt(txn, edge.ino, &copy.copy, object::uploaded)?;
                 }
             }
             if edges.len() < PORTION {
