@@ -73,7 +73,43 @@ struct Original {
 }
 
 impl Api {
-    async fn original(
+    /// In `x-amz-copy-source`, `+` is a blank for Amazon and s5cmd, and itself for other clients.
+    async fn original<T: Sync>(
+        &self,
+        request: &S3Request<T>,
+        literal: &CopySource,
+    ) -> S3Result<Original> {
+        let exchange = Exchange::of(&request.extensions);
+        let header = request
+            .headers
+            .get("x-amz-copy-source")
+            .and_then(|it| it.to_str().ok())
+            .filter(|it| it.contains('+'));
+        if let Some(Ok(with_blanks)) = header.map(|it| CopySource::parse(&it.replace('+', "%20"))) {
+            match self.compare(exchange, source(&with_blanks)?).await {
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        S3ErrorCode::NoSuchKey | S3ErrorCode::NoSuchBucket
+                    ) => {}
+                found => return found,
+            }
+        }
+        self.compare(exchange, source(literal)?).await
+    }
+
+    /// Refuses a copy whose client may have taken its headers from an answer that lacked them.
+    fn require_described(&self, path: &str) -> S3Result<()> {
+        if self.served.swap_provisional(path, false) {
+            return Err(s3_error!(
+                PreconditionFailed,
+                "the headers of the source were not known when it was last read: start the copy again"
+            ));
+        }
+        Ok(())
+    }
+
+    async fn compare(
         &self,
         exchange: &Exchange,
         (bucket, key): (&str, &str),
@@ -148,8 +184,11 @@ pub(super) async fn object(
     };
     let mut attempts = Uploads::default();
     let stored = loop {
-        let Original { path, entry, .. } = api.original(exchange, from).await?;
+        let Original { path, entry, .. } = api.original(&request, &input.copy_source).await?;
         choose(&entry, &conditions, None)?;
+        if !kept.headers {
+            api.require_described(&path)?;
+        }
         if place.is_directory() || path.ends_with('/') {
             let empty = api.start_object(&place, entry.size, new).await?;
             break api.finish_object(&place, empty).await?;
@@ -185,24 +224,21 @@ pub(super) async fn part(
     api: &Api,
     request: S3Request<dto::UploadPartCopyInput>,
 ) -> Answer<dto::UploadPartCopyOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let (exchange, input) = (Exchange::of(&request.extensions), &request.input);
     let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
-    let (place, from) = (
-        to_change(&bucket, exchange.key()?, &input.key)?,
-        source(&input.copy_source)?,
-    );
+    let place = to_change(&bucket, exchange.key()?, &input.key)?;
     let part = (input.upload_id.as_str(), part_number(input.part_number)?);
     let conditions = Conditions {
-        if_match: input.copy_source_if_match,
-        if_none_match: input.copy_source_if_none_match,
-        if_modified_since: input.copy_source_if_modified_since,
-        if_unmodified_since: input.copy_source_if_unmodified_since,
+        if_match: input.copy_source_if_match.clone(),
+        if_none_match: input.copy_source_if_none_match.clone(),
+        if_modified_since: input.copy_source_if_modified_since.clone(),
+        if_unmodified_since: input.copy_source_if_unmodified_since.clone(),
     };
     let Original {
         path,
         entry,
         was_outdated,
-    } = api.original(exchange, from).await?;
+    } = api.original(&request, &input.copy_source).await?;
     // The client has cut its ranges to the size of another version, and may have copied parts of that.
     let changed = || {
         s3_error!(
@@ -213,6 +249,7 @@ pub(super) async fn part(
     if was_outdated && input.copy_source_range.is_some() && conditions.if_match.is_none() {
         return Err(changed());
     }
+    api.require_described(&path)?;
     let range = choose(&entry, &conditions, input.copy_source_range.as_deref())?;
     let stored = match api
         .objects

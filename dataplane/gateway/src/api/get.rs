@@ -103,8 +103,13 @@ impl Api {
                 }
                 found => {
                     let found = found.map_err(error::from)??;
-                    if read.has_body && bucket.is_writable() {
-                        self.served.note(&path, &found.object.etag);
+                    if bucket.is_writable() {
+                        if read.has_body {
+                            self.served.note(&path, &found.object.etag);
+                        } else {
+                            self.served
+                                .swap_provisional(&path, found.description.is_provisional);
+                        }
                     }
                     return Ok(found);
                 }

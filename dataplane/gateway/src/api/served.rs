@@ -1,4 +1,4 @@
-//! Remembers what clients have read, so that a move out of a bucket does not delete bytes that it has not got (decision 68).
+//! Remembers what clients have read, so that a move does not delete bytes or headers that it has not got (decision 68).
 
 use forebay_proto::v1::ComparedKey;
 use forebay_vfs::now_ns;
@@ -13,6 +13,8 @@ const MOVE_NS: i64 = 3_600 * SECOND_NS;
 /// The last read of each object, by the hash of its path.
 pub(super) struct Served {
     reads: Cache<u64, Read>,
+    /// Those that may have lacked headers.
+    provisional: Cache<u64, ()>,
     hasher: RandomState,
 }
 
@@ -26,6 +28,7 @@ impl Default for Served {
     fn default() -> Served {
         Served {
             reads: Cache::new(OBJECTS),
+            provisional: Cache::new(OBJECTS),
             hasher: RandomState::new(),
         }
     }
@@ -40,6 +43,16 @@ impl Served {
                 at_ns: now_ns(),
             },
         );
+    }
+
+    /// Records whether headers may be missing in an answer, and returns that of the one before.
+    pub(super) fn swap_provisional(&self, path: &str, is_provisional: bool) -> bool {
+        let key = self.hasher.hash_one(path);
+        let before = self.provisional.remove(&key).is_some();
+        if is_provisional {
+            self.provisional.insert(key, ());
+        }
+        before
     }
 
     pub(super) fn last(&self, path: &str) -> Option<Read> {

@@ -148,3 +148,44 @@ fn a_long_copy_is_answered_early_and_a_failed_one_never_ends_well() {
     assert_eq!(bad.finish(heads.1).status, 0);
     gateway.store.assert_has("box/copy-kept", b"box/kept");
 }
+
+#[test]
+fn a_plus_in_the_source_is_a_blank_unless_there_is_no_such_object() {
+    let gateway = Gateway::with_objects(
+        &[
+            ("box/a b", b"blank"),
+            ("box/a+b", b"plus"),
+            ("box/c+d", b"only"),
+        ],
+        &[],
+    );
+    for (source, expected) in [
+        ("box/a+b", "blank"),
+        ("box/a%2Bb", "plus"),
+        ("box/c+d", "only"),
+    ] {
+        gateway.copy(source, "box/copy").send().ok();
+        gateway.store.assert_has("box/copy", expected);
+    }
+}
+
+#[test]
+fn headers_that_a_client_has_not_got_are_not_replaced() {
+    let gateway = Gateway::with_objects(&[("box/a", b"data")], &[]);
+    assert_eq!(gateway.list("box", &[]), ["a"]);
+    let fault = gateway
+        .store
+        .world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Head));
+    gateway.request("HEAD", "box/a").send().ok();
+    fault.lift();
+    let copy = || {
+        gateway
+            .copy("box/a", "box/b")
+            .header("x-amz-metadata-directive", "REPLACE")
+            .send()
+            .outcome()
+    };
+    assert_eq!([copy(), copy()], ["412 PreconditionFailed", "200"]);
+}

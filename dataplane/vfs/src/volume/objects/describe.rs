@@ -21,6 +21,8 @@ pub struct Description {
     pub headers: Headers,
     /// When the under store got the file, nanoseconds since the Unix epoch. Programs cannot set this time.
     pub uploaded_ns: i64,
+    /// The store or the masters have not answered, so headers may be missing.
+    pub is_provisional: bool,
 }
 
 /// By inode, and by a hash of what may change while that stays.
@@ -48,8 +50,8 @@ impl Default for Descriptions {
 }
 
 impl Objects {
-    /// Describes what [`Objects::find`] has found. Its store is asked once for each version; while that or the masters are
-    /// unreachable, headers may be missing. `Stale`: it was replaced.
+    /// Describes what [`Objects::find`] has found. Its store is asked once for each version.
+    /// `Stale`: it was replaced.
     pub async fn describe(
         &self,
         path: &str,
@@ -58,6 +60,7 @@ impl Objects {
         let plain = |headers| Description {
             headers,
             uploaded_ns: attr.ctime_ns,
+            is_provisional: attr.kind == FileKind::File,
         };
         if attr.kind == FileKind::Directory {
             return Ok(plain(Headers::new()));
@@ -71,6 +74,7 @@ impl Objects {
                 return Ok(Description {
                     headers: headers.headers(),
                     uploaded_ns,
+                    is_provisional: false,
                 });
             }
             Err(vacancy) => vacancy,
@@ -99,6 +103,7 @@ impl Objects {
                 Ok(Description {
                     headers,
                     uploaded_ns,
+                    is_provisional,
                 })
             }
             // Masters of version 0.3 lack the call.
