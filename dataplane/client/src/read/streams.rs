@@ -9,6 +9,8 @@ const STREAMS: usize = 4;
 const SLACK: u64 = 2 << 20;
 /// The first window of a stream that has proved sequential.
 const FIRST: u64 = 1 << 20;
+/// After so many reads of others, a stream has ended. Its pages would keep their memory from those.
+const IDLE: u64 = 256;
 /// The largest window.
 const LARGEST: u64 = 32 << 20;
 
@@ -30,8 +32,16 @@ impl Streams {
     /// Records a read of `range`; returns how many bytes after it should be fetched: 0 while the read looks random.
     pub(crate) fn observe(&mut self, range: &Range<u64>) -> u64 {
         self.clock += 1;
-        let near = |s: &&mut Stream| s.next.abs_diff(range.start) <= SLACK;
-        if let Some(stream) = self.streams.iter_mut().find(near) {
+        self.streams.retain(|s| self.clock - s.used <= IDLE);
+        let near = |s: &Stream| s.next.abs_diff(range.start) <= SLACK;
+        // It has found the bytes in between in the cache.
+        let skips = |s: &Stream| (s.next..s.next + s.window).contains(&range.start);
+        let found = self
+            .streams
+            .iter()
+            .position(near)
+            .or_else(|| self.streams.iter().position(skips));
+        if let Some(stream) = found.map(|at| &mut self.streams[at]) {
             stream.used = self.clock;
             if range.end > stream.next {
                 stream.next = range.end;
@@ -63,6 +73,21 @@ impl Streams {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stream_that_skips_or_ends_leaves_no_pages_behind() {
+        let page = |number: u64| number << 20..(number + 1) << 20;
+        let mut streams = Streams::default();
+        for number in 0..10 {
+            streams.observe(&page(number));
+        }
+        assert_eq!(streams.observe(&page(18)), LARGEST);
+        assert!(!streams.wants(&page(12)) && streams.wants(&page(30)));
+        for number in 0..=IDLE {
+            streams.observe(&page(1_000 + number));
+        }
+        assert!(!streams.wants(&page(30)));
+    }
 
     const MIB: u64 = 1 << 20;
 
