@@ -205,6 +205,8 @@ impl Client {
         let socket = self.connector.connect().await?;
         let (sender, driver) = http1::Builder::new()
             .max_buf_size(READ_BUFFER)
+            // Each entry of user metadata is one.
+            .max_headers(1_024)
             .handshake(TokioIo::new(ReadToEnd(socket)))
             .await
             .map_err(io::Error::other)?;
