@@ -10,6 +10,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 pub use forebay_types::object::{Headers, METADATA};
 
+/// Why a copy is refused.
+pub const SAME_OBJECT: &str = "source and target are two names of one object: use another target";
 /// The ETag of no bytes, which directories have.
 pub const EMPTY_ETAG: &str = "d41d8cd98f00b204e9800998ecf8427e";
 
@@ -98,6 +100,17 @@ pub fn tagging(tags: &str) -> XattrChange {
         value: (!tags.is_empty()).then(|| tags.into()),
         must_exist: None,
     }
+}
+
+/// `TooLarge`: no file can have these headers together with their tags.
+pub fn require_room(headers: &Headers) -> Result<()> {
+    let tagged = xattrs(headers)?.change(&tagging(headers.get(TAGGING).map_or("", String::as_str)));
+    tagged.map_err(|error| {
+        Error::new(
+            Code::TooLarge,
+            format!("too much metadata and tags: {error}"),
+        )
+    })
 }
 
 /// Removes the metadata that is true only of the bytes that a file had so far.

@@ -80,6 +80,16 @@ pub trait ObjectApi: Send + Sync {
     /// Stores an object with one request.
     async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt>;
 
+    /// Whether [`ObjectApi::copy_object`] is worth an attempt.
+    fn copies(&self, _original: &Description) -> bool {
+        false
+    }
+
+    /// Whether a key is known to lead to this object, which may be that of another mount.
+    fn leads_to(&self, _key: &[u8], _object: &Description) -> bool {
+        false
+    }
+
     /// Has the store copy a version of an object, over whatever has the key. `Unsupported`: the bytes have to be sent.
     async fn copy_object(
         &self,

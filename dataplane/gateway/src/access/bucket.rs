@@ -1,7 +1,7 @@
 //! Maps the keys of a bucket to paths of the cluster's tree. Pure.
 
 use forebay_proto::v1::gateway_access::Window;
-use forebay_types::{Name, NameError};
+use forebay_types::{Name, NameError, policy::is_within};
 use std::sync::Arc;
 
 /// Directories of the tree, each under a prefix of keys. Cheap to clone.
@@ -27,6 +27,8 @@ pub(crate) enum Nowhere {
     /// No window has it.
     Outside,
     NoPath(NameError),
+    /// The first window would get a path that takes precedence over another window.
+    HidesAlias,
 }
 
 impl Place<'_> {
@@ -92,6 +94,17 @@ impl Bucket {
             Name::new(name.to_owned()).map_err(Nowhere::NoPath)?;
         }
         let path = [window.path.trim_end_matches('/'), "/", rest].concat();
+        let hides = |alias: &Window| {
+            let own = format!(
+                "{}/{}",
+                self.windows[0].path,
+                alias.prefix.trim_end_matches('/')
+            );
+            alias.path != own && is_within(path.as_bytes(), own.as_bytes())
+        };
+        if writing && self.has_aliases && self.windows[1..].iter().any(hides) {
+            return Err(Nowhere::HidesAlias);
+        }
         Ok(Place { path, window })
     }
 
@@ -112,7 +125,6 @@ impl Bucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::policy::is_within;
 
     fn bucket() -> Bucket {
         let window = |(prefix, path, writable): (&str, &str, bool)| Window {

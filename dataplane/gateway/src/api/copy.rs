@@ -9,7 +9,7 @@ use super::{
     timestamp,
 };
 use crate::{error, front::Exchange};
-use forebay_client::commit::Uploads;
+use forebay_client::{commit::Uploads, object::SAME_OBJECT};
 use forebay_proto::v1::{ComparedKey, KeyEntry};
 use forebay_types::{Code, object::ENCRYPTION};
 use forebay_vfs::volume::objects::Kept;
@@ -67,9 +67,21 @@ fn choose(object: &KeyEntry, conditions: &Conditions, range: Option<&str>) -> S3
 
 /// The source of a copy, as its under store has it now.
 struct Original {
+    /// Bucket and key.
+    name: (String, String),
     path: String,
     entry: KeyEntry,
     was_outdated: bool,
+}
+
+impl Original {
+    /// Refuses a copy to another name of its source, after which a move would delete both.
+    fn apart_from(self, (bucket, key): (&str, &str), path: &str) -> S3Result<Original> {
+        if self.path == path && (&*self.name.0, &*self.name.1) != (bucket, key) {
+            return Err(s3_error!(InvalidRequest, "{SAME_OBJECT}"));
+        }
+        Ok(self)
+    }
 }
 
 impl Api {
@@ -114,6 +126,7 @@ impl Api {
         exchange: &Exchange,
         (bucket, key): (&str, &str),
     ) -> S3Result<Original> {
+        let name = (bucket.to_owned(), key.to_owned());
         let bucket = self.bucket(exchange.key()?, bucket).await?;
         let place = bucket.place(key, false).map_err(|_| no_such_key())?;
         if place.is_directory() {
@@ -124,6 +137,7 @@ impl Api {
                 ..KeyEntry::default()
             };
             return Ok(Original {
+                name,
                 path,
                 entry,
                 was_outdated: false,
@@ -139,6 +153,7 @@ impl Api {
             .await
             .map_err(error::from)?;
         Ok(Original {
+            name,
             path: place.path,
             entry: entry.unwrap_or_default(),
             was_outdated,
@@ -184,7 +199,10 @@ pub(super) async fn object(
     };
     let mut attempts = Uploads::default();
     let stored = loop {
-        let Original { path, entry, .. } = api.original(&request, &input.copy_source).await?;
+        let Original { path, entry, .. } = api
+            .original(&request, &input.copy_source)
+            .await?
+            .apart_from((&input.bucket, &input.key), &place.path)?;
         choose(&entry, &conditions, None)?;
         if !kept.headers {
             api.require_described(&path)?;
@@ -199,10 +217,14 @@ pub(super) async fn object(
             .await
         {
             Err(error) if attempts.repeats(error.code) => {}
-            copied => {
-                break copied
-                    .inspect(|_| api.served.forget(&path))
-                    .map_err(error::of_change)?;
+            Err(error) => {
+                return Err(api
+                    .unmet(error::of_change(error), &request.headers, &place.path)
+                    .await);
+            }
+            Ok(copied) => {
+                api.served.forget(&path);
+                break copied;
             }
         }
     };
@@ -238,7 +260,11 @@ pub(super) async fn part(
         path,
         entry,
         was_outdated,
-    } = api.original(&request, &input.copy_source).await?;
+        ..
+    } = api
+        .original(&request, &input.copy_source)
+        .await?
+        .apart_from((&input.bucket, &input.key), &place.path)?;
     // The client has cut its ranges to the size of another version, and may have copied parts of that.
     let changed = || {
         s3_error!(

@@ -31,7 +31,10 @@ async fn delete(
     }
     require_writable(caller)?;
     // There is no such object.
-    if matches!(bucket.place(&object.key, true), Err(Nowhere::NoPath(_))) {
+    if matches!(
+        bucket.place(&object.key, true),
+        Err(Nowhere::NoPath(_) | Nowhere::HidesAlias)
+    ) {
         return Ok(());
     }
     let place = to_change(bucket, caller, &object.key)?;

@@ -55,7 +55,7 @@ fn among<'a>(
             "user metadata may have {MAX_METADATA} bytes"
         ));
     }
-    object::xattrs(&headers).map_err(|error| s3_error!(MetadataTooLarge, "{error}"))?;
+    object::require_room(&headers).map_err(|error| s3_error!(MetadataTooLarge, "{error}"))?;
     Ok(headers)
 }
 

@@ -113,8 +113,15 @@ pub(super) async fn complete(
     let made = api
         .objects
         .complete_upload((&place.path, &input.upload_id), parts, condition)
-        .await
-        .map_err(error::of_upload)?;
+        .await;
+    let made = match made {
+        Ok(made) => made,
+        Err(error) => {
+            return Err(api
+                .unmet(error::of_upload(error), &request.headers, &place.path)
+                .await);
+        }
+    };
     let output = dto::CompleteMultipartUploadOutput {
         e_tag: Some(ETag::Strong(made.etag)),
         location: Some(request.uri.path().to_owned()),

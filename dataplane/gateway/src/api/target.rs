@@ -11,7 +11,8 @@ use crate::{
 use forebay_proto::v1::{ListKeysRequest, gateway_access::Window};
 use forebay_types::{FileKind, Name, policy::is_within};
 use forebay_vfs::volume::objects::Object;
-use s3s::{S3Error, S3Result, s3_error};
+use http::{HeaderMap, header::IF_MATCH};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 pub(super) fn no_such_key() -> S3Error {
     s3_error!(NoSuchKey, "there is no object with this key")
@@ -47,6 +48,10 @@ pub(super) fn to_change<'a>(bucket: &'a Bucket, caller: &Key, key: &str) -> S3Re
         Err(Nowhere::Outside) => Err(s3_error!(
             AccessDenied,
             "the key is outside of what is mounted of this bucket"
+        )),
+        Err(Nowhere::HidesAlias) => Err(s3_error!(
+            InvalidArgument,
+            "this key would hide those with the prefix of the mount: give the mount another name than its bucket"
         )),
         Err(Nowhere::NoPath(why)) => Err(s3_error!(
             InvalidArgument,
@@ -118,6 +123,19 @@ impl Api {
         }
         windows.push(top);
         Ok(Bucket::with_aliases(windows))
+    }
+
+    /// The refusal of a write. `If-Match` without an object gives `404`.
+    pub(super) async fn unmet(&self, refusal: S3Error, request: &HeaderMap, path: &str) -> S3Error {
+        let is_unmatched =
+            *refusal.code() == S3ErrorCode::PreconditionFailed && request.contains_key(IF_MATCH);
+        if is_unmatched
+            && self.objects.catch_up().await.is_ok()
+            && matches!(self.objects.find(path).await, Ok(None))
+        {
+            return no_such_key();
+        }
+        refusal
     }
 
     /// Whether a listing shows the key of a directory. The top of a window counts while it is empty.

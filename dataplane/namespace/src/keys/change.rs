@@ -117,6 +117,16 @@ impl KeyChanges {
 
     /// Makes the tree show what the under store has under a path now.
     pub(super) async fn refresh(&self, path: &[u8]) -> Result<()> {
+        for _ in 0..ATTEMPTS {
+            match self.try_refresh(path).await {
+                Err(error) if error.code == Code::NotFound => {}
+                refreshed => return refreshed,
+            }
+        }
+        Err(contended())
+    }
+
+    async fn try_refresh(&self, path: &[u8]) -> Result<()> {
         let (meta, names, mut dir) = (self.namespace.meta(), segments(path)?, Ino::ROOT);
         for (at, name) in names.iter().enumerate() {
             let has_store = meta
@@ -200,6 +210,18 @@ impl KeyChanges {
             }
         }
         Err(contended())
+    }
+
+    /// The same for what was stored under the lock of its key. No earlier request can have hit that, so what has replaced or
+    /// removed it came later, and stays.
+    pub(super) async fn publish_once(&self, path: &[u8], stored: Stored<'_>) -> Result<KeyEntry> {
+        let replaced = stored.entry(self.journal.now_ns());
+        match self.publish(path, stored).await {
+            Err(error) if error.code == Code::Unconfirmed => {
+                self.refresh(path).await.map(|()| replaced)
+            }
+            published => published,
+        }
     }
 
     async fn try_publish(

@@ -3,28 +3,38 @@
 use super::{
     change::{KeyChanges, Stored},
     headers::no_such_file,
-    spot::known_file,
+    spot::{Target, known_file},
     uploads::Uploads,
 };
 use crate::error::{Error, Result};
-use forebay_client::object::{etag, precondition};
+use forebay_client::object::{SAME_OBJECT, etag, precondition, require_room};
 use forebay_proto::v1::{
-    ComparedKey, CopyKeyRequest, KeyCondition, KeyEntry, LocalPut,
+    ComparedKey, CopyKeyRequest, KeyEntry, LocalPut,
     copy_key_request::{Object, Part, What},
     local_put,
 };
 use forebay_types::{
-    Code, FileRef, Ino, MountId,
-    object::{Receipt, TAGGING, is_content, is_encryption},
+    Code, FileRef, Ino,
+    object::{TAGGING, is_content, is_encryption},
 };
 use forebay_ufs::Description;
-use std::ops::Range;
 
 fn source_changed() -> Error {
     Error::new(
         Code::Unconfirmed,
         "the source has changed while it was copied",
     )
+}
+
+/// `None`: a worker has to make the copy.
+fn if_able<T>(copied: Result<T>) -> Result<Option<T>> {
+    match copied {
+        Err(error) if matches!(error.code, Code::Unsupported | Code::PermissionDenied) => {
+            tracing::debug!(%error, "the store does not copy");
+            Ok(None)
+        }
+        copied => copied.map(Some),
+    }
 }
 
 impl KeyChanges {
@@ -55,6 +65,14 @@ impl KeyChanges {
         let source = &source
             .filter(|file| etag(&file.fingerprint) == asked.etag)
             .ok_or_else(source_changed)?;
+        let of_target = match &asked.what {
+            Some(What::Object(object)) => object
+                .condition
+                .as_ref()
+                .filter(|it| it.is_absent || !it.etag.is_empty())
+                .map(|_| Code::Stale),
+            _ => Some(Code::NotFound),
+        };
         let copied = match asked.what {
             Some(What::Object(object)) => self.copy_object(source, &asked.path, object).await,
             Some(What::Part(part)) if part.start <= part.end && part.end <= source.size() => {
@@ -68,13 +86,14 @@ impl KeyChanges {
             )),
         };
         // Otherwise these errors are about the condition or the upload.
-        if copied
-            .as_ref()
-            .is_err_and(|error| matches!(error.code, Code::Stale | Code::NotFound))
+        if let Err(error) = &copied
+            && matches!(error.code, Code::Stale | Code::NotFound)
         {
             self.refresh(&asked.source).await?;
-            if known_file(self.namespace.meta(), &asked.source)?
-                .is_none_or(|now| now.key != source.key || now.fingerprint != source.fingerprint)
+            if of_target != Some(error.code)
+                || known_file(self.namespace.meta(), &asked.source)?.is_none_or(|now| {
+                    now.key != source.key || now.fingerprint != source.fingerprint
+                })
             {
                 return Err(source_changed());
             }
@@ -93,10 +112,30 @@ impl KeyChanges {
         let (original, mut headers) = self.properties(source).await?;
         headers.retain(|name, _| is_kept(name));
         headers.extend(asked.headers.into_iter().filter(|(name, _)| !is_kept(name)));
+        let (runner, target) = (&self.through.runner, self.find_file(path).await?.1);
+        self.require_apart(source, &original, &target).await?;
+        if !target.api()?.has_tags() {
+            require_room(&headers).map_err(|error| Error::new(error.code, error.message))?;
+        }
         let condition = asked.condition.unwrap_or_default();
         let before = self.prepare(path, &condition).await?;
         let replaces = precondition(&condition, before.present.map(Into::into))
             .map_err(|error| Error::new(error.code, error.message))?;
+        let mut inside = None;
+        // Many stores ignore the conditions of a copy, but not those of an upload.
+        if !condition.is_absent && replaces.is_none() {
+            let _alone = self.through.lock_key(target.mount, &before.key).await;
+            inside = if_able(
+                runner
+                    .copy_over(
+                        (&original, &source.fingerprint),
+                        (target.mount, &before.key),
+                        &headers,
+                    )
+                    .await,
+            )?;
+        }
+        let is_upload = inside.is_none();
         let object = local_put::Object {
             is_new: condition.is_absent,
             replaces: replaces.map(Into::into),
@@ -108,20 +147,31 @@ impl KeyChanges {
             key: before.key.clone(),
             what: Some(local_put::What::Object(object)),
         };
-        let copy = self
-            .store_copy((source, &original), 0..source.size(), to)
-            .await?;
+        let copy = match inside {
+            Some(copy) => copy,
+            None => {
+                runner
+                    .send_through_worker(source, 0..source.size(), to)
+                    .await?
+            }
+        };
         headers.retain(|name, _| !is_encryption(name));
         headers.extend(copy.encryption);
         let stored = Stored {
             key: &before.key,
             content: copy.content,
             headers: &headers,
-            is_described: true,
+
+            // Some stores name no encryption when they copy.
+            is_described: is_upload,
             before: Ino(before.ino),
             since: before.since,
         };
-        self.publish(path, stored).await
+        if is_upload {
+            self.publish(path, stored).await
+        } else {
+            self.publish_once(path, stored).await
+        }
     }
 
     async fn copy_part(
@@ -136,15 +186,28 @@ impl KeyChanges {
         }: Part,
     ) -> Result<KeyEntry> {
         let (target, original) = (
-            self.prepare(path, &KeyCondition::default()).await?,
+            self.find_file(path).await?.1,
             self.properties(source).await?.0,
         );
+        self.require_apart(source, &original, &target).await?;
+        let (runner, part) = (&self.through.runner, local_put::Part { upload, number });
+        let inside = runner
+            .copy_to_part(
+                (&original, &source.fingerprint),
+                start..end,
+                (target.mount, &target.key),
+                &part,
+            )
+            .await;
         let to = LocalPut {
-            mount: target.mount,
+            mount: target.mount.0,
             key: target.key,
-            what: Some(local_put::What::Part(local_put::Part { upload, number })),
+            what: Some(local_put::What::Part(part)),
         };
-        let copy = self.store_copy((source, &original), start..end, to).await?;
+        let copy = match if_able(inside)? {
+            Some(copy) => copy,
+            None => runner.send_through_worker(source, start..end, to).await?,
+        };
         Ok(KeyEntry {
             size: end - start,
             mtime_ns: self.journal.now_ns(),
@@ -154,45 +217,28 @@ impl KeyChanges {
         })
     }
 
-    async fn store_copy(
+    /// Refuses a copy to another name of its source, after which a move would delete both.
+    async fn require_apart(
         &self,
-        (source, original): (&FileRef, &Description),
-        range: Range<u64>,
-        to: LocalPut,
-    ) -> Result<Receipt> {
-        let (runner, mount, from) = (
-            &self.through.runner,
-            MountId(to.mount),
-            (original, &source.fingerprint),
-        );
-        let inside = match &to.what {
-            Some(local_put::What::Part(part)) => Some(
-                runner
-                    .copy_to_part(from, range.clone(), (mount, &to.key), part)
-                    .await,
-            ),
-            // Many stores ignore the conditions of a copy, but not those of an upload.
-            Some(local_put::What::Object(object))
-                if !object.is_new && object.replaces.is_none() =>
-            {
-                let _alone = self.through.lock_key(mount, &to.key).await;
-                Some(
-                    runner
-                        .copy_over(from, (mount, &to.key), &object.headers)
-                        .await,
-                )
-            }
-            _ => None,
-        };
-        match inside {
-            Some(Err(error))
-                if matches!(error.code, Code::Unsupported | Code::PermissionDenied) =>
-            {
-                tracing::debug!(%error, "a worker copies");
-            }
-            Some(copied) => return copied,
-            None => {}
+        source: &FileRef,
+        original: &Description,
+        target: &Target,
+    ) -> Result<()> {
+        if (source.mount, &source.key) == (target.mount, &target.key)
+            || self.mounts.policy(Some(source.mount)).is_none()
+        {
+            return Ok(());
         }
-        runner.send_through_worker(source, range, to).await
+        let identity = self
+            .mounts
+            .store(source.mount)?
+            .identity(&source.key)
+            .await?;
+        if target.api()?.leads_to(&target.key, original)
+            || (identity.is_some() && identity == target.store.identity(&target.key).await?)
+        {
+            return Err(Error::new(Code::InvalidArgument, SAME_OBJECT));
+        }
+        Ok(())
     }
 }

@@ -97,6 +97,7 @@ impl KeyChanges {
                         .sync()
                         .compare_name(place.0, &place.1)
                         .await?;
+                    return Err(replaced());
                 }
                 let stays = self
                     .through

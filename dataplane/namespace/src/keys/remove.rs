@@ -12,6 +12,9 @@ use crate::{
 use forebay_meta::Command;
 use forebay_types::{Attr, Code, FileKind, Ino, Name, Op, policy::is_within};
 
+/// A directory with up to so many names is listed when its marker is deleted, because the store may have none of them.
+const COMPARED: usize = 100;
+
 impl KeyChanges {
     /// Removes a file, or with a final `/` the [marker](super::marker) of a directory. Directories below `top` end when they
     /// have neither a marker nor entries.
@@ -22,10 +25,8 @@ impl KeyChanges {
             |error| error.code == Code::NotDirectory,
             |(spot, _)| !spot.present.is_some_and(is_meant),
         ) {
-            match self.refresh(path).await {
-                Err(error) if error.code != Code::NotFound => return Err(error),
-                _ => found = self.find(path).await,
-            }
+            self.refresh(path).await?;
+            found = self.find(path).await;
         }
         let (spot, target) = match found {
             Err(error) if error.code == Code::NotDirectory => return Ok(()),
@@ -42,7 +43,11 @@ impl KeyChanges {
                     if has_marker(self.namespace.meta(), &dir)? {
                         self.set_marker(dir.ino, false).await?;
                     }
-                    if self.namespace.meta().is_shorter(dir.ino, 0)? {
+                    let is_shorter = |names| self.namespace.meta().is_shorter(dir.ino, names);
+                    if !is_shorter(0)? && is_shorter(COMPARED)? {
+                        self.namespace.sync().compare_directory(dir.ino).await?;
+                    }
+                    if is_shorter(0)? {
                         self.keep_top(spot.dir, spot.name, top).await?;
                     }
                     dir.ino
@@ -52,8 +57,8 @@ impl KeyChanges {
             self.prune(emptied, top, &target).await
         };
         match removed.await {
-            // Another request has removed a directory above.
-            Err(error) if error.code == Code::NotFound => Ok(()),
+            // Another request has removed a directory above, or added to one that was to end.
+            Err(error) if matches!(error.code, Code::NotFound | Code::NotEmpty) => Ok(()),
             removed => removed,
         }
     }
@@ -114,11 +119,21 @@ impl KeyChanges {
                 .prunable(dir, top)?
                 .filter(|_| !self.through.leases.is_held(dir))
             else {
-                return self.through.mark_directory(dir).await;
+                return self.mark(dir).await;
             };
             (dir, name) = above;
         }
         Ok(())
+    }
+
+    /// Gives a directory a marker in the under store, unless another request has just removed it.
+    async fn mark(&self, dir: Ino) -> Result<()> {
+        let _stays = self
+            .through
+            .lock(&[(dir, &Name::new(Name::PROBE)?)], &[])
+            .await;
+        self.through.require_in_tree(dir)?;
+        self.through.mark_directory(dir).await
     }
 
     /// Removes an empty directory, and those above it that become empty.
@@ -127,7 +142,7 @@ impl KeyChanges {
         while meta.is_shorter(dir, 0)? {
             let Some((parent, name)) = self.prunable(dir, top)? else {
                 // Several requests may have removed its last names at the same time.
-                return self.through.mark_directory(dir).await;
+                return self.mark(dir).await;
             };
             let op = Op::RemoveDir { parent, name };
             let _turn = match self.through.turn(&op).await {

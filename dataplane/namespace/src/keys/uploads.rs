@@ -73,8 +73,16 @@ impl<'a> Uploads<'a> {
             target
                 .api()?
                 .join_parts(UploadId { key, id: &id }, &parts, condition.as_ref());
-        let (content, headers) = joined.await?;
+        let joined = joined.await;
         drop(alone);
+        // The store may have completed it all the same.
+        if joined
+            .as_ref()
+            .is_err_and(|error| error.code == Code::NotFound)
+        {
+            self.changes.refresh(&name.path).await?;
+        }
+        let (content, headers) = joined?;
 
         let stored = Stored {
             key,
@@ -84,11 +92,7 @@ impl<'a> Uploads<'a> {
             since: before.since,
             is_described: true,
         };
-        let replaced = stored.entry(self.changes.journal.now_ns());
-        match self.changes.publish(&name.path, stored).await {
-            Err(error) if error.code == Code::Unconfirmed => Ok(replaced),
-            published => published,
-        }
+        self.changes.publish_once(&name.path, stored).await
     }
 
     pub async fn abort(&self, name: &UploadName) -> Result<()> {

@@ -143,6 +143,14 @@ impl ObjectApi for ObjectStore {
         }
     }
 
+    fn copies(&self, original: &Description) -> bool {
+        self.has(original)
+    }
+
+    fn leads_to(&self, key: &[u8], object: &Description) -> bool {
+        self.has(object) && self.bucket.absolute(key) == object.key
+    }
+
     async fn copy_object(
         &self,
         original: (&Description, &Fingerprint),

@@ -241,7 +241,7 @@ impl ObjectStore {
         if !response.head.status.is_success() {
             return Err(self
                 .bucket
-                .refused(&route, Operation::Write, key, response)
+                .refused(&route, Operation::Stat, key, response)
                 .await);
         }
         let document = response.body.collect(MAX_ERROR_DOCUMENT).await?;
@@ -250,7 +250,7 @@ impl ObjectStore {
             .filter(|_| document.windows(4).any(|it| it == b"<Tag"));
         let tags = tags.ok_or_else(|| {
             self.bucket
-                .unexpected("write", key, "its tags cannot be read")
+                .unexpected("stat", key, "its tags cannot be read")
         })?;
         Ok(HeaderValue::try_from(tags)
             .ok()

@@ -55,6 +55,17 @@ impl ObjectApi for Union {
             .await
     }
 
+    fn copies(&self, original: &Description) -> bool {
+        self.api().is_ok_and(|api| api.copies(original))
+    }
+
+    fn leads_to(&self, key: &[u8], object: &Description) -> bool {
+        [&self.primary, &self.secondary]
+            .into_iter()
+            .filter_map(|store| store.writer()?.object_api())
+            .any(|api| api.leads_to(key, object))
+    }
+
     async fn copy_object(
         &self,
         original: (&Description, &Fingerprint),

@@ -1,7 +1,7 @@
 //! Copies and moves, also after changes that the cluster has not seen.
 
 use super::{Gateway, client::Request, noise};
-use crate::world::eventually;
+use crate::world::{BUCKET, eventually};
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::time::Duration;
 
@@ -188,4 +188,48 @@ fn headers_that_a_client_has_not_got_are_not_replaced() {
             .outcome()
     };
     assert_eq!([copy(), copy()], ["412 PreconditionFailed", "200"]);
+}
+
+#[test]
+fn a_copy_to_another_name_of_its_source_is_refused() {
+    let aliased = format!("{BUCKET}=s3://{BUCKET}/box");
+    let gateway = Gateway::with_objects(&[("box/a", b"data")], &[&aliased]);
+    let names = [
+        "box/a".to_owned(),
+        format!("{BUCKET}/a"),
+        format!("{BUCKET}/box/a"),
+    ];
+    for [from, to] in [[0, 1], [1, 2], [2, 0]].map(|pair| pair.map(|at| &names[at])) {
+        assert_eq!(gateway.get(from).body, b"data");
+        let part = gateway
+            .copy(from, to)
+            .query(&[("uploadId", &gateway.start_upload(to)), ("partNumber", "1")]);
+        assert_eq!(
+            [gateway.copy(from, to), part].map(|it| it.send().outcome()),
+            ["400 InvalidRequest"; 2]
+        );
+    }
+    assert_eq!(
+        gateway.put(&format!("{BUCKET}/box/box/b"), b"").outcome(),
+        "400 InvalidArgument"
+    );
+}
+
+#[test]
+fn a_copy_is_not_repeated_over_a_later_write() {
+    let gateway = Gateway::with_objects(&[("box/a", b"copy")], &[]);
+    assert_eq!(gateway.list("box", &[]), ["a"]);
+    let confirming = gateway
+        .store
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Head).below("box/b"));
+    let mut copy = gateway.copy("box/a", "box/b").start();
+    assert!(confirming.wait_for_hits(1, Duration::from_secs(30)));
+    gateway.store.assert_has("box/b", "copy");
+    gateway.store.put("box/b", b"later");
+    confirming.lift();
+    copy.response().ok();
+    gateway.store.assert_has("box/b", "later");
+    assert_eq!(gateway.get("box/b").body, b"later");
 }

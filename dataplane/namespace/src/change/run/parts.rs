@@ -53,6 +53,10 @@ impl Parts<'_> {
         Ok(self.0.prune(prefix).await?)
     }
 
+    pub(crate) fn leads_to(self, key: &[u8], object: &Description) -> bool {
+        self.0.leads_to(key, object)
+    }
+
     pub(crate) fn has_tags(self) -> bool {
         self.0.has_tags()
     }
@@ -73,6 +77,12 @@ impl Runner {
         self.enter(mount, Activity::Changing).await?;
         let store = &*self.mounts.store(mount)?;
         let (writer, api) = (writer(store)?, Parts::of(store)?.0);
+        if !api.copies(original.0) {
+            return Err(Error::new(
+                Code::Unsupported,
+                "the source is in another store",
+            ));
+        }
         let scope = self.fence.open(mount, key).recorded().await?;
         scope
             .send(
