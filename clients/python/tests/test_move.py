@@ -4,7 +4,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from servers import on_both_paths
+from servers import gateway, on_both_paths, use
 
 from forebay import ForebayFileSystem
 
@@ -78,3 +78,13 @@ def test_no_file_is_deleted_through_a_link(fs: ForebayFileSystem, folder: str, r
     (root / folder / "link").symlink_to("a")
     fs.mv([f"{folder}/link"], [f"{folder}/x"], recursive=True)
     assert tree(fs, folder) == {"a/1": "a/1", "x/1": "a/1"}
+
+
+def test_a_move_to_another_name_of_the_file_is_refused(bucket, root, folder, monkeypatch):
+    with gateway(bucket, {"twin": "out"}, write="through", sync="always") as served:
+        use(served, monkeypatch)
+        fs = ForebayFileSystem(root=str(root), skip_instance_cache=True)
+        fill(fs, folder, "a")
+        with pytest.raises(OSError, match="another name"):
+            fs.mv(f"twin/{folder.removeprefix('out/')}/a", f"{folder}/a")
+        assert fs.ls(folder, detail=False) == [f"{folder}/a"]

@@ -3,7 +3,9 @@
 import errno
 import glob
 import os
+import uuid
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
 
@@ -47,6 +49,7 @@ class Move:
         self._check(_as_list(target))
 
     def run(self, is_link: Callable[[str], bool]) -> None:
+        self._require_apart()
         for old, new in self._pairs:
             self._fs.cp_file(old, new)
         for name in self._files:
@@ -83,6 +86,25 @@ class Move:
             first = origins.setdefault(new, old)
             if first != old and not self._files.isdisjoint([first, old]):
                 raise OSError(errno.EINVAL, f"{first} and {old} have the same target", new)
+
+    def _require_apart(self) -> None:
+        """Two claims may show one directory. Then the copy would be deleted with its source."""
+        apart: set[tuple[str, str]] = set()
+        for old, new in self._pairs:
+            (source, name), (target, new_name) = os.path.split(old), os.path.split(new)
+            is_across = old.partition("/")[0] != new.partition("/")[0] and name == new_name
+            if not is_across or (source, target) in apart or not self._fs.isfile(new):
+                continue
+            # Unlike a file, a directory shows elsewhere at once in every write mode.
+            probe = f".forebay-move-{uuid.uuid4().hex}"
+            self._fs.mkdir(f"{target}/{probe}")
+            try:
+                if self._fs.exists(f"{source}/{probe}"):
+                    raise OSError(errno.EINVAL, f"the target is another name of {old}", new)
+            finally:
+                with suppress(FileNotFoundError):
+                    self._fs.rmdir(f"{target}/{probe}")
+            apart.add((source, target))
 
     def _remove_directory(self, name: str) -> None:
         try:
