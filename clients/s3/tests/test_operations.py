@@ -6,6 +6,7 @@ from urllib.parse import urlsplit
 
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
+from botocore.session import Session
 from lake import client
 
 IMPLEMENTED = {
@@ -37,7 +38,8 @@ def status(s3, operation):
 def test_other_operations_are_refused_and_change_nothing(lake):
     s3 = client(lake.serve())
     s3.put_object(Bucket="events", Key="kept", Body=b"content")
-    model = s3.meta.service_model
+    # A client removes the bucket from the URI of each operation that it has sent.
+    model = Session().get_service_model("s3")
     others = set(model.operation_names) - IMPLEMENTED
     assert {"RenameObject", "UpdateObjectEncryption"} <= others
     found = {name: status(s3, model.operation_model(name)) for name in others}
