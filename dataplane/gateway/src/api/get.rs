@@ -12,11 +12,7 @@ use crate::{error, front::Exchange};
 use forebay_client::Error;
 use forebay_types::Code;
 use forebay_vfs::volume::objects::{Description, Object};
-use futures::{
-    FutureExt as _, StreamExt as _, TryStreamExt as _,
-    future::{OptionFuture, try_join},
-    stream,
-};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::try_join, stream};
 use http::{StatusCode, header::CONTENT_RANGE};
 use parking_lot::Mutex;
 use s3s::{
@@ -145,14 +141,16 @@ impl Api {
         if let Err(refusal) = exchange.reserve(length.min(2 * BUFFER) as u32) {
             return Ok(Err(refusal));
         }
-        let open = OptionFuture::from((length > 0).then(|| self.objects.open(&object)))
-            .await
-            .transpose()?;
+        let open = if length > 0 {
+            Some(self.objects.open(&object).await?)
+        } else {
+            None
+        };
         let mut describe = pin!(self.objects.describe(path, &object));
         let description = match ((&mut describe).now_or_never(), &open) {
             (Some(known), _) => known?,
             (None, Some(open)) => {
-                try_join(describe, pieces::fetch_start(open, &range))
+                Box::pin(try_join(describe, pieces::fetch_start(open, &range)))
                     .await?
                     .0
             }

@@ -65,7 +65,11 @@ pub(super) fn of_response(headers: &Headers, query: &str) -> HeaderMap {
     response
         .entry(CONTENT_TYPE)
         .or_insert(HeaderValue::from_static("application/octet-stream"));
-    for [name, value] in parameters(query) {
+    for [name, value] in query
+        .split('&')
+        .filter(|pair| pair.starts_with("response"))
+        .flat_map(parameters)
+    {
         let name = CONTENT
             .into_iter()
             .find(|known| name.strip_prefix("response-") == Some(known));

@@ -1,10 +1,7 @@
 //! Requests that S3 takes, and `s3s` does not. It checks their signatures as they are, and then gets them a second time
 //! without a signature, in a form that it can read.
 
-use super::{
-    Exchange,
-    screen::{credential, parameters},
-};
+use super::{Exchange, screen::parameters};
 use crate::{access::noting_key, api::ahead::Ahead};
 use forebay_types::object::{METADATA, TAGGING, is_content};
 use http::{
@@ -95,9 +92,9 @@ pub(super) fn unsign(
 
 /// Whether a request is signed for a region such as `US`, whose name `s3s` refuses. Only `s3s` can read chunks, so a request
 /// with those does not count.
-pub(super) fn has_odd_region(head: &Parts) -> bool {
-    let is_odd = |region: &str| !region.is_empty() && region.parse::<Region>().is_err();
-    credential(head).is_some_and(|it| it.split('/').nth(2).is_some_and(is_odd))
+pub(super) fn has_odd_region(head: &Parts, region: &str) -> bool {
+    !region.is_empty()
+        && region.parse::<Region>().is_err()
         && head
             .headers
             .get("x-amz-content-sha256")

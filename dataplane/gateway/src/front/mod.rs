@@ -217,8 +217,12 @@ impl Front {
             permits: Mutex::default(),
             verified: OnceLock::new(),
         });
+        let is_read = request.method().is_safe();
         let mut real = self.respond(request, exchange.clone()).boxed();
         let response = loop {
+            if is_read {
+                break real.await;
+            }
             match timeout(SILENCE, &mut real).await {
                 Ok(response) => break response,
                 Err(_) if SLOW.contains(&exchange.operation()) => break response::early(real),
@@ -266,10 +270,10 @@ impl Front {
         exchange: &Arc<Exchange>,
     ) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
-        screen::require_safe(&head)?;
+        let region = screen::require_safe(&head)?;
         head.extensions.insert(exchange.clone());
         let (mut service, mut hash) = (&self.service, None);
-        if lenient::has_odd_region(&head) {
+        if region.is_some_and(|region| lenient::has_odd_region(&head, &region)) {
             match Box::pin(lenient::verify(service, &head)).await? {
                 Ok(key) => lenient::unsign(&mut head, key, None)?,
                 Err(refusal) => return Ok(refusal),

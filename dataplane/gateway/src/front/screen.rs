@@ -52,10 +52,6 @@ pub(crate) fn parameters(query: &str) -> impl Iterator<Item = [Cow<'_, str>; 2]>
     url::form_urlencoded::parse(query.as_bytes()).map(Into::into)
 }
 
-fn parameter<'a>(query: &'a str, wanted: &str) -> Option<Cow<'a, str>> {
-    parameters(query).find_map(|[name, value]| (name == wanted).then_some(value))
-}
-
 /// Refuses an operation that `s3s` does not know, and has taken for the plain PUT, DELETE or GET. S3 selects all others by a word
 /// without a value.
 pub(super) fn require_known(query: &str, taken_for: &str) -> S3Result<()> {
@@ -76,30 +72,16 @@ pub(super) fn require_known(query: &str, taken_for: &str) -> S3Result<()> {
 }
 
 /// A field of the header `Authorization`, which must have it once.
-fn field<'a>(authorization: &'a str, name: &str) -> Option<Cow<'a, str>> {
+fn field<'a>(authorization: &'a str, name: &str) -> Option<&'a str> {
     let mut values = authorization
         .split([',', ' '])
         .filter_map(|field| field.strip_prefix(name));
-    values
-        .next()
-        .filter(|_| values.next().is_none())
-        .map(Cow::from)
+    values.next().filter(|_| values.next().is_none())
 }
 
-/// The ID of the key and the scope for which a request is signed.
-pub(super) fn credential(head: &Parts) -> Option<Cow<'_, str>> {
-    let query = head.uri.query().unwrap_or_default();
-    if parameter(query, "X-Amz-Signature").is_some() {
-        return parameter(query, "X-Amz-Credential");
-    }
-    field(
-        head.headers.get(AUTHORIZATION)?.to_str().ok()?,
-        "Credential=",
-    )
-}
-
-/// Refuses what `s3s` would accept with a weak signature, or read before it has checked one.
-pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
+/// Refuses what `s3s` would accept with a weak signature, or read before it has checked one. Returns the region for which
+/// the request claims to be signed.
+pub(super) fn require_safe(head: &Parts) -> S3Result<Option<String>> {
     let (query, headers) = (head.uri.query().unwrap_or_default(), &head.headers);
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     if head.method == Method::POST {
@@ -123,30 +105,42 @@ pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
         }
     }
     let authorization = text(AUTHORIZATION);
-    if parameter(query, "Signature").is_some()
-        || authorization.is_some_and(|it| !it.starts_with("AWS4-"))
+    let query: Vec<_> = parameters(query).collect();
+    let parameter = |wanted: &str| {
+        query
+            .iter()
+            .find(|[name, _]| name == wanted)
+            .map(|[_, value]| &**value)
+    };
+    if parameter("Signature").is_some() || authorization.is_some_and(|it| !it.starts_with("AWS4-"))
     {
         return Err(s3_error!(
             InvalidRequest,
             "this kind of signature is not supported: use AWS4-HMAC-SHA256 (boto3: signature_version='s3v4')"
         ));
     }
-    let signed = if parameter(query, "X-Amz-Signature").is_some() {
-        let expiry = parameter(query, "X-Amz-Expires").and_then(|it| it.parse::<u64>().ok());
+    let (scope, signed) = if parameter("X-Amz-Signature").is_some() {
+        let expiry = parameter("X-Amz-Expires").and_then(|it| it.parse::<u64>().ok());
         if expiry.is_some_and(|seconds| seconds > MAX_EXPIRY) {
             return Err(s3_error!(
                 AuthorizationQueryParametersError,
                 "X-Amz-Expires may be at most {MAX_EXPIRY} seconds"
             ));
         }
-        parameter(query, "X-Amz-SignedHeaders")
+        (
+            parameter("X-Amz-Credential"),
+            parameter("X-Amz-SignedHeaders"),
+        )
     } else if let Some(authorization) = authorization {
-        field(authorization, "SignedHeaders=")
+        (
+            field(authorization, "Credential="),
+            field(authorization, "SignedHeaders="),
+        )
     } else {
-        return Ok(());
+        return Ok(None);
     };
-    let (Some(true), Some(signed)) = (
-        credential(head).map(|it| it.ends_with("/s3/aws4_request")),
+    let (Some(scope), Some(signed)) = (
+        scope.and_then(|it| it.strip_suffix("/s3/aws4_request")),
         signed,
     ) else {
         return Err(s3_error!(
@@ -163,7 +157,7 @@ pub(super) fn require_safe(head: &Parts) -> S3Result<()> {
         .filter(must_be_signed);
     match names.find(|name| !signed.split(';').any(|signed| signed == *name)) {
         Some(name) => Err(s3_error!(AccessDenied, "the header {name} is not signed")),
-        None => Ok(()),
+        None => Ok(scope.rsplit('/').next().map(str::to_owned)),
     }
 }
 
@@ -204,7 +198,7 @@ mod tests {
                 request.header(*name, *value)
             });
         let head = request.body(()).ok()?.into_parts().0;
-        let checked = require_safe(&head).and_then(|()| require_supported(&head.headers));
+        let checked = require_safe(&head).and_then(|_| require_supported(&head.headers));
         Some(checked.map_or_else(|error| error.code().as_str().to_owned(), |()| String::new()))
     }
 
