@@ -21,10 +21,7 @@ fn with_object(txn: &Txn, row: InodeRow, change: impl FnOnce(&mut Object)) -> In
 pub(super) fn uploaded(txn: &Txn, row: InodeRow) -> InodeRow {
     let uploaded_ns = Some(txn.now_ns());
     with_object(txn, row, |object| {
-        *object = Object {
-            uploaded_ns,
-            headers: None,
-        }
+        (object.uploaded_ns, object.headers) = (uploaded_ns, None);
     })
 }
 

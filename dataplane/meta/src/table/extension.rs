@@ -1,45 +1,39 @@
 //! The part of an inode's row that only clients cause. Most inodes come from an under store, and have none.
 
 use forebay_types::{Attr, Details, Ino, Name, object::Packed};
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 /// Memory for an extended attribute in addition to its bytes: two allocations and a share of a tree node.
 const XATTR_OVERHEAD: usize = 128;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extension {
     pub(crate) details: Details,
     /// Counted only in a directory that a client has created, because the count must start when it is empty. Mount points
     /// and the directories that lead to them may be left out.
     pub(crate) subdirectories: Option<u32>,
-    /// The names of a file beside its first one.
-    #[serde(skip)]
+    /// The names of a file beside its first one. Encoded only if there are some, and read by [`super::inode::decode`].
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub(crate) links: Vec<(Ino, Name)>,
-    /// From the feature level of version 0.4.
-    #[serde(skip)]
+    /// From the feature level of version 0.4. Encoded and read in the same way.
+    #[serde(skip_deserializing, skip_serializing_if = "Object::is_empty")]
     pub(crate) object: Object,
 }
 
 /// What the clients of a gateway see of a file in an under store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Object {
+    /// 0, in the place of their number: only scratch files have links, and they are no objects.
+    links: u8,
     /// `None`: at the last change of the inode.
     pub(crate) uploaded_ns: Option<i64>,
     /// `None`: the store was not asked yet.
     pub(crate) headers: Option<Packed>,
 }
 
-/// The last fields are encoded only as far as they have values, and read by [`super::inode::decode`].
-impl Serialize for Extension {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let start = (&self.details, self.subdirectories);
-        if self.object != Object::default() {
-            (start, &self.links, &self.object).serialize(serializer)
-        } else if self.links.is_empty() {
-            start.serialize(serializer)
-        } else {
-            (start, &self.links).serialize(serializer)
-        }
+impl Object {
+    fn is_empty(&self) -> bool {
+        *self == Object::default()
     }
 }
 
