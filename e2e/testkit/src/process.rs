@@ -27,8 +27,9 @@ use std::{
 
 /// How long a process may take until it is ready.
 const READY: Duration = Duration::from_mins(1);
-/// How long a process may take to end after SIGTERM.
-const END: Duration = Duration::from_secs(30);
+/// How long a process may take to end. After a kill, its uploads wait 25 s for requests of its predecessor (decision 63), and
+/// its mount 5 s for namespaces that have copied it.
+const END: Duration = Duration::from_mins(1);
 
 /// Waits until a process has ended, also one that somebody else started: from then on it holds no lock and no address.
 /// Its command line is no sign of that, since it goes first.
