@@ -36,7 +36,7 @@ fn the_store_is_asked_for_headers_once_for_each_version_also_across_a_restart() 
 #[test]
 fn cached_objects_are_served_although_the_store_gives_no_headers() {
     let at = tempfile::tempdir().unwrap();
-    let gateway = Gateway::on_bucket(&[at.path().to_str().unwrap()]);
+    let mut gateway = Gateway::on_bucket(&[at.path().to_str().unwrap()]);
     fs::write(at.path().join("box/a"), "data").unwrap();
     fs::read(at.path().join("box/a")).unwrap();
     for effect in [Effect::AccessDenied, Effect::Hold] {
@@ -48,13 +48,14 @@ fn cached_objects_are_served_although_the_store_gives_no_headers() {
         assert_eq!(gateway.get("box/a").ok().body, b"data");
         assert!(fault.hits() > 0);
     }
+    gateway.process.terminate().unwrap();
 }
 
 #[test]
 fn an_edit_in_a_mount_drops_checksums_and_shows_the_time_of_its_upload() {
     for store in Store::both(OPTIONS) {
         let at = tempfile::tempdir().unwrap();
-        let (gateway, path) = (
+        let (mut gateway, path) = (
             Gateway::start(store, &[at.path().to_str().unwrap()]),
             at.path().join("box/a"),
         );
@@ -88,6 +89,7 @@ fn an_edit_in_a_mount_drops_checksums_and_shows_the_time_of_its_upload() {
             got.header("last-modified"),
             listed.strftime("%a, %d %b %Y %T GMT").to_string()
         );
+        gateway.process.terminate().unwrap();
     }
 }
 
