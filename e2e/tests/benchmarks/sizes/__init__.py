@@ -1,0 +1,1 @@
+"""Forebay at real sizes, with the operator's default memory budgets and limits."""

@@ -1,0 +1,243 @@
+"""A store, masters, and the workers and clients that a group adds, all on loopback."""
+
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from testbed import Testbed
+
+from . import store
+from .machine import GIB, MIB
+from .process import PATIENCE_SECONDS, Process, get, kill, until
+from .store import Bucket, is_content
+from .table import Table, progress
+
+SAMPLE_SECONDS = 0.1
+PROGRESS_SECONDS = 30
+READER_THREADS = 4
+
+
+class Command:
+    """A command of `forebay` that runs in the background."""
+
+    def __init__(self, bed: Testbed, *arguments: str) -> None:
+        self._log = bed.directory("command") / "output"
+        command = [os.environ["FOREBAY_BIN"], *arguments]
+        with self._log.open("w") as log:
+            self.child = subprocess.Popen(command, env=bed.environment, stdout=log, stderr=log)
+        bed.cleanup.callback(kill, self.child)
+
+    def ends_within(self, seconds: float) -> bool:
+        with suppress(subprocess.TimeoutExpired):
+            self.child.wait(seconds)
+        return self.child.returncode is not None
+
+    def output(self) -> str:
+        return self._log.read_text(errors="replace").strip()
+
+    def outcome(self) -> str:
+        if self.child.returncode == 0:
+            return "succeeded"
+        text = self.output()
+        text = text if len(text) < 600 else f"{text[:300]} … {text[-300:]}"
+        return f'ended with status {self.child.returncode}: "{text}"'
+
+    def check(self) -> str:
+        """Returns the output if the command has succeeded."""
+        if self.child.returncode != 0:
+            raise RuntimeError(f"a command {self.outcome()}")
+        return self.output()
+
+
+@dataclass
+class Host:
+    """A FUSE host."""
+
+    process: Process
+    root: Path
+
+    def read(self, bucket: Bucket, key: str) -> None:
+        """Reads a small file, and verifies its bytes."""
+        descriptor = os.open(f"{self.root}/{bucket.label}/{key}", os.O_RDONLY)
+        try:
+            data = os.read(descriptor, bucket.size)
+        finally:
+            os.close(descriptor)
+        if len(data) != bucket.size or not is_content(data, bucket.seed(key)):
+            raise RuntimeError(f"wrong bytes in {bucket.label}/{key}")
+
+    def read_all(self, bucket: Bucket, keys: list[str]) -> None:
+        def read_batch(start: int) -> None:
+            for key in keys[start : start + 100]:
+                self.read(bucket, key)
+
+        with ThreadPoolExecutor(READER_THREADS) as pool:
+            list(pool.map(read_batch, range(0, len(keys), 100)))
+
+
+class Cluster:
+    """FUSE hosts and gateways are on the node of the first worker."""
+
+    def __init__(
+        self, bed: Testbed, table: Table, masters: int = 1, disk: Path | None = None
+    ) -> None:
+        self._bed, self._table = bed, table
+        self._processes: list[Process] = []
+        self._sockets: list[Path] = []
+        self._reported_kills: Counter[Process] = Counter()
+        server = bed.start([sys.executable, store.__file__, "127.0.0.1", "0"], r"^\d+")
+        self._store = f"127.0.0.1:{server.found}"
+        self.addresses = [self._new_address() for _ in range(masters)]
+        peers = [{"id": n, "address": address} for n, address in enumerate(self.addresses, 1)]
+        disk = disk or bed.directory("masters")
+        for n, address in enumerate(self.addresses, 1):
+            self._start("master", id=n, listen=address, peers=peers, data_dir=disk / str(n))
+        for master in self.running("master"):
+            master.await_ready()
+        done = threading.Event()
+        bed.cleanup.callback(done.set)
+        threading.Thread(target=self._sample_memory, args=[done]).start()
+
+    def add_worker(self, tier: Path | None = None, size: int = 2 * GIB) -> Process:
+        node = self._bed.directory("node")
+        self._sockets.append(node / "socket")
+        worker = self._start(
+            "worker",
+            master=self.addresses,
+            listen=self._new_address(),
+            socket=self._sockets[-1],
+            data_dir=node / "index",
+            tiers=[{"medium": "SSD", "dir": tier or node / "tier", "size": size}],
+        )
+        worker.await_ready()
+        workers = self.running("worker")
+        until(
+            "the workers know each other",
+            lambda: all(each.metric("cluster_workers") >= len(workers) for each in workers),
+        )
+        return worker
+
+    def add_host(self, writable: bool = False) -> Host:
+        root = self._bed.directory("mount")
+        # Only a host that was killed leaves its mount behind.
+        unmount = ["umount", "--no-canonicalize", "--lazy", str(root)]
+        self._bed.cleanup.callback(subprocess.call, unmount, stderr=subprocess.DEVNULL)
+        process = self._start_client("fuse", mount_point=root, writable=writable)
+        process.await_ready()
+        return Host(process, root)
+
+    def add_gateway(self) -> int:
+        """Returns the port. The masters must have the keys already."""
+        port = self._bed.reserve_port()
+        self._start_client("gateway", listen=f"127.0.0.1:{port}").await_ready()
+        return port
+
+    def running(self, role: str | None = None) -> list[Process]:
+        return [each for each in self._processes if role in (None, each.role) and each.is_running()]
+
+    def leader(self) -> Process:
+        def leaders() -> list[Process]:
+            return [master for master in self.running("master") if master.metric("raft_is_leader")]
+
+        self.check()
+        until("a leader is elected", leaders)
+        return leaders()[0]
+
+    def check(self) -> None:
+        for process in self._processes:
+            process.check()
+
+    def spawn(self, *arguments: str) -> Command:
+        return Command(self._bed, *arguments, f"--master={','.join(self.addresses)}")
+
+    def run(self, *arguments: str) -> Command:
+        command = self.spawn(*arguments)
+        command.child.wait(PATIENCE_SECONDS)
+        return command
+
+    def mount(self, bucket: Bucket, *options: str, sync: str = "never") -> None:
+        """Mounts a bucket under its label, or changes the options of its mount."""
+        options += (f"endpoint=http://{self._store}", "region=us-east-1", f"sync={sync}")
+        flags = [f"--option={option}" for option in options]
+        self.run("fs", "mount", f"/{bucket.label}", f"s3://{bucket.name}", *flags).check()
+
+    def load(self, path: str, *flags: str) -> Command:
+        """Runs `fs load` for as long as all processes live and the store gets requests."""
+        progress(f"loading /{path}")
+        before = last = self.store_counts()
+        active = time.monotonic()
+        command = self.spawn("fs", "load", f"/{path}", *flags)
+        try:
+            while not command.ends_within(PROGRESS_SECONDS):
+                self.check()
+                if (counts := self.store_counts()) != last:
+                    last, active = counts, time.monotonic()
+                elif time.monotonic() - active > PATIENCE_SECONDS:
+                    raise RuntimeError(f"the load of /{path} stalled for {PATIENCE_SECONDS} s")
+                progress(f"loading /{path}: {dict(counts - before)}")
+        finally:
+            kill(command.child)
+        return command
+
+    def store_counts(self) -> Counter[str]:
+        """Returns the store's totals of GET, HEAD, LIST and bytes."""
+        return Counter(json.loads(get(self._store, "/_counts")))
+
+    def delay_store(self, milliseconds: int) -> None:
+        get(self._store, f"/_delay?{milliseconds}")
+
+    def master_calls(self) -> Counter[str]:
+        """Returns the calls to all running masters by method, without heartbeats."""
+        calls: Counter[str] = Counter()
+        for master in self.running("master"):
+            for labels, count in master.series("calls_total").items():
+                calls[labels.split('"')[1]] += round(count)
+        del calls["Heartbeat"]
+        return calls
+
+    @contextmanager
+    def row(self, test: str) -> Iterator[list[str]]:
+        """Prints the figures that the block collects, and the memory since the previous row."""
+        progress(test)
+        with self._table.attempt() as figures:
+            yield figures
+            self.check()
+        self._table.add(test, figures, self._take_memory())
+
+    def _take_memory(self) -> str:
+        peaks: Counter[str] = Counter()
+        kills: Counter[str] = Counter()
+        for process in self._processes:
+            process.memory()
+            peaks[process.role] = max(peaks[process.role], process.peak_memory)
+            process.peak_memory = 0
+            total = process.cgroup.oom_kills()
+            kills[process.role] += total - self._reported_kills[process]
+            self._reported_kills[process] = total
+        sizes = ", ".join(f"{role} {size / MIB:,.0f} MiB" for role, size in (+peaks).items())
+        killed = ", ".join(f"{role} {count}" for role, count in (+kills).items())
+        return f"{sizes}; kills: {killed or 0}"
+
+    def _sample_memory(self, done: threading.Event) -> None:
+        while not done.wait(SAMPLE_SECONDS):
+            for process in self._processes:
+                process.memory()
+
+    def _new_address(self) -> str:
+        return f"127.0.0.1:{self._bed.reserve_port()}"
+
+    def _start_client(self, role: str, **settings: object) -> Process:
+        return self._start(role, master=self.addresses, worker_socket=self._sockets[0], **settings)
+
+    def _start(self, role: str, **settings: object) -> Process:
+        self._processes.append(Process(self._bed, role, settings))
+        return self._processes[-1]
