@@ -51,6 +51,12 @@ bench-console: build
 bench-many: build
 	FOREBAY_BIN=$(BIN)/forebay PYTHONPATH=clients/tests python3 -B e2e/tests/benchmarks/many_files.py $(BENCH)
 
+# Real sizes under memory limits (e2e/bench/README.md): make bench-sizes ROWS=worker,large SCALE=0.1. Needs root and Python.
+.PHONY: bench-sizes
+SCALE ?= 1
+bench-sizes: build
+	PYTHONPATH=clients/tests:e2e/tests/benchmarks python3 -B -m sizes $(BIN)/forebay --rows="$(ROWS)" --scale=$(SCALE)
+
 # The metadata of very many files: make scale FILES=100000000 (a quarter to half an hour; wants 25 GB free, ends with 5).
 FILES ?= 1000000
 scale: bench-build

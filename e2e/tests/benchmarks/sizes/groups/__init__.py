@@ -1,0 +1,1 @@
+"""Each module measures the rows that share one setup."""
