@@ -6,7 +6,10 @@ use super::{
     spot::{Target, known_file},
     uploads::Uploads,
 };
-use crate::error::{Error, Result};
+use crate::{
+    change::run::require_apart,
+    error::{Error, Result},
+};
 use forebay_client::object::{SAME_OBJECT, etag, precondition, require_room};
 use forebay_proto::v1::{
     ComparedKey, CopyKeyRequest, KeyEntry, LocalPut,
@@ -14,10 +17,10 @@ use forebay_proto::v1::{
     local_put,
 };
 use forebay_types::{
-    Code, FileRef, Ino,
+    Code, FileRef, Ino, Side,
     object::{TAGGING, is_content, is_encryption},
 };
-use forebay_ufs::Description;
+use forebay_ufs::{Depth, Description};
 
 fn source_changed() -> Error {
     Error::new(
@@ -229,16 +232,34 @@ impl KeyChanges {
         {
             return Ok(());
         }
-        let identity = self
-            .mounts
-            .store(source.mount)?
-            .identity(&source.key)
-            .await?;
+        let (store, same) = (self.mounts.store(source.mount)?, || {
+            Error::new(Code::InvalidArgument, SAME_OBJECT)
+        });
+        let identity = store.identity(&source.key).await?;
         if target.api()?.leads_to(&target.key, original)
             || (identity.is_some() && identity == target.store.identity(&target.key).await?)
         {
-            return Err(Error::new(Code::InvalidArgument, SAME_OBJECT));
+            return Err(same());
         }
-        Ok(())
+        // Two addresses may lead to one server. Then the target has the name of the source, and exists.
+        let [(from, name), (to, new_name)] = [&source.key, &target.key].map(|key| {
+            key.split_at(
+                key.iter()
+                    .rposition(|byte| *byte == b'/')
+                    .map_or(0, |slash| slash + 1),
+            )
+        });
+        let is_one_store = source.mount == target.mount && store.side(Side::Secondary).is_none();
+        if is_one_store || name != new_name || target.store.version(&target.key).await?.is_none() {
+            return Ok(());
+        }
+        let proof = require_apart((&*target.store, to), (&*store, from), Depth::Directory).await;
+        proof.map_err(|error| {
+            if error.code == Code::InvalidArgument {
+                same()
+            } else {
+                error
+            }
+        })
     }
 }

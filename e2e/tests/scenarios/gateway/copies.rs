@@ -1,7 +1,10 @@
 //! Copies and moves, also after changes that the cluster has not seen.
 
 use super::{Gateway, client::Request, noise};
-use crate::world::{BUCKET, eventually};
+use crate::{
+    store::Store,
+    world::{BUCKET, World, eventually},
+};
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::time::Duration;
 
@@ -232,4 +235,44 @@ fn a_copy_is_not_repeated_over_a_later_write() {
     copy.response().ok();
     gateway.store.assert_has("box/b", "later");
     assert_eq!(gateway.get("box/b").body, b"later");
+}
+
+#[test]
+fn a_copy_to_its_source_under_another_address_is_refused() {
+    let store = Store {
+        world: World::new(),
+        is_directory: false,
+        options: super::OPTIONS,
+    };
+    for key in ["box/a", "box/sub/a"] {
+        store.put(key, b"data");
+    }
+    let mount_point = store.world.mount_point();
+    let mut gateway = Gateway::start(store, &[mount_point.to_str().unwrap()]);
+    let world = &gateway.store.world;
+    let endpoint = format!(
+        "--option=endpoint={}",
+        world.server.endpoint.replace("127.0.0.1", "localhost")
+    );
+    world
+        .fs_at_master(&[
+            "mount",
+            "/twin",
+            &format!("s3://{BUCKET}/box"),
+            &endpoint,
+            "--option=write=through",
+            "--option=region=us-east-1",
+        ])
+        .output()
+        .unwrap();
+    crate::world::eventually(
+        "the gateway knows the mount",
+        std::time::Duration::from_mins(1),
+        || gateway.copy("box/a", "twin/sub/a").send().outcome() == "200",
+    );
+    assert_eq!(
+        gateway.copy("box/a", "twin/a").send().outcome(),
+        "400 InvalidRequest"
+    );
+    gateway.process.terminate().unwrap();
 }
