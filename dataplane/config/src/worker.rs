@@ -50,7 +50,7 @@ pub struct WorkerConfig {
     /// File with the key that encrypts the credentials of mounts, the same on all masters and workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal_key: Option<PathBuf>,
-    /// Memory for fills in flight and the index.
+    /// Memory for fills in flight and the index. Cached files may take as much again, at about 100 bytes each.
     #[serde(default = "memory")]
     pub memory: ByteSize,
     /// Serve on a network address without TLS. Every client that can connect has full access.

@@ -39,7 +39,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
             "Metadata" | "Locks" | "Locations" => true,
             "Registry" => method == "Topology",
             "WriteBack" => method == "Dirty",
-            "WorkerData" => method == "Read",
+            "WorkerData" => matches!(method, "Read" | "Keep"),
             // Whether a master lives.
             "Raft" => method == "Hello",
             _ => false,
@@ -47,7 +47,7 @@ pub fn may_call(method: &str, caller: Option<&Principal>, own: &Principal) -> bo
         Principal::Gateway { .. } => match service {
             "Metadata" | "Keys" | "Gateways" => true,
             "Registry" => method == "Topology",
-            "WorkerData" => method == "Read",
+            "WorkerData" => matches!(method, "Read" | "Keep"),
             "Raft" => method == "Hello",
             _ => false,
         },
@@ -99,6 +99,7 @@ mod tests {
         ("/WriteBack/Moved", "W"),
         ("/WriteBack/Publish", "W"),
         ("/WorkerData/Read", "M W N G"),
+        ("/WorkerData/Keep", "M N G"),
         ("/WorkerData/Load", "M"),
         ("/WorkerData/Free", "M"),
         ("/WorkerData/", "M"),

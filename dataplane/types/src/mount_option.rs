@@ -18,6 +18,9 @@ pub const COPIES: &str = "copies";
 pub const LOCKS: &str = "locks";
 /// Globs of the files that are uploaded while they are open, with `;` between them.
 pub const LIVE: &str = "live";
+
+/// Requests per minute with which `sync: auto` compares unchanged directories.
+pub const SYNC_REQUESTS: &str = "sync_requests";
 /// What `link` does.
 pub const LINKS: &str = "links";
 /// How read-only mounts list symbolic links.
@@ -88,8 +91,20 @@ pub const SYMLINKS_SHOW: &str = "show";
 /// Whether an option cannot differ between the two stores of a mount.
 pub fn is_of_whole_mount(key: &str) -> bool {
     [
-        FILE_MODE, DIR_MODE, UID, GID, COPIES, LOCKS, LIVE, LINKS, SYMLINKS, QUOTA, ISOLATED,
-        EVENTS, SECONDARY,
+        FILE_MODE,
+        DIR_MODE,
+        UID,
+        GID,
+        COPIES,
+        LOCKS,
+        LIVE,
+        LINKS,
+        SYMLINKS,
+        QUOTA,
+        ISOLATED,
+        EVENTS,
+        SECONDARY,
+        SYNC_REQUESTS,
     ]
     .contains(&key)
         || key.starts_with(CACHE_PREFIX)

@@ -9,6 +9,22 @@ pub const PAGE_SIZE: u64 = 1 << 20;
 /// homes).
 pub const EXTENT_SIZE: u64 = 1 << 30;
 
+/// Pages of an extent.
+pub const EXTENT_PAGES: PageIndex = (EXTENT_SIZE / PAGE_SIZE) as PageIndex;
+
+/// The pages of each extent of a file of `size` bytes. An empty file has one extent.
+pub fn extents(size: u64) -> impl ExactSizeIterator<Item = Range<PageIndex>> {
+    let pages = page_count(size);
+    (0..pages.max(1))
+        .step_by(EXTENT_PAGES as usize)
+        .map(move |first| first..pages.min(first.saturating_add(EXTENT_PAGES)))
+}
+
+/// What `bytes` take on a disk: whole blocks of 4 KiB.
+pub fn in_blocks(bytes: u64) -> u64 {
+    bytes.next_multiple_of(4096)
+}
+
 /// The number of a page within its file.
 pub type PageIndex = u32;
 

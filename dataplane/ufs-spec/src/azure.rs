@@ -6,8 +6,9 @@ use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LISTING, LIVE, LOCKS, NETWORKS, QUOTA,
-        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS, SYNC_TIMEOUT, StoreOption,
-        TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint, identity, of_new_objects,
+        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS, SYNC_REQUESTS,
+        SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint,
+        identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -62,6 +63,7 @@ pub static STORE: StoreSpec = StoreSpec {
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,
+        SYNC_REQUESTS,
         SYNC_TIMEOUT,
         IDLE_TIMEOUT,
         CONNECTIONS,

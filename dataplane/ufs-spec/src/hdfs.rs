@@ -6,7 +6,7 @@ use crate::{
     option::{
         CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS,
         LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYMLINKS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, cache,
+        SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -42,6 +42,7 @@ pub static STORE: StoreSpec = StoreSpec {
         ISOLATED,
         NETWORKS,
         REQUEST_TIMEOUT,
+        SYNC_REQUESTS,
         SYNC_TIMEOUT,
         IDLE_TIMEOUT,
         CONNECTIONS,

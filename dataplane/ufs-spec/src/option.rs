@@ -268,6 +268,9 @@ pub const LIVE: StoreOption = StoreOption::new(
 .not_in_datasets()
 .since(Level::V0_4);
 
+pub(crate) const SYNC_REQUESTS: StoreOption = StoreOption::new(mount_option::SYNC_REQUESTS, ValueType::Number(1, 1_000_000), DefaultValue::Described("no limit"),
+"Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour").since(Level::V0_4);
+
 pub(crate) const LINKS: StoreOption = StoreOption::new(
     mount_option::LINKS,
     ValueType::OneOf(&["off", mount_option::LINKS_COPY]),

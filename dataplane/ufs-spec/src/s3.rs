@@ -8,8 +8,8 @@ use crate::{
         DefaultValue::{Described, Value},
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS,
         NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS,
-        SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint,
-        identity, of_new_objects,
+        SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache,
+        endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -88,6 +88,7 @@ pub static STORE: StoreSpec = StoreSpec {
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,
+        SYNC_REQUESTS,
         SYNC_TIMEOUT,
         IDLE_TIMEOUT,
         CONNECTIONS,

@@ -40,7 +40,7 @@ pub struct CacheSettings {
 }
 
 /// What the rules and its format say about one file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Treatment {
     /// Whether it stays cached after its last close.
     pub is_admitted: bool,
@@ -94,7 +94,7 @@ impl CacheSettings {
             quota: option::<ByteSize, _>(mount, CACHE_QUOTA)?.map(|size| size.0),
             min_replicas: min_replicas(mount)?,
             max_replicas: replicas(mount, CACHE_MAX_REPLICAS)?,
-            media: option(mount, CACHE_MEDIA)?.unwrap_or(Media::ALL),
+            media: media(mount)?,
             is_isolated: mount.is_isolated(),
             rules: option(mount, CACHE_RULES)?.unwrap_or_default(),
             prefix: if below.is_empty() {
@@ -176,6 +176,11 @@ fn lifetime(rule: &Rule) -> Option<Duration> {
 /// [`CacheSettings::min_replicas`] without compiling the rules.
 pub fn min_replicas<C>(mount: &MountSpec<C>) -> Result<u32, String> {
     Ok(replicas(mount, CACHE_MIN_REPLICAS)?.unwrap_or(1))
+}
+
+/// The same for [`CacheSettings::media`].
+pub fn media<C>(mount: &MountSpec<C>) -> Result<Media, String> {
+    Ok(option(mount, CACHE_MEDIA)?.unwrap_or(Media::ALL))
 }
 
 fn option<T: FromStr<Err: Display>, C>(

@@ -14,7 +14,7 @@ pub const MAX_GLOBS: usize = 8;
 pub const MAX_GLOB: usize = 256;
 
 /// Files of a lower priority are evicted first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Priority {
     Low,
     Normal,
@@ -22,7 +22,7 @@ pub enum Priority {
 }
 
 /// What is fetched ahead of a reader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Prefetch {
     /// What its reads suggest.
     Auto,
