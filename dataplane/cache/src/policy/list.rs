@@ -1,65 +1,142 @@
-//! Doubly linked lists of files over one vector of nodes: the queues of the policies.
+//! Doubly linked lists of files over one table of nodes: the queues of the policies.
 
+use crate::{budget::HASH_SLOT, file::map};
 use forebay_types::FileId;
+use hashbrown::HashTable;
 
 /// No node.
 const NIL: u32 = u32::MAX;
+/// Nodes that are allocated together.
+const CHUNK: usize = 1024;
+/// Hash tables of an arena. Opens wait while one of them grows.
+const INDEXES: usize = 16;
 
 /// A file in a queue.
 #[derive(Debug)]
 pub(super) struct Node<T> {
     pub(super) id: FileId,
-    /// Bytes.
-    pub(super) weight: u64,
+    /// Bytes: exact up to 16 MiB, and in whole blocks up to 64 GiB.
+    weight: f32,
     prev: u32,
     next: u32,
     /// For the policy's own use.
     pub(super) own: T,
 }
 
-/// The nodes of all queues of a policy; freed ones are used again.
+impl<T> Node<T> {
+    pub(super) fn weight(&self) -> u64 {
+        self.weight as u64
+    }
+}
+
+/// The nodes of all queues of a policy, without gaps.
 pub(super) struct Arena<T> {
-    nodes: Vec<Node<T>>,
-    free: Vec<u32>,
+    chunks: Vec<Vec<Node<T>>>,
+    indexes: [HashTable<u32>; INDEXES],
+    len: usize,
 }
 
 impl<T> Default for Arena<T> {
     fn default() -> Arena<T> {
         Arena {
-            nodes: Vec::new(),
-            free: Vec::new(),
+            chunks: Vec::new(),
+            indexes: Default::default(),
+            len: 0,
         }
     }
 }
 
+fn node<T>(chunks: &[Vec<Node<T>>], at: u32) -> &Node<T> {
+    &chunks[at as usize / CHUNK][at as usize % CHUNK]
+}
+
+/// The index of a file and its hash there. Hash tables use other bits.
+fn place(id: FileId) -> (usize, u64) {
+    let hash = map::hash(id);
+    ((hash >> 40) as usize % INDEXES, hash)
+}
+
 impl<T> Arena<T> {
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn memory(&self) -> u64 {
+        self.len as u64 * (size_of::<Node<T>>() as u64 + HASH_SLOT)
+    }
+
+    pub(super) fn find(&self, id: FileId) -> Option<u32> {
+        let (index, hash) = place(id);
+        self.indexes[index]
+            .find(hash, |at| self.at(*at).id == id)
+            .copied()
+    }
+
     pub(super) fn add(&mut self, id: FileId, weight: u64, own: T) -> u32 {
-        let node = Node {
+        if self.len.is_multiple_of(CHUNK) {
+            self.chunks.push(Vec::new());
+        }
+        self.chunks[self.len / CHUNK].push(Node {
             id,
-            weight,
+            weight: weight as f32,
             prev: NIL,
             next: NIL,
             own,
-        };
-        if let Some(at) = self.free.pop() {
-            self.nodes[at as usize] = node;
-            return at;
-        }
-        self.nodes.push(node);
-        self.nodes.len() as u32 - 1
+        });
+        let (at, (index, hash)) = (self.len as u32, place(id));
+        self.len += 1;
+        self.indexes[index].insert_unique(hash, at, |at| map::hash(node(&self.chunks, *at).id));
+        at
     }
 
-    /// Gives back a node that is in no queue.
-    pub(super) fn free(&mut self, at: u32) {
-        self.free.push(at);
+    /// Removes a node that is in none of the `queues`. Another one may get its number.
+    pub(super) fn free<const N: usize>(&mut self, at: u32, queues: [&mut List; N]) {
+        let (index, hash) = place(self.at(at).id);
+        let index = &mut self.indexes[index];
+        index
+            .find_entry(hash, |it| *it == at)
+            .expect("nodes are indexed")
+            .remove();
+        if index.len() < index.capacity() / 3 {
+            index.shrink_to_fit(|at| map::hash(node(&self.chunks, *at).id));
+        }
+        self.len -= 1;
+        let (last, moved) = (
+            self.len as u32,
+            self.chunks[self.len / CHUNK]
+                .pop()
+                .expect("no chunk is empty"),
+        );
+        self.chunks.pop_if(|chunk| chunk.is_empty());
+        if last == at {
+            return;
+        }
+        let (index, hash) = place(moved.id);
+        *self.indexes[index]
+            .find_mut(hash, |it| *it == last)
+            .expect("nodes are indexed") = at;
+        if moved.prev != NIL {
+            self.at_mut(moved.prev).next = at;
+        }
+        if moved.next != NIL {
+            self.at_mut(moved.next).prev = at;
+        }
+        for end in queues
+            .into_iter()
+            .flat_map(|queue| [&mut queue.front, &mut queue.back])
+            .filter(|end| **end == last)
+        {
+            *end = at;
+        }
+        *self.at_mut(at) = moved;
     }
 
     pub(super) fn at(&self, at: u32) -> &Node<T> {
-        &self.nodes[at as usize]
+        node(&self.chunks, at)
     }
 
     pub(super) fn at_mut(&mut self, at: u32) -> &mut Node<T> {
-        &mut self.nodes[at as usize]
+        &mut self.chunks[at as usize / CHUNK][at as usize % CHUNK]
     }
 }
 
@@ -92,7 +169,7 @@ impl List {
         let old = std::mem::replace(&mut self.front, at);
         let node = arena.at_mut(at);
         (node.prev, node.next) = (NIL, old);
-        self.bytes += node.weight;
+        self.bytes += node.weight();
         self.len += 1;
         if old == NIL {
             self.back = at;
@@ -105,7 +182,7 @@ impl List {
         let old = std::mem::replace(&mut self.back, at);
         let node = arena.at_mut(at);
         (node.prev, node.next) = (old, NIL);
-        self.bytes += node.weight;
+        self.bytes += node.weight();
         self.len += 1;
         if old == NIL {
             self.front = at;
@@ -119,7 +196,7 @@ impl List {
         let Node {
             prev, next, weight, ..
         } = *arena.at(at);
-        self.bytes -= weight;
+        self.bytes -= weight as u64;
         self.len -= 1;
         if prev == NIL {
             self.front = next;
@@ -135,8 +212,8 @@ impl List {
 
     /// Changes the weight of a node of this queue.
     pub(super) fn weigh<T>(&mut self, arena: &mut Arena<T>, at: u32, weight: u64) {
-        let old = std::mem::replace(&mut arena.at_mut(at).weight, weight);
-        self.bytes = self.bytes - old + weight;
+        let old = std::mem::replace(&mut arena.at_mut(at).weight, weight as f32);
+        self.bytes = self.bytes - old as u64 + arena.at(at).weight();
     }
 
     /// Inode numbers, front to back, each followed by its hits if it has some.

@@ -4,7 +4,6 @@ use super::{
     Entry, Policy, VISITS, Victims,
     list::{Arena, List},
 };
-use crate::file::map::FileMap;
 use forebay_types::FileId;
 
 /// One queue, last used first.
@@ -12,45 +11,43 @@ use forebay_types::FileId;
 pub(super) struct Lru {
     arena: Arena<()>,
     queue: List,
-    nodes: FileMap<u32>,
 }
 
 impl Policy for Lru {
     fn weigh(&mut self, id: FileId, Entry { weight, .. }: Entry) {
-        if let Some(at) = self.nodes.get(&id) {
-            self.queue.weigh(&mut self.arena, *at, weight);
+        if let Some(at) = self.arena.find(id) {
+            self.queue.weigh(&mut self.arena, at, weight);
             return;
         }
         let at = self.arena.add(id, weight, ());
-        self.nodes.insert(id, at);
         self.queue.push_front(&mut self.arena, at);
     }
 
     fn touch(&mut self, id: FileId) {
-        if let Some(at) = self.nodes.get(&id) {
-            self.queue.remove(&mut self.arena, *at);
-            self.queue.push_front(&mut self.arena, *at);
+        if let Some(at) = self.arena.find(id) {
+            self.queue.remove(&mut self.arena, at);
+            self.queue.push_front(&mut self.arena, at);
         }
     }
 
     fn remove(&mut self, id: FileId) {
-        if let Some(at) = self.nodes.remove(&id) {
+        if let Some(at) = self.arena.find(id) {
             self.queue.remove(&mut self.arena, at);
-            self.arena.free(at);
+            self.arena.free(at, [&mut self.queue]);
         }
     }
 
     fn victims(&mut self, need: u64, is_evictable: &mut dyn FnMut(FileId) -> bool) -> Victims {
         let mut victims = Victims::default();
         let mut got = 0;
-        let visits = self.nodes.len().min(VISITS);
-        victims.more = self.nodes.len() > visits;
+        let visits = self.arena.len().min(VISITS);
+        victims.more = self.arena.len() > visits;
         for _ in 0..visits {
             if got >= need {
                 break;
             }
             let at = self.queue.back().expect("a queue with nodes has a back");
-            let (id, weight) = (self.arena.at(at).id, self.arena.at(at).weight);
+            let (id, weight) = (self.arena.at(at).id, self.arena.at(at).weight());
             if is_evictable(id) {
                 self.remove(id);
                 got += weight;
@@ -65,12 +62,15 @@ impl Policy for Lru {
     fn spare(&mut self, id: FileId, Entry { weight, .. }: Entry) {
         self.remove(id);
         let at = self.arena.add(id, weight, ());
-        self.nodes.insert(id, at);
         self.queue.push_back(&mut self.arena, at);
     }
 
+    fn memory(&self) -> u64 {
+        self.arena.memory()
+    }
+
     fn len(&self) -> usize {
-        self.nodes.len()
+        self.arena.len()
     }
 }
 

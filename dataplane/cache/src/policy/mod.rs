@@ -29,7 +29,7 @@ pub const VISITS: usize = 1024;
 /// What a policy learns about a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its cached bytes; never 0.
+    /// Its cached bytes, in whole blocks; never 0.
     pub weight: u64,
     pub mount: MountId,
     pub role: Role,
@@ -74,6 +74,16 @@ pub trait Policy: Send {
     /// Returns a victim that lost only some of its pages, or whose readers have yet to release it. It is the first
     /// candidate next time.
     fn spare(&mut self, id: FileId, entry: Entry);
+
+    /// Whether a file that holds an eighth of a full tier may evict others to grow. If not, its rest is read past the cache.
+    fn may_displace(&self, _id: FileId) -> bool {
+        true
+    }
+
+    /// The bytes of memory that it takes, which limit the files of a worker. The default suits two maps by id.
+    fn memory(&self) -> u64 {
+        self.len() as u64 * 160
+    }
 
     /// The number of cached files that it knows.
     fn len(&self) -> usize;

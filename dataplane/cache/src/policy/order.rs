@@ -1,7 +1,7 @@
 //! The eviction order of a tier or quota: one policy for each class of files, of which the lowest is emptied first.
 
 use super::{Entry, Factory, Policy, Victims};
-use crate::file::map::FileMap;
+use crate::{budget::Charge, file::map::FileMap};
 use forebay_types::{FileId, caching::Priority};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,13 +27,15 @@ pub(crate) struct Order {
     policies: [Box<dyn Policy>; 4],
     /// For each policy, how often it has met a file in use since it last found a victim.
     refusals: [usize; 4],
+    memory: Charge,
 }
 
 impl Order {
-    pub(crate) fn new(factory: &Factory) -> Order {
+    pub(crate) fn new(factory: &Factory, memory: Charge) -> Order {
         Order {
             policies: std::array::from_fn(|_| factory()),
             refusals: [0; 4],
+            memory,
         }
     }
 
@@ -46,15 +48,31 @@ impl Order {
                 _ => policy.remove(id),
             }
         }
+        self.charge();
     }
 
     /// See [`Policy::spare`].
     pub(crate) fn spare(&mut self, id: FileId, (class, entry): Place) {
         self.policies[class.index()].spare(id, entry);
+        self.charge();
     }
 
     pub(crate) fn touch(&mut self, id: FileId, class: Class) {
         self.policies[class.index()].touch(id);
+        self.charge();
+    }
+
+    /// See [`Policy::may_displace`].
+    pub(crate) fn may_displace(&self, id: FileId, class: Class) -> bool {
+        self.policies[..class.index()]
+            .iter()
+            .any(|lower| !lower.is_empty())
+            || self.policies[class.index()].may_displace(id)
+    }
+
+    fn charge(&mut self) {
+        self.memory
+            .set(self.policies.iter().map(|policy| policy.memory()).sum());
     }
 
     /// See [`Policy::victims`]. `weight_of` returns `None` for a file that is in use.

@@ -8,7 +8,7 @@ use super::{
     Entry, Policy, VISITS, Victims,
     list::{Arena, List},
 };
-use crate::file::map::{self, FileMap};
+use crate::file::map;
 use forebay_types::FileId;
 use std::collections::{HashSet, VecDeque};
 use std::hash::BuildHasherDefault;
@@ -21,6 +21,9 @@ const SMALL_SHARE: u64 = 10;
 
 /// Uses are counted up to here.
 const MAX_HITS: u8 = 3;
+
+/// In the queue and in the set, with their spare room.
+const GHOST_BYTES: u64 = 28;
 
 /// Files that left the small queue, as hashes of their keys: a collision costs a place in a queue.
 #[derive(Default)]
@@ -61,7 +64,6 @@ pub(super) struct S3Fifo {
     small: List,
     main: List,
     ghosts: Ghosts,
-    nodes: FileMap<u32>,
 }
 
 impl S3Fifo {
@@ -99,14 +101,13 @@ impl S3Fifo {
 
 impl Policy for S3Fifo {
     fn weigh(&mut self, id: FileId, Entry { weight, .. }: Entry) {
-        if let Some(at) = self.nodes.get(&id).copied() {
+        if let Some(at) = self.arena.find(id) {
             let queue = self.arena.at(at).own.queue;
             let (list, arena) = self.queue(queue);
             list.weigh(arena, at, weight);
             return;
         }
         let at = self.arena.add(id, weight, Mark::default());
-        self.nodes.insert(id, at);
         let queue = if self.ghosts.take(id) { MAIN } else { SMALL };
         let (list, arena) = self.queue(queue);
         arena.at_mut(at).own.queue = queue;
@@ -114,18 +115,18 @@ impl Policy for S3Fifo {
     }
 
     fn touch(&mut self, id: FileId) {
-        if let Some(at) = self.nodes.get(&id) {
-            let node = self.arena.at_mut(*at);
+        if let Some(at) = self.arena.find(id) {
+            let node = self.arena.at_mut(at);
             node.own.hits = (node.own.hits + 1).min(MAX_HITS);
         }
     }
 
     fn remove(&mut self, id: FileId) {
-        if let Some(at) = self.nodes.remove(&id) {
+        if let Some(at) = self.arena.find(id) {
             let queue = self.arena.at(at).own.queue;
             let (list, arena) = self.queue(queue);
             list.remove(arena, at);
-            arena.free(at);
+            self.arena.free(at, [&mut self.small, &mut self.main]);
         }
     }
 
@@ -134,7 +135,7 @@ impl Policy for S3Fifo {
         let mut got = 0;
         // A file may come round once for each of its hits, once as it leaves the small queue, once
         // to go, and once out of turn.
-        let rounds = self.nodes.len() * (usize::from(MAX_HITS) + 3);
+        let rounds = self.arena.len() * (usize::from(MAX_HITS) + 3);
         let visits = rounds.min(VISITS);
         // After a file in use the other queue is asked: a queue full of such files must not stand
         // before one that has victims.
@@ -147,7 +148,7 @@ impl Policy for S3Fifo {
                 break;
             };
             let node = self.arena.at(at);
-            let (id, weight, hits, queue) = (node.id, node.weight, node.own.hits, node.own.queue);
+            let (id, weight, hits, queue) = (node.id, node.weight(), node.own.hits, node.own.queue);
             if queue == SMALL && hits > 1 {
                 self.promote(at, 0);
             } else if queue == MAIN && hits > 0 {
@@ -155,7 +156,7 @@ impl Policy for S3Fifo {
             } else if is_evictable(id) {
                 self.remove(id);
                 if queue == SMALL {
-                    self.ghosts.push(id, self.nodes.len().max(1));
+                    self.ghosts.push(id, self.arena.len().max(1));
                 }
                 got += weight;
                 victims.files.push(id);
@@ -164,7 +165,7 @@ impl Policy for S3Fifo {
                 self.promote(at, 1);
             }
         }
-        victims.more = rounds > visits && !self.nodes.is_empty();
+        victims.more = rounds > visits && !self.is_empty();
         victims
     }
 
@@ -172,7 +173,6 @@ impl Policy for S3Fifo {
         self.remove(id);
         self.ghosts.take(id);
         let at = self.arena.add(id, weight, Mark::default());
-        self.nodes.insert(id, at);
         // Into whichever queue gives next with it in.
         let held = self.small.bytes + self.main.bytes + weight;
         let small_gives = (self.small.bytes + weight).saturating_mul(SMALL_SHARE) >= held;
@@ -182,8 +182,12 @@ impl Policy for S3Fifo {
         list.push_back(arena, at);
     }
 
+    fn memory(&self) -> u64 {
+        self.arena.memory() + self.ghosts.order.len() as u64 * GHOST_BYTES
+    }
+
     fn len(&self) -> usize {
-        self.nodes.len()
+        self.arena.len()
     }
 }
 

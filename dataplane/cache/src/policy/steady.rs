@@ -14,7 +14,6 @@ use super::{
     history::{History, Uses},
     list::{Arena, List},
 };
-use crate::file::map::FileMap;
 use forebay_types::{FileId, MountId};
 use std::collections::BTreeMap;
 
@@ -48,7 +47,6 @@ struct Mark {
 #[derive(Default)]
 pub(super) struct Steady {
     arena: Arena<Mark>,
-    nodes: FileMap<u32>,
     trial: List,
     homes: List,
     copies: List,
@@ -124,7 +122,6 @@ impl Steady {
             uses: self.history.take(id),
         };
         let at = self.arena.add(id, entry.weight, mark);
-        self.nodes.insert(id, at);
         self.mounts.entry(entry.mount).or_default().files += 1;
         self.link(at, standing);
         at
@@ -185,7 +182,7 @@ impl Steady {
         if self.mark(at).standing != Standing::Trial {
             return false;
         }
-        if self.resident_bytes() + self.arena.at(at).weight > share {
+        if self.resident_bytes() + self.arena.at(at).weight() > share {
             let Some(loser) = self.loser(at) else {
                 return false;
             };
@@ -209,8 +206,8 @@ impl Steady {
 
 impl Policy for Steady {
     fn weigh(&mut self, id: FileId, entry: Entry) {
-        let at = if let Some(at) = self.nodes.get(&id).copied() {
-            self.filled += entry.weight.saturating_sub(self.arena.at(at).weight);
+        let at = if let Some(at) = self.arena.find(id) {
+            self.filled += entry.weight.saturating_sub(self.arena.at(at).weight());
             let (list, arena) = self.list(at);
             list.weigh(arena, at, entry.weight);
             if self.mark(at).role != entry.role {
@@ -230,25 +227,26 @@ impl Policy for Steady {
     }
 
     fn touch(&mut self, id: FileId) {
-        if let Some(at) = self.nodes.get(&id).copied() {
+        if let Some(at) = self.arena.find(id) {
             self.record_use(at);
             self.renew(at);
         } else {
             self.clock += 1;
             let mut uses = self.history.take(id);
             uses.add(self.clock);
-            self.history.put(id, uses, self.nodes.len());
+            self.history.put(id, uses, self.arena.len());
         }
     }
 
     fn remove(&mut self, id: FileId) {
-        let Some(at) = self.nodes.remove(&id) else {
+        let Some(at) = self.arena.find(id) else {
             return;
         };
         self.unlink(at);
         let Mark { mount, uses, .. } = *self.mark(at);
-        self.arena.free(at);
-        self.history.put(id, uses, self.nodes.len());
+        self.arena
+            .free(at, [&mut self.trial, &mut self.homes, &mut self.copies]);
+        self.history.put(id, uses, self.arena.len());
         let activity = self.mounts.entry(mount).or_default();
         activity.files -= 1;
         if activity.files == 0 {
@@ -269,7 +267,7 @@ impl Policy for Steady {
             let Some(at) = on_trial.or_else(|| self.weakest_resident(open_residents)) else {
                 return victims;
             };
-            let (id, weight) = (self.arena.at(at).id, self.arena.at(at).weight);
+            let (id, weight) = (self.arena.at(at).id, self.arena.at(at).weight());
             if !is_evictable(id) {
                 open += usize::from(on_trial.is_some());
                 open_residents += usize::from(on_trial.is_none());
@@ -294,8 +292,30 @@ impl Policy for Steady {
         self.add(id, entry, Standing::Beaten);
     }
 
+    fn may_displace(&self, id: FileId) -> bool {
+        let Some(at) = self.arena.find(id) else {
+            return true;
+        };
+        if self.loser(at).is_some_and(|loser| loser != at) {
+            return true;
+        }
+        if self.oldest_resident().is_some_and(|oldest| oldest != at) {
+            return false;
+        }
+        // Until the first eviction, all files are on trial.
+        let oldest = self.trial.back().filter(|oldest| *oldest != at);
+        self.mark(at)
+            .uses
+            .since(oldest.map_or(0, |oldest| self.mark(oldest).uses.last()))
+            >= PROOF
+    }
+
+    fn memory(&self) -> u64 {
+        self.arena.memory() + self.history.memory()
+    }
+
     fn len(&self) -> usize {
-        self.nodes.len()
+        self.arena.len()
     }
 }
 
