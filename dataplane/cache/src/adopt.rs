@@ -10,7 +10,6 @@ use crate::{
 use forebay_kv::Batch;
 use forebay_types::{FileRef, MountId, PAGE_SIZE, page::page_count};
 use std::{
-    collections::hash_map::Entry,
     fs::File,
     io,
     os::unix::fs::{FileExt as _, MetadataExt as _},
@@ -80,12 +79,22 @@ impl Store {
             // It counts as cached from now on.
             tier.uncount_pending(metadata.ino());
         }
+        self.admit_file()?;
+        if self.contains(id) {
+            return Err(Error::Busy(id));
+        }
         let _share = self.admit_bytes(mount, size)?;
         if !tier.reserve(size) {
             tier.want(size);
             return Err(Error::NoSpace(size));
         }
-        let file = Arc::new(CachedFile::new(id, mount, size, Arc::clone(tier)));
+        let file = Arc::new(CachedFile::new(
+            id,
+            mount,
+            size,
+            Arc::clone(tier),
+            HomeExtents::Few(0),
+        ));
         self.describe(&file, reference, now_s);
         if !file.treatment().is_admitted {
             tier.unreserve(size);
@@ -97,11 +106,8 @@ impl Store {
             (state.busy, state.created, state.cause) = (true, true, Cause::Written);
         }
         let rule = self.homes.read();
-        file.set_homes(HomeExtents::of(size, |offset| rule(id, offset)));
-        let is_new = match self.shard(id).lock().entry(id) {
-            Entry::Vacant(place) => Arc::ptr_eq(place.insert(Arc::clone(&file)), &file),
-            Entry::Occupied(_) => false,
-        };
+        file.state.lock().homes = HomeExtents::of(size, |offset| rule(id, offset));
+        let is_new = self.table.insert(&file).is_ok();
         drop(rule);
         let adopted = if is_new {
             self.complete(tier, &file, content, &checksums)

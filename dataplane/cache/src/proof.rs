@@ -4,37 +4,11 @@
 //! ones under the same registration with the masters, because their state cannot have been replaced in between.
 
 use crate::{CachedFile, Error, Store};
-use forebay_types::{FileRef, Fingerprint, Ino};
-use std::{
-    hash::{DefaultHasher, Hash, Hasher as _},
-    num::NonZeroU32,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
-    },
+use forebay_types::{FileId, FileRef, Ino, Proof, Tag};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
 };
-
-/// Hashes of key and fingerprint. They are never stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Proof {
-    key: NonZeroU32,
-    version: u32,
-}
-
-impl Proof {
-    pub(crate) fn of(key: &[u8], fingerprint: &Fingerprint) -> Proof {
-        Proof {
-            key: NonZeroU32::MIN | hash(key),
-            version: hash(fingerprint),
-        }
-    }
-}
-
-fn hash(value: impl Hash) -> u32 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish() as u32
-}
 
 /// How far the store believes the ids of files.
 #[derive(Default)]
@@ -89,6 +63,20 @@ impl Store {
             .ok_or(Error::Busy(id))
     }
 
+    /// The file with an id, if it was last described with the reference that has this tag.
+    pub fn get_tagged(&self, id: FileId, tag: Tag) -> Option<Arc<CachedFile>> {
+        let file = self.get(id).filter(|file| {
+            file.state
+                .lock()
+                .description
+                .proof
+                .map(|proof| proof.tag(file.mount()))
+                == Some(tag)
+        })?;
+        self.vouch(&file);
+        Some(file)
+    }
+
     /// Takes the word of the masters that another object has the bytes of this file.
     pub fn vouch(&self, file: &CachedFile) {
         file.state.lock().description.seen_in = self.trust.registration();
@@ -100,7 +88,7 @@ impl Store {
         }
         let state = file.state.lock();
         match state.description.proof {
-            // An unlocated reference is from a client that reaches no master, and so learns no new ids.
+            // An unlocated reference was proven by its tag, or is from a client that reaches no master and learns no new ids.
             _ if !reference.is_located() => true,
             _ if state.description.seen_in == self.trust.registration() => true,
             Some(_) if file.mount() != reference.mount => false,

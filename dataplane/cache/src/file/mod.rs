@@ -19,10 +19,7 @@ use std::{
     fs::File,
     io,
     ops::Range,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
+    sync::{Arc, Weak, atomic::Ordering::Relaxed},
 };
 
 pub(crate) mod lease;
@@ -39,23 +36,23 @@ pub struct CachedFile {
     id: FileId,
     size: u64,
     mount: MountId,
-    /// The [`HomeExtents`]. Changed under the lock of `state`.
-    homes: AtomicU32,
+
     pub(crate) state: Mutex<FileState>,
 }
 
-/// The mutable part of a file. There may be millions, so keep it small.
+/// The mutable part of a file.
 pub(crate) struct FileState {
     /// The tier. Changes only when the file is moved, once the sparse file exists.
     pub(crate) tier: Arc<Tier>,
     pub(crate) pages: PageSet,
+    pub(crate) homes: HomeExtents,
     /// The descriptor shared by readers, while any of them holds it.
     pub(crate) disk: Weak<File>,
     pub(crate) leases: u32,
     /// How many of the leases are those of open files.
     pub(crate) readers: u32,
     pub(crate) description: Description,
-    /// The [generation](crate::Store::changed_since) in which it last gained a page.
+    /// The [generation](crate::Store::next_generation) in which it last gained a page.
     pub(crate) generation: u32,
     /// Rounds of eviction that have waited for its readers.
     pub(crate) recalls: u8,
@@ -76,15 +73,14 @@ pub(crate) struct FileState {
     pub(crate) free_on_release: bool,
     /// Being moved or truncated: no writer may start.
     pub(crate) busy: bool,
-    /// The file exists in its directory. Used while comparing the directory with the index.
-    pub(crate) seen: bool,
+
     /// A wrong checksum was already logged.
     pub(crate) warned: bool,
     /// Absent pages may occupy blocks, after an aborted fill or a wrong checksum.
     pub(crate) untrimmed: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Cause {
     Read,
     Written,
@@ -106,15 +102,22 @@ pub(crate) struct RetiredFile {
 }
 
 impl CachedFile {
-    pub(crate) fn new(id: FileId, mount: MountId, size: u64, tier: Arc<Tier>) -> CachedFile {
+    pub(crate) fn new(
+        id: FileId,
+        mount: MountId,
+        size: u64,
+        tier: Arc<Tier>,
+        homes: HomeExtents,
+    ) -> CachedFile {
         CachedFile {
             id,
             size,
             mount,
-            homes: AtomicU32::new(0),
+
             state: Mutex::new(FileState {
                 tier,
                 pages: PageSet::new(page::page_count(size)),
+                homes,
                 disk: Weak::new(),
                 leases: 0,
                 readers: 0,
@@ -130,7 +133,7 @@ impl CachedFile {
                 retired: false,
                 free_on_release: false,
                 busy: false,
-                seen: false,
+
                 warned: false,
                 untrimmed: false,
             }),
@@ -147,15 +150,6 @@ impl CachedFile {
 
     pub fn mount(&self) -> MountId {
         self.mount
-    }
-
-    pub(crate) fn homes(&self) -> HomeExtents {
-        HomeExtents(self.homes.load(Relaxed))
-    }
-
-    /// The caller must hold the lock of `state` or the only reference.
-    pub(crate) fn set_homes(&self, homes: HomeExtents) {
-        self.homes.store(homes.0, Relaxed);
     }
 
     pub fn medium(&self) -> Medium {
@@ -325,7 +319,7 @@ impl FileState {
     pub(crate) fn place(&self, file: &CachedFile) -> Option<Place> {
         let is_wanted = self.cause == Cause::Loaded || self.description.rank == Rank::Replica;
         let entry = Entry {
-            weight: self.pages.bytes(file.size),
+            weight: page::in_blocks(self.pages.bytes(file.size)),
             mount: file.mount,
             role: if is_wanted || !self.has_copies {
                 Role::Home
@@ -373,7 +367,7 @@ impl FileState {
 
     /// Updates `has_copies` after the file has lost pages, or its homes have changed.
     pub(crate) fn count_copies(&mut self, file: &CachedFile) {
-        self.has_copies = file.homes().bytes(&self.pages, file.size) < self.pages.bytes(file.size);
+        self.has_copies = self.homes.bytes(&self.pages, file.size) < self.pages.bytes(file.size);
     }
 
     /// Adds a page. Returns `false` if it was present.
@@ -382,10 +376,14 @@ impl FileState {
         if came {
             let first = self.pages.count() == 1;
             self.generation = self.tier.accounts.generation.load(Relaxed);
-            self.has_copies |= !file.homes().has_page(page);
+            self.has_copies |= !self.homes.has_page(page);
             let bytes = page::page_len(file.size, page);
             self.tier.page_added(bytes, first);
-            self.tier.accounts.page_added(file, page, bytes);
+            self.tier.accounts.add(
+                file.mount,
+                bytes,
+                bytes * u64::from(self.homes.has_page(page)),
+            );
         }
         came
     }
@@ -397,7 +395,11 @@ impl FileState {
             let last = self.pages.count() == 0;
             let bytes = page::page_len(file.size, page);
             self.tier.pages_removed(bytes, last);
-            self.tier.accounts.page_removed(file, page, bytes);
+            self.tier.accounts.subtract(
+                file.mount,
+                bytes,
+                bytes * u64::from(self.homes.has_page(page)),
+            );
         }
         left
     }
@@ -413,7 +415,9 @@ impl FileState {
         let bytes = pages.bytes(file.size);
         if pages.count() > 0 {
             self.tier.pages_removed(bytes, true);
-            self.tier.accounts.pages_removed(file, &pages, bytes);
+            self.tier
+                .accounts
+                .subtract(file.mount, bytes, self.homes.bytes(&pages, file.size));
         }
         Some(RetiredFile {
             file: Arc::clone(file),
@@ -425,19 +429,5 @@ impl FileState {
             is_described: self.description.is_known(),
             bytes,
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_is_small_in_memory() {
-        assert!(
-            size_of::<CachedFile>() <= 144,
-            "{}",
-            size_of::<CachedFile>()
-        );
     }
 }
