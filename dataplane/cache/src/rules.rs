@@ -4,14 +4,13 @@
 //! same with any number of them. The key that this needs is kept in the index, not in memory.
 
 use crate::{
-    CachedFile, Store,
+    CachedFile, Store, Summary,
     file::{Cause, FileState},
     index::{Index, Origin},
-    proof::Proof,
 };
 use forebay_kv::Batch;
 use forebay_types::{
-    FileId, FileRef, Media, Medium, MountId,
+    FileId, FileRef, Media, Medium, MountId, Proof,
     caching::{CacheSettings, Treatment},
     page::EXTENT_SIZE,
 };
@@ -20,13 +19,16 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 /// The place of this worker among the homes of the extent of a file at an offset; 0 is the first.
 pub type RankRule = Arc<dyn Fn(FileId, u64) -> usize + Send + Sync>;
 
-/// Extents of a file whose homes are compared with its limits on replicas.
-const RANKED_EXTENTS: u64 = 32;
-
 /// What the store knows about all mounts.
 pub(crate) struct Rules {
     mounts: BTreeMap<MountId, Arc<CacheSettings>>,
     rank: RankRule,
+}
+
+impl Rules {
+    pub(crate) fn media(&self, mount: MountId) -> Media {
+        self.mounts.get(&mount).map_or(Media::ALL, |it| it.media)
+    }
 }
 
 impl Default for Rules {
@@ -39,7 +41,7 @@ impl Default for Rules {
 }
 
 /// How this worker's place among the homes of a file compares with its limits on replicas.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Rank {
     /// It is among the minimum, or no other worker may be asked.
     Replica,
@@ -64,7 +66,7 @@ pub(crate) struct Description {
     /// Seconds since the Unix epoch; 0: unknown.
     pub(crate) cached_s: u32,
     /// Unless the index has it.
-    origin: Option<Box<Origin>>,
+    pub(crate) origin: Option<Box<Origin>>,
 }
 
 impl Description {
@@ -91,6 +93,25 @@ impl Description {
         self.origin.take_if(|_| !self.is_in_memory);
     }
 
+    /// Applies the settings of its mount, if they are known yet. Returns `false` if that takes [`Store::reassess_file`].
+    pub(crate) fn assess_restored(
+        &mut self,
+        file: &CachedFile,
+        origin: Option<&Origin>,
+        rules: &Rules,
+    ) -> bool {
+        if !rules.mounts.contains_key(&file.mount()) {
+            return true;
+        }
+        let before = (self.treatment, self.is_in_memory);
+        self.assess(file, origin.map(|origin| origin.key.as_slice()), rules);
+        let is_done = self.treatment.is_admitted && self.is_in_memory == before.1;
+        if !is_done {
+            (self.treatment, self.is_in_memory) = before;
+        }
+        is_done
+    }
+
     fn assess(&mut self, file: &CachedFile, key: Option<&[u8]>, rules: &Rules) {
         let (default, known) = (CacheSettings::default(), rules.mounts.get(&file.mount()));
         let settings = known.map_or(&default, |it| it);
@@ -103,9 +124,14 @@ impl Description {
         if settings.is_isolated {
             self.rank = Rank::Replica;
         } else if settings.has_replicas() {
-            let extents = 0..file.size().div_ceil(EXTENT_SIZE).clamp(1, RANKED_EXTENTS);
-            let ranks = extents.map(|extent| (rules.rank)(file.id(), extent * EXTENT_SIZE));
-            let best = ranks.min().unwrap_or(0);
+            let extents = 0..file.size().div_ceil(EXTENT_SIZE).max(1);
+            let mut best = usize::MAX;
+            for extent in extents {
+                best = best.min((rules.rank)(file.id(), extent * EXTENT_SIZE));
+                if best == 0 {
+                    break;
+                }
+            }
             if settings
                 .max_replicas
                 .is_some_and(|max| best >= max as usize)
@@ -202,18 +228,18 @@ impl Store {
         changed
     }
 
-    /// Applies the settings to the cached files of these mounts, and frees those that they exclude. Visits every file: call
+    /// Applies the settings to the cached files of these mounts, and frees those that they exclude. Call
     /// it in the background, once at a time.
     pub fn reassess(&self, mounts: &[MountId]) {
-        for file in self.files() {
-            if mounts.contains(&file.mount()) && !self.reassess_file(&file) {
+        for file in self.sweep(|mount| mounts.contains(&mount), |_| true) {
+            if !self.reassess_file(&file) {
                 self.free(file.id());
             }
         }
     }
 
     /// Returns whether the file may stay.
-    fn reassess_file(&self, file: &Arc<CachedFile>) -> bool {
+    pub(crate) fn reassess_file(&self, file: &Arc<CachedFile>) -> bool {
         let (origin, media) = (self.origin_of(file), self.media(file.mount()));
         let rules = self.rules.read();
         let mut state = file.state.lock();
@@ -246,8 +272,7 @@ impl Store {
 
     /// The media that may hold the files of a mount.
     pub fn media(&self, mount: MountId) -> Media {
-        let rules = self.rules.read();
-        rules.mounts.get(&mount).map_or(Media::ALL, |it| it.media)
+        self.rules.read().media(mount)
     }
 
     /// The directory of a tier in memory, for records about files that must not reach a disk.
@@ -266,7 +291,7 @@ impl Store {
             .min()
     }
 
-    /// Frees the files whose TTL has passed, unless they are pinned. Returns their number. Visits every file.
+    /// Frees the files whose TTL has passed, unless they are pinned. Returns their number.
     pub fn expire(&self, now_s: u32) -> usize {
         let has_expired = |state: &mut FileState| {
             let is_exempt = state.pinned || state.free_on_release;
@@ -277,7 +302,15 @@ impl Store {
             let ttl_s = description.treatment.ttl_s;
             !is_exempt && ttl_s > 0 && now_s.saturating_sub(description.cached_s) > ttl_s
         };
-        let files = self.files().into_iter();
+        let mut mounts = self.rules.read().mounts.clone();
+        mounts.retain(|_, settings| settings.shortest_ttl().is_some());
+        let is_due = |file: &Summary| {
+            !file.is_pinned
+                && file.treatment.ttl_s > 0
+                && (file.cached_s == 0
+                    || now_s.saturating_sub(file.cached_s) > file.treatment.ttl_s)
+        };
+        let files = self.sweep(|mount| mounts.contains_key(&mount), is_due);
         files
             .filter_map(|file| self.free_if(&file, has_expired))
             .count()

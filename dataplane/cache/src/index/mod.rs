@@ -14,6 +14,8 @@
 //! Small files that are filled at the same time share a write (group commit). A crash loses those
 //! whose rows were deferred, and they are fetched again.
 
+pub(crate) mod stored;
+
 use crate::file::pages::PageSet;
 use forebay_kv::{Batch, Durability, Error, Kv};
 use forebay_types::{ContentVersion, FileId, Fingerprint, Ino, MountId, PageIndex};
@@ -66,15 +68,6 @@ fn encode(row: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(row, Vec::with_capacity(32)).expect("plain values serialise")
 }
 
-/// A row, as read at startup.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Row {
-    File(FileId, FileRow),
-    Page(FileId, PageIndex, u32),
-    /// An unreadable row, with its key.
-    Unknown(Vec<u8>),
-}
-
 pub(crate) struct Index {
     kv: Arc<dyn Kv>,
     /// Rows that precede the next write. Locked while they are written.
@@ -123,19 +116,6 @@ fn parse(key: &[u8]) -> Option<(FileId, &[u8])> {
     Some((id, rest))
 }
 
-fn parse_row(key: &[u8], value: &[u8]) -> Option<Row> {
-    let (id, rest) = parse(key)?;
-    if rest.is_empty() {
-        return Some(Row::File(id, postcard::from_bytes(value).ok()?));
-    }
-    let page = PageIndex::from_be_bytes(rest.try_into().ok()?);
-    Some(Row::Page(
-        id,
-        page,
-        u32::from_be_bytes(value.try_into().ok()?),
-    ))
-}
-
 impl Index {
     pub(crate) fn new(kv: Arc<dyn Kv>) -> Index {
         Index {
@@ -143,16 +123,6 @@ impl Index {
             deferred: Mutex::default(),
             announced: Arc::default(),
         }
-    }
-
-    /// The key of a file's row.
-    pub(crate) fn file_key(id: FileId) -> Vec<u8> {
-        key(FILE, id)
-    }
-
-    /// The key of a page's row.
-    pub(crate) fn page_key(id: FileId, page: PageIndex) -> Vec<u8> {
-        page_key(id, page)
     }
 
     /// Applies changes, which survive a crash of the process.
@@ -261,39 +231,12 @@ impl Index {
         postcard::from_bytes(&self.kv.get(&key(ORIGIN, id)).ok()??).ok()
     }
 
-    /// The origins of all files; `None` for one that is unreadable.
-    pub(crate) fn origins(&self) -> impl Iterator<Item = Result<(FileId, Option<Origin>), Error>> {
-        let rows = self.kv.scan(&[ORIGIN]..&[ORIGIN + 1]);
-        rows.filter_map(|pair| match pair {
-            Ok((key, value)) => Some(Ok((parse(&key)?.0, postcard::from_bytes(&value).ok()))),
-            Err(error) => Some(Err(error)),
-        })
-    }
-
     pub(crate) fn scrub_mark(&self) -> Option<ScrubMark> {
         postcard::from_bytes(&self.kv.get(&[SCRUB]).ok()??).ok()
     }
 
     pub(crate) fn put_scrub_mark(batch: &mut Batch, mark: ScrubMark) {
         batch.put(vec![SCRUB], encode(&mark));
-    }
-
-    /// Every file and page row, each file before its pages.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = Result<Row, Error>> + '_ {
-        self.kv.scan(&[FILE]..&[FILE + 1]).map(|pair| {
-            let (key, value) = pair?;
-            Ok(parse_row(&key, &value).unwrap_or(Row::Unknown(key)))
-        })
-    }
-
-    /// The pinned files.
-    pub(crate) fn pins(&self) -> impl Iterator<Item = Result<FileId, Error>> + '_ {
-        self.kv
-            .scan(&[PIN]..&[PIN + 1])
-            .filter_map(|pair| match pair {
-                Ok((key, _)) => parse(&key).map(|(id, _)| Ok(id)),
-                Err(error) => Some(Err(error)),
-            })
     }
 }
 
@@ -316,16 +259,26 @@ mod tests {
         Index::put_file(&mut batch, id, row);
         Index::put_page(&mut batch, id, 0, 0xdead_beef);
         let mut last = Vec::new();
-        let mut rows = Vec::new();
+
         for op in &batch.ops {
-            let forebay_kv::Op::Put(key, value) = op else {
+            let forebay_kv::Op::Put(key, _) = op else {
                 panic!("only puts");
             };
             assert!(*key > last);
             last.clone_from(key);
-            rows.extend(parse_row(key, value));
         }
-        assert_eq!(rows, [Row::File(id, row), Row::Page(id, 0, 0xdead_beef)]);
+        let index = Index::new(Arc::new(forebay_kv::MemKv::new()));
+        index.write(&batch).unwrap();
+        let stored = index.stored(None).next().unwrap().unwrap();
+        assert_eq!(
+            (
+                stored.id,
+                stored.row,
+                stored.pages,
+                index.page(id, 0).unwrap()
+            ),
+            (id, Some(row), vec![0], Some(0xdead_beef))
+        );
     }
 
     #[test]
@@ -334,8 +287,17 @@ mod tests {
             ino: Ino(7),
             version: ContentVersion(1),
         };
-        assert_eq!(parse_row(b"f123", b""), None);
-        assert_eq!(parse_row(&key(FILE, id), b""), None);
-        assert_eq!(parse_row(&page_key(id, 1), b"123"), None);
+        let (index, mut batch) = (
+            Index::new(Arc::new(forebay_kv::MemKv::new())),
+            Batch::default(),
+        );
+        batch.put(b"f123".to_vec(), []);
+        batch.put(key(FILE, id), []);
+        batch.put(page_key(id, 1), *b"123");
+        index.write(&batch).unwrap();
+        for stored in index.stored(None) {
+            index.write(&stored.unwrap().deletions(true)).unwrap();
+        }
+        assert_eq!(index.kv.scan(b"a"..b"z").count(), 0);
     }
 }
