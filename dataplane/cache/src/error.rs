@@ -9,6 +9,11 @@ pub enum Error {
     NoSpace(u64),
     #[error("this node has no working tier of a medium that the mount may use (cache_media)")]
     NoTier,
+    #[error("the worker has no memory for more files: unpin some, or give it more")]
+    NoMemory,
+    /// See [`Store::may_grow`](crate::Store::may_grow). Eviction would not help.
+    #[error("file {0} would displace files that are used more")]
+    Declined(FileId),
     #[error("tier {dir} failed")]
     Device {
         dir: PathBuf,
@@ -34,7 +39,9 @@ pub enum Error {
 impl Error {
     pub fn code(&self) -> Code {
         match self {
-            Error::NoSpace(_) | Error::NoTier => Code::NoSpace,
+            Error::NoSpace(_) | Error::NoTier | Error::NoMemory | Error::Declined(_) => {
+                Code::NoSpace
+            }
             Error::Device { .. } => Code::Unavailable,
             Error::Index(_) => Code::Corrupt,
             Error::Config(_) | Error::PastEnd(_) => Code::InvalidArgument,

@@ -15,6 +15,8 @@
 
 mod account;
 mod adopt;
+mod bounds;
+mod budget;
 mod config;
 mod error;
 mod file;
@@ -27,6 +29,8 @@ mod rules;
 mod scratch;
 mod status;
 mod store;
+mod survey;
+mod table;
 mod tenant;
 mod tier;
 mod unsent;
@@ -40,5 +44,6 @@ pub use pending::Pending;
 pub use rules::RankRule;
 pub use status::{Counters, TierStatus};
 pub use store::Store;
+pub use survey::Summary;
 pub use tenant::{ReachedLimits, TenantConfig};
 pub use unsent::Unsent;

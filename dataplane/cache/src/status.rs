@@ -16,6 +16,8 @@ pub struct TierStatus {
     pub files: u64,
     /// Why the tier is out of service, or can hold next to nothing.
     pub fault: Option<String>,
+    /// What keeps `used` far below the quota, and the remedy.
+    pub bound: Option<String>,
 }
 
 /// Counted since the store was opened.

@@ -1,22 +1,21 @@
 //! The page store: executes the decisions of the policies on the tiers and the index.
 //!
-//! Locks, outermost first: maintenance, the home rule, the rules, the order of a tier or tenant, a shard of the
-//! map, the state of a file. None is held while waiting for another thread, and only a file's own lock
+//! Locks, outermost first: maintenance, the home rule, the rules, the order of a tier or tenant, the state of a
+//! file, a shard of the table. None is held while waiting for another thread, and only a file's own lock
 //! is held during disk calls.
 
 use crate::{
-    CachedFile, Counters, Error, Lease, PageWriter, StoreConfig, TierConfig, TierStatus,
+    CachedFile, Counters, Error, Lease, PageWriter, StoreConfig, TierConfig,
     account::{Accounts, HomeExtents, HomeRule},
-    file::{
-        FileState, RetiredFile,
-        map::{self, FileMap},
-    },
+    budget::Budget,
+    file::{FileState, RetiredFile},
     index::Index,
-    maintenance::{evict::RECALL_PATIENCE, signal::Signal},
+    maintenance::{evict::RECALL_PATIENCE, load::Loading, signal::Signal},
     policy::{self, Factory, order::Order},
     proof::Trust,
     rules::Rules,
     status::AtomicCounters,
+    table::Table,
     tenant::Tenant,
     tier::{
         Tier,
@@ -31,8 +30,6 @@ use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
 };
-
-const SHARDS: usize = 16;
 
 /// Candidates for promotion that are queued for maintenance at most.
 const MAX_HOT: usize = 1024;
@@ -52,7 +49,9 @@ pub struct Store {
     /// Fastest first.
     pub(crate) tiers: Vec<Arc<Tier>>,
     pub(crate) watermarks: Watermarks,
-    shards: Vec<Mutex<FileMap<Arc<CachedFile>>>>,
+    pub(crate) table: Table,
+    pub(crate) budget: Budget,
+    pub(crate) loading: Loading,
     /// Held during a round of maintenance.
     pub(crate) maintenance: Mutex<()>,
     /// Files without pages, oldest first. Some may have pages by now.
@@ -90,7 +89,20 @@ impl Store {
         index: Arc<dyn Kv>,
         policies: Factory,
     ) -> Result<Arc<Store>, Error> {
+        let store = Store::unloaded(config, index, policies, u64::MAX)?;
+        store.load(|_| true)?;
+        Ok(store)
+    }
+
+    /// A store whose files take at most `memory` bytes. It serves at once, but the caller has to [load](Store::load) it.
+    pub fn unloaded(
+        config: StoreConfig,
+        index: Arc<dyn Kv>,
+        policies: Factory,
+        memory: u64,
+    ) -> Result<Arc<Store>, Error> {
         config.check()?;
+        let budget = Budget::new(memory);
         let watermarks = Watermarks {
             high: config.high_watermark,
             low: config.low_watermark,
@@ -101,17 +113,20 @@ impl Store {
         tiers.sort_by_key(|tier| tier.medium);
         let tiers = tiers
             .iter()
-            .map(|tier| {
-                let order = Order::new(&policies);
+            .enumerate()
+            .map(|(number, tier)| {
+                let order = Order::new(&policies, budget.charge());
                 let (accounts, signal) = (Arc::clone(&accounts), Arc::clone(&signal));
-                Tier::open(tier, order, watermarks, accounts, signal).map(Arc::new)
+                Tier::open(number, tier, order, watermarks, accounts, signal).map(Arc::new)
             })
             .collect::<Result<Vec<_>, Error>>()?;
         let store = Store {
             index: Index::new(index),
+            table: Table::new(tiers.clone(), &budget),
+            budget,
+            loading: Loading::default(),
             tiers,
             watermarks,
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             maintenance: Mutex::new(()),
             empty_files: Mutex::default(),
             hot: Mutex::default(),
@@ -127,7 +142,7 @@ impl Store {
             signal,
             counters: AtomicCounters::default(),
         };
-        store.load()?;
+
         Ok(Arc::new(store))
     }
 
@@ -210,32 +225,29 @@ impl Store {
         if size > MAX_CACHED_FILE {
             return Err(Error::NoSpace(size));
         }
+        self.admit_file()?;
         let chosen = admission::choose(&self.capacities(self.media(mount)), size)
             .ok_or(Error::NoSpace(size))?;
+        let rule = self.homes.read();
+        let homes = HomeExtents::of(size, |offset| rule(id, offset));
         let file = Arc::new(CachedFile::new(
             id,
             mount,
             size,
             Arc::clone(&self.tiers[chosen]),
+            homes,
         ));
-        let rule = self.homes.read();
-        file.set_homes(HomeExtents::of(size, |offset| rule(id, offset)));
-        let stored = Arc::clone(
-            self.shard(id)
-                .lock()
-                .entry(id)
-                .or_insert_with(|| Arc::clone(&file)),
-        );
-        drop(rule);
-        if Arc::ptr_eq(&stored, &file) {
-            self.note_empty(id);
+        if let Err(other) = self.table.insert(&file) {
+            return Ok(other);
         }
-        Ok(stored)
+        drop(rule);
+        self.note_empty(id);
+        Ok(file)
     }
 
     /// Whether the store knows the file. If not, [`Store::get_or_create`] needs no disk.
     pub fn contains(&self, id: FileId) -> bool {
-        self.shard(id).lock().contains_key(&id)
+        self.find(id).is_some()
     }
 
     /// Whether [`Store::writer`] would find room for `bytes` now, without eviction. Reserves nothing.
@@ -276,6 +288,9 @@ impl Store {
     ) -> Result<PageWriter, Error> {
         let (id, size) = (file.id(), file.size());
         let bytes = bytes.min(size.saturating_sub(u64::from(first) * PAGE_SIZE));
+        if !self.may_grow(file, bytes) || !self.admit_while_loading(bytes) {
+            return Err(Error::Declined(id));
+        }
         let share = self.admit_bytes(file.mount(), bytes)?;
         let media = self.media(file.mount());
         let (tier, disk) = {
@@ -340,16 +355,6 @@ impl Store {
         Some(bytes)
     }
 
-    /// Drops all files of mounts other than these.
-    pub fn retain_mounts(&self, mounts: &[MountId]) {
-        for file in self.files() {
-            if !mounts.contains(&file.mount()) {
-                self.free(file.id());
-            }
-        }
-        self.accounts.retain(mounts);
-    }
-
     /// Pins or unpins a file. Pinned files are never evicted, also after a restart.
     pub fn set_pinned(&self, id: FileId, pinned: bool) -> Result<(), Error> {
         let file = self.find(id).ok_or(Error::Unknown(id))?;
@@ -402,39 +407,12 @@ impl Store {
         self.signal.connect(Box::new(wake));
     }
 
-    /// The tiers, fastest first.
-    pub fn tiers(&self) -> Vec<TierStatus> {
-        self.tiers.iter().map(|tier| tier.status()).collect()
-    }
-
-    /// All files, in no particular order.
-    pub fn files(&self) -> Vec<Arc<CachedFile>> {
-        let mut files = Vec::new();
-        for shard in &self.shards {
-            files.extend(shard.lock().values().map(Arc::clone));
-        }
-        files
-    }
-
     pub fn counters(&self) -> Counters {
         self.counters.read()
     }
 
     pub(crate) fn index(&self) -> &Index {
         &self.index
-    }
-
-    pub(crate) fn shard(&self, id: FileId) -> &Mutex<FileMap<Arc<CachedFile>>> {
-        // Uses other bits than the hash tables inside.
-        &self.shards[(map::hash(id) >> 40) as usize % SHARDS]
-    }
-
-    pub(crate) fn find(&self, id: FileId) -> Option<Arc<CachedFile>> {
-        self.shard(id).lock().get(&id).map(Arc::clone)
-    }
-
-    pub(crate) fn insert(&self, file: Arc<CachedFile>) {
-        self.shard(file.id()).lock().insert(file.id(), file);
     }
 
     /// Records a file without pages: the policies do not know such files.
@@ -520,13 +498,7 @@ impl Store {
                     retired.tier.fail(error, 0);
                 }
                 self.enlist(&retired.file);
-                let mut shard = self.shard(id).lock();
-                if shard
-                    .get(&id)
-                    .is_some_and(|file| Arc::ptr_eq(file, &retired.file))
-                {
-                    shard.remove(&id);
-                }
+                self.table.remove(&retired.file);
             }
         }
     }

@@ -1,7 +1,9 @@
 //! Limits the cached and the pinned bytes of groups of mounts: those of a namespace, and those of a Dataset with a quota. A
 //! group at its limit evicts its own files, by the policy of the tiers, and nobody else's.
 
-use crate::{CachedFile, Error, Store, policy::order::Order};
+use crate::{
+    CachedFile, Error, Store, account::Accounts, maintenance::evict::Need, policy::order::Order,
+};
 use forebay_types::{FileId, MountId};
 use parking_lot::Mutex;
 use std::{
@@ -91,7 +93,7 @@ impl Pins {
 }
 
 impl Store {
-    /// Replaces the limits of namespaces and the quotas. Visits every file if they have changed: call it in the background,
+    /// Replaces the limits of namespaces and the quotas. Visits the files of those that have changed: call it in the background,
     /// once at a time.
     pub fn set_tenants(&self, limits: Vec<TenantConfig>, quotas: Vec<TenantConfig>) {
         let (mut all, mut changed) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
@@ -103,7 +105,11 @@ impl Store {
             let known = known.find(|it| it.config == config && it.is_reported == is_reported);
             let tenant = known.unwrap_or_else(|| {
                 changed.extend(config.mounts.iter().copied());
-                Tenant::new(config, is_reported, Order::new(&self.policies))
+                Tenant::new(
+                    config,
+                    is_reported,
+                    Order::new(&self.policies, self.budget.charge()),
+                )
             });
             for mount in &tenant.config.mounts {
                 all.entry(*mount).or_default().push(tenant.clone());
@@ -113,10 +119,8 @@ impl Store {
         if changed.is_empty() {
             return;
         }
-        for file in self.files() {
-            if changed.contains(&file.mount()) {
-                self.update_tenants(&file);
-            }
+        for file in self.sweep(|mount| changed.contains(&mount), |_| true) {
+            self.update_tenants(&file);
         }
         self.signal.raise();
     }
@@ -147,7 +151,7 @@ impl Store {
         for tenant in self.tenants_of(mount) {
             let reserved = tenant.reserved.fetch_add(bytes, Relaxed) + bytes;
             reservation.tenants.push(tenant.clone());
-            if self.accounts.cached(&tenant.config.mounts) + reserved > tenant.config.cache {
+            if self.accounts.occupied(&tenant.config.mounts) + reserved > tenant.config.cache {
                 // What cannot fit is no reason to evict.
                 if reserved <= tenant.config.cache {
                     tenant.wanted.fetch_max(reserved, Relaxed);
@@ -198,15 +202,17 @@ impl Store {
                 .iter()
                 .filter(|it| it.config.mounts.first() == Some(&mount))
             {
-                let cached = self.accounts.cached(&tenant.config.mounts);
+                let cached = self.accounts.occupied(&tenant.config.mounts);
                 let (limit, wanted) = (tenant.config.cache, tenant.wanted.swap(0, Relaxed));
                 if cached + wanted > limit {
                     tenant.is_full.store(true, Relaxed);
                     let low = (limit as f64 * self.watermarks.low) as u64;
                     self.evict(
                         &tenant.order,
-                        cached - low.min(limit - wanted),
-                        None,
+                        Need::Bytes {
+                            bytes: cached - low.min(limit - wanted),
+                            from: None,
+                        },
                         leased,
                     );
                 } else if cached < limit / 2 {
@@ -218,6 +224,15 @@ impl Store {
 }
 
 impl Tenant {
+    pub(crate) fn limit(&self) -> u64 {
+        self.config.cache
+    }
+
+    /// Bytes that are cached or being written.
+    pub(crate) fn taken(&self, accounts: &Accounts) -> u64 {
+        accounts.occupied(&self.config.mounts) + self.reserved.load(Relaxed)
+    }
+
     fn new(config: TenantConfig, is_reported: bool, order: Order) -> Arc<Tenant> {
         Arc::new(Tenant {
             config,

@@ -20,6 +20,15 @@ pub(crate) const RECALL_PATIENCE: u8 = 16;
 /// Files in use that one round returns at most, beside those that it waits for.
 const MAX_LEASED: usize = 1024;
 
+/// What a round of eviction has to free.
+#[derive(Clone, Copy)]
+pub(crate) enum Need {
+    /// Victims of the tier `from` may move to a slower one, and the last one may keep a part.
+    Bytes { bytes: u64, from: Option<usize> },
+    /// Whole files. Policies know only bytes, so each counts as one of the `average` size.
+    Files { count: u64, average: u64 },
+}
+
 impl Store {
     /// Brings a tier below its low watermark if it is above the high one, or makes room for a
     /// failed reservation.
@@ -27,19 +36,24 @@ impl Store {
         let tier = &self.tiers[n];
         tier.update_removed();
         tier.refresh_limit();
-        let need = self.watermarks.excess(tier.usage(), tier.take_wanted());
-        self.evict(&tier.order, need, Some(n), leased);
+        let bytes = self.watermarks.excess(tier.usage(), tier.take_wanted());
+        self.evict(
+            &tier.order,
+            Need::Bytes {
+                bytes,
+                from: Some(n),
+            },
+            leased,
+        );
+        self.evict_files(tier, tier.surplus_files(), leased);
     }
 
-    /// Frees `need` bytes of the files in an order. Those of the order of tier `from` may move to a slower one. Adds files
-    /// whose leases should be recalled to `leased`.
-    pub(crate) fn evict(
-        &self,
-        order: &Mutex<Order>,
-        mut need: u64,
-        from: Option<usize>,
-        leased: &mut Vec<FileId>,
-    ) {
+    /// Evicts files of an order. Adds those whose leases should be recalled to `leased`.
+    pub(crate) fn evict(&self, order: &Mutex<Order>, goal: Need, leased: &mut Vec<FileId>) {
+        let mut need = match goal {
+            Need::Bytes { bytes, .. } => bytes,
+            Need::Files { count, average } => count * average,
+        };
         // They return to the order afterwards, or they would be chosen again at once.
         let (mut spared, mut awaited) = (Vec::new(), Vec::new());
         // A policy may have to visit all files several times before it finds one that is not in use.
@@ -67,9 +81,16 @@ impl Store {
                         spared.push(Arc::clone(&file));
                         file.cached_bytes()
                     }
-                    Verdict::Goes => self.shed(&file, need, from, &mut retired, &mut spared),
+                    Verdict::Goes => match goal {
+                        Need::Bytes { from, .. } => self.shed(&file, need, from, &mut spared),
+                        Need::Files { .. } => None,
+                    }
+                    .unwrap_or_else(|| self.evict_whole(&file, &mut retired)),
                 };
-                need = need.saturating_sub(freed);
+                need = need.saturating_sub(match goal {
+                    Need::Files { average, .. } if freed > 0 => average,
+                    _ => page::in_blocks(freed),
+                });
             }
             self.clean_up(&retired);
             if victims.files.is_empty() && !victims.more {
@@ -91,12 +112,12 @@ impl Store {
 
     /// The cached bytes of a file, unless it is in use. Then it is added to `leased`, if it has a lease.
     fn evictable_bytes(&self, id: FileId, leased: &mut Vec<FileId>) -> Option<u64> {
-        let Some(file) = self.find(id) else {
+        let Some(file) = self.table.get(id) else {
             return Some(0);
         };
         let state = file.state.lock();
         if state.retired || state.is_evictable() || may_be_closed(&state) {
-            return Some(state.pages.bytes(file.size()));
+            return Some(page::in_blocks(state.pages.bytes(file.size())));
         }
         if state.leases > 0 && leased.len() < MAX_LEASED && !leased.contains(&id) {
             leased.push(id);
@@ -104,29 +125,31 @@ impl Store {
         None
     }
 
-    /// Demotes or evicts a victim, or only a part of it. Returns the bytes freed.
+    /// Demotes a victim, or evicts a part of it. Returns the bytes freed; `None`: all of it has to go.
     fn shed(
         &self,
         file: &Arc<CachedFile>,
         need: u64,
         from: Option<usize>,
-        retired: &mut Vec<RetiredFile>,
         spared: &mut Vec<Arc<CachedFile>>,
-    ) -> u64 {
+    ) -> Option<u64> {
         let bytes = file.cached_bytes();
         if from.is_some_and(|n| self.demote(file, n)) {
-            return bytes;
+            return Some(bytes);
         }
         let had_copies = file.state.lock().has_copies;
-        if let Some(freed) = self.truncate(file, need) {
-            if had_copies && !file.state.lock().has_copies {
-                // What is left has its home here, and is judged anew.
-                self.enlist(file);
-            } else {
-                spared.push(Arc::clone(file));
-            }
-            return freed;
+        let freed = self.truncate(file, need)?;
+        if had_copies && !file.state.lock().has_copies {
+            // What is left has its home here, and is judged anew.
+            self.enlist(file);
+        } else {
+            spared.push(Arc::clone(file));
         }
+        Some(freed)
+    }
+
+    /// Returns the bytes freed.
+    fn evict_whole(&self, file: &Arc<CachedFile>, retired: &mut Vec<RetiredFile>) -> u64 {
         let evicted = {
             let mut state = file.state.lock();
             state.is_evictable().then(|| state.retire(file)).flatten()
@@ -135,7 +158,7 @@ impl Store {
             self.enlist(file);
             return 0;
         };
-        let pages = u64::from(evicted.pages.count());
+        let (pages, bytes) = (u64::from(evicted.pages.count()), evicted.bytes);
         self.counters.evicted_pages.fetch_add(pages, Relaxed);
         retired.push(evicted);
         bytes
@@ -230,10 +253,10 @@ fn least_useful(file: &CachedFile, state: &FileState, need: u64) -> Vec<PageInde
     let pages = body.chain(footer.filter(|page| state.pages.contains(*page)));
     let mut got = 0;
     pages
-        .filter(|page| !state.has_copies || !file.homes().has_page(*page))
+        .filter(|page| !state.has_copies || !state.homes.has_page(*page))
         .take_while(|page| {
             let more = got < need;
-            got += page::page_len(file.size(), *page);
+            got += page::in_blocks(page::page_len(file.size(), *page));
             more
         })
         .collect()

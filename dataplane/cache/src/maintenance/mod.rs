@@ -10,7 +10,8 @@ use std::{collections::VecDeque, io, sync::Arc};
 
 mod damage;
 pub(crate) mod evict;
-mod recover;
+pub(crate) mod load;
+mod reconcile;
 mod relocate;
 mod scrub;
 pub(crate) mod signal;
@@ -47,6 +48,7 @@ impl Store {
                 self.evict_tier(n, &mut leased);
             }
         }
+        self.evict_for_memory(&mut leased);
         self.promote();
         leased
     }
@@ -89,7 +91,8 @@ impl Store {
 
     fn take_back(&self, tier: &Arc<Tier>, device: Device) {
         tier.replace_device(device);
-        match self.reconcile(tier) {
+        self.distrust(tier);
+        match (0..=u8::MAX).try_for_each(|shard| self.reconcile(tier, shard)) {
             Ok(()) => tier.mark_healthy(),
             Err(error) => {
                 tier.mark_faulty(&io::Error::other(forebay_types::error::chain(&error)));

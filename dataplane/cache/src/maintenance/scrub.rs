@@ -2,7 +2,7 @@
 
 use crate::{CachedFile, Error, ScrubMark, Store, file::pages::PageSet, index::Index};
 use forebay_kv::Batch;
-use forebay_types::{PAGE_SIZE, PageIndex, page};
+use forebay_types::{FileId, PAGE_SIZE, PageIndex, page};
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
 
 /// Of the buffer and the length of a direct read; enough for every disk.
@@ -52,6 +52,15 @@ impl Store {
             }
         }
         Ok(damaged)
+    }
+
+    /// Up to `limit` files of the index in the order of their ids, from `first` on.
+    pub fn ids_from(&self, first: Option<FileId>, limit: usize) -> Result<Vec<FileId>, Error> {
+        Ok(self
+            .index()
+            .ids_from(first)
+            .take(limit)
+            .collect::<Result<_, _>>()?)
     }
 
     /// `None` before the first [`Store::set_scrub_mark`].

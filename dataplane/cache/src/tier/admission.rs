@@ -17,7 +17,7 @@ pub(crate) struct Capacity {
 
 /// A file larger than one part in this many of a tier goes to a slower one, because it would evict
 /// too much.
-const SHARE: u64 = 8;
+pub(crate) const SHARE: u64 = 8;
 
 /// Whether a file of `size` bytes is small enough for the tier.
 pub(crate) fn fits(tier: Capacity, size: u64) -> bool {

@@ -7,7 +7,7 @@ use crate::{
 use admission::Capacity;
 use device::{Device, Fault};
 use exclusive::UnlinkedFile;
-use forebay_types::{FileId, Medium};
+use forebay_types::{FileId, Medium, page::in_blocks};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::HashMap,
@@ -32,6 +32,8 @@ pub(crate) mod watermark;
 
 /// One part in this many of the free disk space is left to the file system.
 const SPARE: u64 = 64;
+/// `min_free_percent` applies to inodes up to this. The kubelet evicts pods below 5 %.
+const MAX_FREE_INODES_PERCENT: u8 = 10;
 /// Deleted files that are watched until their last reader closes them. Each occupies a descriptor;
 /// the bytes of further ones only appear as missing disk space.
 const MAX_REMOVED: usize = 16_384;
@@ -39,6 +41,8 @@ const MAX_REMOVED: usize = 16_384;
 const MAX_PENDING: usize = 1024;
 
 pub(crate) struct Tier {
+    /// Its position among the tiers of the store.
+    pub(crate) number: usize,
     pub(crate) medium: Medium,
     pub(crate) dir: PathBuf,
     quota: AtomicU64,
@@ -48,10 +52,14 @@ pub(crate) struct Tier {
     device: RwLock<Arc<Device>>,
     /// Bytes of cached pages.
     used: AtomicU64,
+    /// The same in whole blocks.
+    occupied: AtomicU64,
     /// Bytes reserved for writers.
     reserved: AtomicU64,
     /// Files with pages.
     files: AtomicU64,
+    /// How many the inodes of the disk allow.
+    max_files: AtomicU64,
     /// The quota, or less while the disk has less space.
     limit: AtomicU64,
     /// The largest reservation that failed since the last maintenance.
@@ -84,6 +92,7 @@ pub(crate) struct Tier {
 
 impl Tier {
     pub(crate) fn open(
+        number: usize,
         config: &TierConfig,
         order: Order,
         watermarks: Watermarks,
@@ -105,6 +114,9 @@ impl Tier {
         };
         check_quota(&device, config)?;
         Ok(Tier {
+            number,
+            occupied: AtomicU64::new(0),
+            max_files: AtomicU64::new(u64::MAX),
             medium: config.medium,
             dir: config.dir.clone(),
             quota: config.quota.into(),
@@ -345,7 +357,7 @@ impl Tier {
     /// Bytes of cached pages, of deleted files, of files that wait for their under store, and of scratch files.
     fn held(&self) -> u64 {
         let waiting = self.pending_bytes.load(Acquire) + self.scratch_bytes();
-        self.used.load(Acquire) + self.removed_bytes.load(Acquire) + waiting
+        self.occupied() + self.removed_bytes.load(Acquire) + waiting
     }
 
     /// Bytes held and reserved.
@@ -395,17 +407,43 @@ impl Tier {
     /// `first`: the file had no pages before.
     pub(crate) fn page_added(&self, bytes: u64, first: bool) {
         self.used.fetch_add(bytes, AcqRel);
+        self.occupied.fetch_add(in_blocks(bytes), AcqRel);
         if first {
             self.files.fetch_add(1, AcqRel);
+            if self.surplus_files() > 0 {
+                self.signal.raise();
+            }
         }
     }
 
     /// `last`: the file has no pages any more.
     pub(crate) fn pages_removed(&self, bytes: u64, last: bool) {
         self.used.fetch_sub(bytes, AcqRel);
+        self.occupied.fetch_sub(in_blocks(bytes), AcqRel);
         if last {
             self.files.fetch_sub(1, AcqRel);
         }
+    }
+
+    pub(crate) fn used(&self) -> u64 {
+        self.used.load(Acquire)
+    }
+
+    pub(crate) fn occupied(&self) -> u64 {
+        self.occupied.load(Acquire)
+    }
+
+    pub(crate) fn files(&self) -> u64 {
+        self.files.load(Acquire)
+    }
+
+    pub(crate) fn max_files(&self) -> u64 {
+        self.max_files.load(Acquire)
+    }
+
+    /// The files to evict for lack of inodes.
+    pub(crate) fn surplus_files(&self) -> u64 {
+        self.watermarks.surplus(self.files(), self.max_files())
     }
 
     /// The free bytes of the disk, and how many must stay free.
@@ -417,12 +455,23 @@ impl Tier {
 
     /// Whether the disk has less free than it must, even without the cached files.
     fn is_crowded(&self) -> bool {
-        let is_short = |(free, min_free)| free + self.used.load(Acquire) < min_free;
+        let is_short = |(free, min_free)| free + self.occupied() < min_free;
         self.min_free_percent.load(Relaxed) > 0 && self.space().is_ok_and(is_short)
     }
 
-    /// Updates the limit to the free space of the disk.
+    /// Updates the limits to the free space and inodes of the disk.
     pub(crate) fn refresh_limit(&self) {
+        let min_free = u64::from(
+            self.min_free_percent
+                .load(Relaxed)
+                .min(MAX_FREE_INODES_PERCENT),
+        );
+        let most = self.device().inodes().map(|(total, free)| {
+            self.files()
+                .saturating_add(free)
+                .saturating_sub(total / 100 * min_free)
+        });
+        self.max_files.store(most.unwrap_or(u64::MAX), Release);
         match self.space() {
             Ok((available, min_free)) => {
                 let free = (available / SPARE)
@@ -460,10 +509,11 @@ impl Tier {
             medium: self.medium,
             dir: self.dir.clone(),
             quota: self.quota.load(Relaxed),
-            used: self.used.load(Relaxed),
+            used: self.used(),
             removed: self.removed_bytes.load(Relaxed),
-            files: self.files.load(Relaxed),
+            files: self.files(),
             fault: self.fault(),
+            bound: None,
         }
     }
 
@@ -477,6 +527,9 @@ impl Tier {
 
     /// Why the tier can hold next to nothing, if that is so.
     fn shortage(&self) -> Option<String> {
+        if self.max_files() == 0 {
+            return Some("its disk has too few free inodes".to_owned());
+        }
         let is_short = self.limit.load(Relaxed) < self.quota.load(Relaxed) / 10;
         is_short.then(|| match self.min_free_percent.load(Relaxed) {
             0 => "its disk is full".to_owned(),

@@ -29,6 +29,19 @@ fn part(limit: u64, fraction: f64) -> u64 {
 }
 
 impl Watermarks {
+    pub(crate) fn is_low(self, taken: u64, limit: u64) -> bool {
+        taken <= part(limit, self.low)
+    }
+
+    /// What is beyond the low watermark, once the high one is exceeded.
+    pub(crate) fn surplus(self, taken: u64, limit: u64) -> u64 {
+        if taken > part(limit, self.high) {
+            taken - part(limit, self.low)
+        } else {
+            0
+        }
+    }
+
     /// Whether eviction is due.
     pub(crate) fn is_high(self, usage: Usage) -> bool {
         usage.taken > part(usage.limit, self.high)

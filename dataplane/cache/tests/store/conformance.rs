@@ -1,6 +1,8 @@
 //! What a page store promises, on every kind of device.
 
-use crate::fixture::{Fixture, MIB, bases, check, content, disk, fast, fill, id, put, reference};
+use crate::fixture::{
+    Fixture, MIB, bases, check, content, disk, fast, files, fill, id, put, reference,
+};
 use forebay_cache::{Error, PolicyKind, Store};
 use forebay_kv::Kv;
 use forebay_types::{Code, MountId};
@@ -381,7 +383,7 @@ fn parallel_fills_never_exceed_the_quota() {
             }
         });
     });
-    let files = store.files();
+    let files = files(&store);
     let sum: u64 = files.iter().map(|file| file.cached_bytes()).sum();
     assert_eq!(sum, store.tiers()[0].used);
     for file in files {
@@ -457,8 +459,8 @@ fn files_of_other_mounts_are_dropped() {
     }
     drop(store);
     let store = fixture.open();
-    store.retain_mounts(&[MountId(2), MountId(7)]);
-    let left: Vec<_> = store.files().iter().map(|file| file.id()).collect();
+    store.free_mounts(|mount| ![MountId(2), MountId(7)].contains(&mount));
+    let left: Vec<_> = files(&store).iter().map(|file| file.id()).collect();
     assert_eq!(left, [id(2)]);
 }
 
@@ -524,7 +526,7 @@ fn files_that_were_never_filled_do_not_pile_up() {
     }
     assert!(store.needs_maintenance());
     store.maintain();
-    assert_eq!(store.files().len(), 4096);
+    assert_eq!(files(&store).len(), 4096);
     assert!(store.get(id(5999)).is_some() && store.get(id(0)).is_none());
 }
 

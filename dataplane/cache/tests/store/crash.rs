@@ -1,7 +1,7 @@
 //! SIGKILL at any point: what is on the disk and in the index at that moment is copied, and another
 //! store is opened over the copies. It must serve right bytes only, and every page that was present.
 
-use crate::fixture::{Fixture, MIB, TestKv, check, content, fast, fill, id, put};
+use crate::fixture::{Fixture, MIB, TestKv, check, content, fast, files, fill, id, put};
 use forebay_cache::{Store, StoreConfig};
 use forebay_kv::{Batch, Durability, Kv, Read, Scan};
 use forebay_types::{FileId, Medium, MountId, page::page_count};
@@ -38,14 +38,14 @@ impl CrashKv {
         }
         kv.inner.write(&rows, Durability::Logged).unwrap();
         let store = Store::open(config, kv as Arc<dyn Kv>).unwrap();
-        for file in store.files() {
+        for file in files(&store) {
             check(&store, &file);
         }
         // The state of files cannot be asked for here, under the locks of the store that is
         // writing; what must be there is known from the rows.
         assert_eq!(store.counters().corrupt_pages, 0, "no torn page has a row");
         let used: u64 = store.tiers().iter().map(|tier| tier.used).sum();
-        let sum: u64 = store.files().iter().map(|file| file.cached_bytes()).sum();
+        let sum: u64 = files(&store).iter().map(|file| file.cached_bytes()).sum();
         assert_eq!(used, sum);
         *self.crashes.lock() += 1;
     }
@@ -127,7 +127,7 @@ fn a_crash_during_fills_moves_evictions_and_frees_leaves_right_bytes() {
     }
     assert!(store.counters().evicted_pages > 0);
     store.set_pinned(id(3), false).unwrap();
-    for file in store.files() {
+    for file in files(&store) {
         store.free(file.id());
     }
     assert!(*kv.crashes.lock() > 60, "{}", *kv.crashes.lock());
@@ -209,7 +209,7 @@ fn rows_and_bytes_that_do_not_belong_together_cost_pages_only() {
     fixture.kv.inner.write(&batch, Durability::Logged).unwrap();
     let store = fixture.open();
     let mut left = BTreeSet::new();
-    for file in store.files() {
+    for file in files(&store) {
         for page in check(&store, &file) {
             left.insert((file.id().ino.0, page));
         }

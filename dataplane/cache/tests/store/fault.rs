@@ -1,6 +1,6 @@
 //! Disks that vanish, fill up, lose files: never a wrong byte, never an error that lasts.
 
-use crate::fixture::{Fixture, MIB, check, disk, fill, id, put};
+use crate::fixture::{Fixture, MIB, check, disk, files, fill, id, put};
 use forebay_cache::Error;
 use forebay_types::{Code, Medium, MountId};
 use std::path::Path;
@@ -196,7 +196,7 @@ fn a_disk_that_is_full_below_the_quota_evicts_and_admits_less() {
     let file = store.get_or_create(id(20), MountId(1), MIB).unwrap();
     fill(&store, &file, 0..1).unwrap();
     assert!(store.tiers()[0].used < 6 * MIB);
-    for file in store.files() {
+    for file in files(&store) {
         check(&store, &file);
     }
     std::fs::remove_file(foreign).unwrap();

@@ -225,3 +225,9 @@ pub(crate) fn check(store: &Arc<Store>, file: &Arc<CachedFile>) -> Vec<PageIndex
     }
     present
 }
+
+pub(crate) fn files(store: &Store) -> Vec<Arc<CachedFile>> {
+    let mut ids: Vec<_> = store.survey(|_| true).map(|file| file.id).collect();
+    ids.sort();
+    ids.into_iter().filter_map(|id| store.get(id)).collect()
+}

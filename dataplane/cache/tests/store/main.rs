@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::single_range_in_vec_init, reason = "lists of ranges are meant")]
 
+mod bounds;
 mod conformance;
 mod crash;
 mod fault;

@@ -1,6 +1,6 @@
 //! Random operations against a model of what must be there.
 
-use crate::fixture::{Fixture, MIB, check, fast, fill, id};
+use crate::fixture::{Fixture, MIB, check, fast, files, fill, id};
 use forebay_cache::{CachedFile, Error, HomeRule, Lease, MountBytes, PolicyKind, Store};
 use forebay_types::{FileId, Medium, MountId, page::page_count};
 use proptest::prelude::*;
@@ -92,8 +92,7 @@ impl Run {
             let missing: BTreeSet<u32> = file.missing(all.clone()).into_iter().flatten().collect();
             all.filter(|page| !missing.contains(page)).collect()
         };
-        self.store()
-            .files()
+        files(self.store())
             .iter()
             .map(|file| (file.id().ino.0, pages(file)))
             .collect()
@@ -224,7 +223,7 @@ impl Run {
     /// What is true at all times.
     fn invariants(&self) {
         let tiers = self.store().tiers();
-        let files = self.store().files();
+        let files = files(self.store());
         for tier in &tiers {
             assert!(tier.used <= tier.quota, "{tier:?}");
             let here: Vec<_> = files
@@ -272,7 +271,7 @@ proptest! {
         }
         run.leases.clear();
         run.store().maintain();
-        for file in run.store().files() {
+        for file in files(run.store()) {
             check(run.store(), &file);
         }
         for ino in 0..8 {

@@ -1,6 +1,6 @@
 //! Cache settings of mounts, recalled leases and the scrub.
 
-use crate::fixture::{Fixture, MIB, bases, check, fast, fill, id, reference};
+use crate::fixture::{Fixture, MIB, bases, check, fast, files, fill, id, reference};
 use forebay_cache::{CachedFile, PolicyKind, Store, TenantConfig};
 use forebay_kv::Read as _;
 use forebay_types::{
@@ -46,8 +46,7 @@ fn put(store: &Arc<Store>, ino: u64, key: &str, size: u64) -> Arc<CachedFile> {
 }
 
 fn cached(store: &Store) -> Vec<u64> {
-    let files = store
-        .files()
+    let files = files(store)
         .into_iter()
         .filter(|file| file.cached_bytes() > 0);
     let mut inos: Vec<u64> = files.map(|file| file.id().ino.0).collect();

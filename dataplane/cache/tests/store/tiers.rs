@@ -1,6 +1,6 @@
 //! Several tiers: admission, demotion, promotion.
 
-use crate::fixture::{Fixture, MIB, check, disk, fill, id, put};
+use crate::fixture::{Fixture, MIB, check, disk, files, fill, id, put};
 use forebay_types::{Medium, MountId};
 
 fn two() -> Fixture {
@@ -115,7 +115,7 @@ fn files_move_between_file_systems() {
     }
     store.maintain();
     assert_eq!(store.counters().demoted_files, 5);
-    for file in store.files() {
+    for file in files(&store) {
         assert_eq!(check(&store, &file), [0]);
     }
 }

@@ -327,19 +327,36 @@ impl Device {
         Ok(file.and_then(UnlinkedFile::new))
     }
 
-    /// Calls `each` for every cached file. Other files are ignored.
-    pub(crate) fn list(&self, mut each: impl FnMut(FileId)) -> io::Result<()> {
-        for shard in 0..=255u8 {
-            let dir = self.dir.join(format!("files/{shard:02x}"));
-            for entry in std::fs::read_dir(dir)? {
-                let name = entry?.file_name();
-                let id = name.to_str().and_then(parse_name);
-                if let Some(id) = id.filter(|id| id.ino.0 & 0xff == u64::from(shard)) {
-                    each(id);
-                }
-            }
+    /// The cached files in one of the directories. Other files are ignored.
+    pub(crate) fn list(&self, shard: u8) -> io::Result<Vec<FileId>> {
+        let mut ids = Vec::new();
+        for entry in std::fs::read_dir(self.dir.join(format!("files/{shard:02x}")))? {
+            ids.extend(
+                entry?
+                    .file_name()
+                    .to_str()
+                    .and_then(parse_name)
+                    .filter(|id| id.ino.0 as u8 == shard),
+            );
         }
-        Ok(())
+        Ok(ids)
+    }
+
+    pub(crate) fn lacks(&self, id: FileId) -> bool {
+        matches!(
+            fs::statat(&self.files, name(id), AtFlags::empty()),
+            Err(Errno::NOENT)
+        )
+    }
+
+    /// Total and available inodes, if the file system has a limit.
+    pub(crate) fn inodes(&self) -> Option<(u64, u64)> {
+        let stat = fs::fstatvfs(&self.files).ok()?;
+        // A file system without a limit may report none as free, or more than all.
+        (stat.f_files > 0
+            && stat.f_favail <= stat.f_files
+            && (stat.f_favail > 0 || self.open_unnamed().is_err()))
+        .then_some((stat.f_files, stat.f_favail))
     }
 
     /// Total and available bytes of the file system.
@@ -459,7 +476,7 @@ mod tests {
         assert_eq!(meta.mode() & 0o777, 0o600);
         let mut seen = Vec::new();
         std::fs::write(dir.path().join("tier/files/05/stranger"), "").unwrap();
-        device.list(|id| seen.push(id)).unwrap();
+        seen.extend((0..=255).flat_map(|shard| device.list(shard).unwrap()));
         assert_eq!(seen, [id(5)]);
         assert!(device.create(id(5), 1).is_err(), "never truncated");
         drop(file);
@@ -468,7 +485,7 @@ mod tests {
         assert!(device.open_read(id(5)).is_err());
         let mut seen = Vec::new();
         device.create_unnamed().unwrap().set_len(5).unwrap();
-        device.list(|id| seen.push(id)).unwrap();
+        seen.extend((0..=255).flat_map(|shard| device.list(shard).unwrap()));
         assert!(seen.is_empty());
     }
 

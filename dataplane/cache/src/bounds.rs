@@ -1,0 +1,121 @@
+//! What limits the cache beside the bytes of its tiers: memory, inodes, and the share of one file (decision 69).
+
+use crate::{
+    CachedFile, Error, Store, TierStatus,
+    file::Cause,
+    maintenance::evict::Need,
+    policy::order::Order,
+    rules::Rank,
+    tier::{Tier, admission::SHARE},
+};
+use forebay_types::{ByteSize, FileId, caching::Prefetch};
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+impl Store {
+    /// The bytes of memory that the files take.
+    pub fn memory(&self) -> u64 {
+        self.budget.used()
+    }
+
+    /// Fails if there is no memory for another file.
+    pub(crate) fn admit_file(&self) -> Result<(), Error> {
+        if self.memory_excess() > 0 {
+            self.signal.raise();
+        }
+        if self.budget.is_spent() {
+            Err(Error::NoMemory)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn memory_excess(&self) -> u64 {
+        self.watermarks
+            .surplus(self.budget.used(), self.budget.limit)
+    }
+
+    /// Evicts the same part of the files of each tier if they take too much memory.
+    pub(crate) fn evict_for_memory(&self, leased: &mut Vec<FileId>) {
+        self.table.pack(self.memory_excess() > 0);
+        let part = self.memory_excess() as f64 / self.budget.used().max(1) as f64;
+        for tier in &self.tiers {
+            self.evict_files(tier, (tier.files() as f64 * part).ceil() as u64, leased);
+        }
+        // The policies have looked at others, too.
+        if part > 0.0 {
+            self.table.pack(true);
+        }
+    }
+
+    pub(crate) fn evict_files(&self, tier: &Tier, count: u64, leased: &mut Vec<FileId>) {
+        let average = (tier.occupied() / tier.files().max(1)).max(1);
+        self.evict(&tier.order, Need::Files { count, average }, leased);
+    }
+
+    /// Whether a file may get `bytes` more. One that holds an eighth of its tier or quota takes only free room, unless somebody
+    /// has asked for it, or the policy prefers it to others. Its pages cannot be evicted while it is open.
+    pub fn may_grow(&self, file: &CachedFile, bytes: u64) -> bool {
+        let state = file.state.lock();
+        let held = state.pages.bytes(file.size());
+        if held == 0
+            || state.pinned
+            || state.cause != Cause::Read
+            || state.description.rank == Rank::Replica
+        {
+            return true;
+        }
+        let (tier, class) = (Arc::clone(&state.tier), state.class());
+        let is_wanted_whole = matches!(
+            state.description.treatment.prefetch,
+            Prefetch::Whole | Prefetch::AfterHeader
+        );
+        drop(state);
+        let fits = |taken: u64, limit: u64, order: &Mutex<Order>| {
+            held < limit / SHARE
+                || is_wanted_whole && file.size() <= limit / 2
+                || self.watermarks.is_low(taken + bytes, limit)
+                || order.lock().may_displace(file.id(), class)
+        };
+        let usage = tier.usage();
+        fits(usage.taken, usage.limit, &tier.order)
+            && self
+                .tenants_of(file.mount())
+                .iter()
+                .all(|tenant| fits(tenant.taken(&self.accounts), tenant.limit(), &tenant.order))
+    }
+
+    /// The tiers, fastest first.
+    pub fn tiers(&self) -> Vec<TierStatus> {
+        self.tiers
+            .iter()
+            .map(|tier| TierStatus {
+                bound: self.bound_of(tier),
+                ..tier.status()
+            })
+            .collect()
+    }
+
+    /// See [`TierStatus::bound`]. The figures are rough, so that the text seldom changes.
+    fn bound_of(&self, tier: &Tier) -> Option<String> {
+        let is_reached = |taken: u64, limit| !self.watermarks.is_low(taken + taken / 8, limit);
+        let usage = tier.usage();
+        if tier.files() == 0 {
+            return None;
+        }
+        if is_reached(usage.taken, usage.limit) {
+            return (tier.used() < tier.occupied() / 2)
+                .then(|| "it is full, because each file takes a block of 4 KiB".to_owned());
+        }
+        if is_reached(tier.files(), tier.max_files()) {
+            return Some(
+                "the inodes of its disk limit the files: format it with more, or as XFS".to_owned(),
+            );
+        }
+        is_reached(self.budget.used(), self.budget.limit).then(|| {
+let (room, occupied) = self.tiers.iter().fold((0, 1), |(room, occupied), tier| (room + tier.usage().limit, occupied + tier.occupied()));
+let times = (self.budget.used() as f64 / self.budget.limit as f64 * room as f64 / occupied as f64).ceil() as u64;
+let times = times.max(2).next_multiple_of(1 << times.max(4).ilog2().saturating_sub(2));
+format!("memory limits the files: give the worker {times} times as much to fill its tiers (a budget of {})", ByteSize(self.budget.limit.saturating_mul(times))) })
+    }
+}
