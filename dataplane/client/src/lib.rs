@@ -41,7 +41,7 @@ pub use local::{
 };
 pub use locks::{Held, LockSession, has_cluster_locks};
 pub use master::Master;
-pub use read::{ReadAhead, RemoteReader};
+pub use read::{Kept, ReadAhead, RemoteReader};
 pub use session::Session;
 pub use socket::SocketWorker;
 pub use topology::{Topology, TopologyCache, WorkerInfo};

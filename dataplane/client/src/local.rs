@@ -4,7 +4,7 @@ use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::LocalPut;
-use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId, object::Receipt};
+use forebay_types::{Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -147,6 +147,17 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// `NoSpace` or `Unavailable`: the cache cannot take the file; use [`LocalWorker::read`].
     /// `NotFound`: the reference has no location, and the file is not completely cached here.
     async fn open(&self, file: &FileRef) -> Result<LocalFile>;
+
+    /// The same for a file that is whole here under this tag. After any error, use its reference.
+    async fn open_tagged(&self, _id: FileId, _tag: Tag) -> Result<LocalFile> {
+        Err(Error::new(Code::Unsupported, "the worker knows no tags"))
+    }
+
+    /// Creates a file without a name for a listing of a mount that does not fit into memory. [`LocalWorker::reserve`] must
+    /// precede writes.
+    async fn create_spill(&self, _mount: MountId) -> Result<File> {
+        Err(cannot_write())
+    }
 
     /// Waits until the bytes of `range` are in the file. `Stale`: the file has changed in the under
     /// store, and the master knows.

@@ -23,12 +23,29 @@ pub struct Candidate {
 
 /// Indexes of the candidates for the extent of `file` at `offset`, best first.
 pub fn homes(file: FileId, offset: u64, candidates: &[Candidate]) -> Vec<usize> {
+    first_homes(file, offset, candidates, usize::MAX)
+}
+
+/// The first `count` of them, which costs less.
+pub fn first_homes(
+    file: FileId,
+    offset: u64,
+    candidates: &[Candidate],
+    count: usize,
+) -> Vec<usize> {
     let mut scored: Vec<(f64, WorkerId, usize)> = candidates
         .iter()
         .enumerate()
         .map(|(i, c)| (score(file, offset / EXTENT_SIZE, c), c.id, i))
         .collect();
-    scored.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
+    let order = |a: &(f64, WorkerId, usize), b: &(f64, WorkerId, usize)| {
+        b.0.total_cmp(&a.0).then(a.1.cmp(&b.1))
+    };
+    if (1..scored.len()).contains(&count) {
+        scored.select_nth_unstable_by(count - 1, order);
+    }
+    scored.truncate(count);
+    scored.sort_by(order);
     scored.into_iter().map(|(_, _, i)| i).collect()
 }
 

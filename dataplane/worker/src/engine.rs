@@ -17,7 +17,9 @@ use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
 use forebay_client::{Ensured, Error, LeaseId, LocalFile, Result};
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE, error::chain, page::page_count};
+use forebay_types::{
+    Code, FileId, FileRef, MountId, PAGE_SIZE, Tag, error::chain, page::page_count,
+};
 use parking_lot::Mutex;
 use quick_cache::{UnitWeighter, sync::Cache};
 use std::{
@@ -27,6 +29,7 @@ use std::{
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 use tokio_util::task::AbortOnDropHandle;
 
@@ -35,6 +38,7 @@ use tokio_util::task::AbortOnDropHandle;
 const VERIFY_AT_OPEN: u64 = 64 << 20;
 /// Reads up to this offset do not load a model.
 const HEADER: u64 = 2 << 20;
+const LOADED_POLL: Duration = Duration::from_millis(100);
 /// Pages verified per call in the background.
 const VERIFY_STEP: u32 = 64;
 /// Files queued for background verification at most.
@@ -205,7 +209,7 @@ impl Engine {
                 self.verify_later(file.clone());
             }
         }
-        let prefetch = (!whole)
+        let prefetch = (!whole && file_ref.is_located())
             .then(|| self.prefetch(file, file_ref, false))
             .flatten();
         let leased = LeasedFile::new(Some(lease), file_ref.clone(), owner, fill, prefetch);
@@ -215,6 +219,49 @@ impl Engine {
             file: descriptor,
             whole,
         })
+    }
+
+    /// The same without a reference. `NotFound`: the file is not whole under that tag.
+    pub(crate) async fn open_tagged(
+        self: &Arc<Self>,
+        owner: u64,
+        id: FileId,
+        tag: Tag,
+    ) -> Result<LocalFile> {
+        let file = self.store.get_tagged(id, tag).filter(|file| {
+            file.is_whole() && (file.is_verified() || file.size() <= VERIFY_AT_OPEN)
+        });
+        let file = file.ok_or_else(|| {
+            Error::new(
+                Code::NotFound,
+                "the file is not completely cached on this node",
+            )
+        })?;
+        self.open(
+            owner,
+            &FileRef {
+                mount: file.mount(),
+                ..FileRef::unlocated(id, file.size())
+            },
+        )
+        .await
+    }
+
+    /// See [`forebay_client::LocalWorker::create_spill`].
+    pub(crate) async fn create_spill(&self, mount: MountId) -> Result<File> {
+        self.await_settings(mount).await?;
+        let store = self.store.clone();
+        self.disk
+            .run(move || store.create_draft(mount))
+            .await
+            .map_err(|error| cannot_cache(&error))
+    }
+
+    /// Waits until the store knows all its files.
+    pub(crate) async fn loaded(&self) {
+        while !self.store.is_loaded() {
+            tokio::time::sleep(LOADED_POLL).await;
+        }
     }
 
     /// Notes that two files have the same bytes.
@@ -250,6 +297,10 @@ impl Engine {
         let Some(leased) = self.leases.get(owner, lease) else {
             return Err(Error::new(Code::NotFound, format!("no lease {}", lease.0)));
         };
+        // Nothing can be fetched with such a reference, and other readers would share the fill.
+        if !leased.file_ref.is_located() {
+            return Ok(Ensured::NotCached);
+        }
         if let Some(file) = leased.file().filter(|_| range.end > HEADER) {
             leased
                 .prefetch

@@ -85,6 +85,8 @@ mod upload;
 const INDEX_SHARE: u64 = 4;
 /// … and at most this many bytes.
 const MAX_INDEX: u64 = 64 << 20;
+/// Cached files that are loaded before the worker serves.
+const LOADED_FIRST: u64 = 50_000;
 
 /// How long shutdown waits for streams in progress.
 const LAST_STREAMS: Duration = Duration::from_secs(2);
@@ -112,7 +114,7 @@ impl Worker {
             let under_stores = UnderStores::new(config.seal_key.as_deref())?;
             let data_dir = DataDir::open(&config.data_dir, "worker")?;
             let id = identity::of(data_dir.path())?;
-            let store = open_store(&config).await?;
+            let store = open_store(&config, shutdown).await?;
             let metrics = Metrics::default();
             metrics.register(registry, &store);
             let master = Master::new(dialer, &config.master);
@@ -169,6 +171,7 @@ impl Worker {
             let advertised = config.advertise.unwrap_or_else(|| address.clone());
             let rules = Arc::new(RuleKeeper::default());
             shutdown.spawn(rules.clone().run(engine.clone()));
+            shutdown.spawn(rules.clone().free_removed(engine.clone()));
             let reporter = Reporter {
                 id,
                 joined_s: identity::joined_s(data_dir.path()).into(),
@@ -273,7 +276,7 @@ fn tier_config(tier: &TierSpec) -> TierConfig {
     }
 }
 
-async fn open_store(config: &WorkerConfig) -> anyhow::Result<Arc<Store>> {
+async fn open_store(config: &WorkerConfig, shutdown: &Shutdown) -> anyhow::Result<Arc<Store>> {
     let tiers = config.tiers.iter().map(tier_config);
     let policy = policy(config.eviction);
     let settings = StoreConfig {
@@ -283,15 +286,52 @@ async fn open_store(config: &WorkerConfig) -> anyhow::Result<Arc<Store>> {
         low_watermark: config.low_watermark,
     };
     let dir = config.data_dir.join("index");
-    let memory_bytes = (config.memory.0 / INDEX_SHARE).min(MAX_INDEX);
+    let memory = config.memory.0;
+    let memory_bytes = (memory / INDEX_SHARE).min(MAX_INDEX);
     let open = move || {
         let index = open_index(&dir, memory_bytes)
             .with_context(|| format!("cannot open the page index in {}", dir.display()))?;
-        Store::open(settings, index).context("cannot open the cache")
+        Store::unloaded(
+            settings,
+            index,
+            Arc::new(move || forebay_cache::policy::new(policy)),
+            memory,
+        )
+        .context("cannot open the cache")
     };
-    tokio::task::spawn_blocking(open)
+    let store = tokio::task::spawn_blocking(open)
         .await
-        .context("opening the cache failed")?
+        .context("opening the cache failed")??;
+    load(store.clone(), shutdown.clone())
+        .await
+        .context("cannot open the cache")?;
+    Ok(store)
+}
+
+/// Loads the index of the store; a long one in the background.
+async fn load(store: Arc<Store>, shutdown: Shutdown) -> anyhow::Result<()> {
+    let (is_long, found_long) = tokio::sync::oneshot::channel::<()>();
+    let mut is_long = Some(is_long);
+    let loading = tokio::task::spawn_blocking(move || {
+        let loaded = store.load(|files| {
+            // The caller may be gone.
+            let _ = is_long
+                .take_if(|_| files > LOADED_FIRST)
+                .map(|is_long| is_long.send(()));
+            !shutdown.has_begun()
+        });
+        if let (Err(error), None) = (&loaded, is_long) {
+            tracing::error!(
+                error = forebay_types::error::chain(error),
+                "cannot load all cached files; the others are fetched again"
+            );
+        }
+        loaded
+    });
+    match found_long.await {
+        Ok(()) => Ok(()),
+        Err(_) => Ok(loading.await??),
+    }
 }
 
 fn policy(eviction: Eviction) -> PolicyKind {

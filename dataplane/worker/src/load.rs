@@ -72,6 +72,9 @@ impl Engine {
         if self.own_scratch(&file_ref).is_some() {
             return Ok(loaded);
         }
+        if load.is_requested || matches!(load.reach, Reach::Holder(_)) {
+            self.loaded().await;
+        }
         let lease = self.lease(&file_ref).await?;
         let file = lease.file();
         self.store.backdate(file, load.cached_s);
@@ -100,6 +103,10 @@ impl Engine {
                     urgent: false,
                 };
                 if fill.ensure(start..next, access).await? == Ensured::NotCached {
+                    // Nobody has asked for more than the policy wants to keep.
+                    if !self.store.may_grow(file, next - start) {
+                        return Ok(loaded);
+                    }
                     let text = format!("the cache has no room for the file ({bytes} bytes)");
                     return Err(Error::new(Code::NoSpace, text));
                 }

@@ -83,7 +83,7 @@ mod tests {
         };
         write("one", 64);
         let config: WorkerConfig = config::load(Some(&file)).unwrap();
-        let store = crate::open_store(&config).await.unwrap();
+        let store = crate::open_store(&config, &Shutdown::new()).await.unwrap();
         let mut reload = Reload {
             file: file.clone(),
             revision: config.revision,

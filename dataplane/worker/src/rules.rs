@@ -1,4 +1,4 @@
-//! Hands the cache settings of mounts to the store, and frees files whose TTL has passed.
+//! Hands the cache settings of mounts to the store, and frees files whose TTL has passed or whose mount is gone.
 
 use crate::{clock::now_s, engine::Engine, source::View};
 use forebay_cache::{RankRule, TenantConfig};
@@ -25,6 +25,7 @@ pub(crate) struct RuleKeeper {
     /// Mounts whose files do not follow the present settings yet.
     changed: Mutex<BTreeSet<MountId>>,
     wake: Notify,
+    removed: Notify,
 }
 
 impl RuleKeeper {
@@ -59,6 +60,27 @@ impl RuleKeeper {
             self.wake.notify_one();
         }
         settings
+    }
+
+    pub(crate) fn mount_removed(&self) {
+        self.removed.notify_one();
+    }
+
+    /// Frees the files of removed mounts, which takes minutes for millions. Never ends.
+    pub(crate) async fn free_removed(self: Arc<Self>, engine: Arc<Engine>) {
+        engine.loaded().await;
+        loop {
+            self.removed.notified().await;
+            let own = engine.clone();
+            engine
+                .disk
+                .blocking(move || {
+                    own.store.free_mounts(|mount| {
+                        !own.sources.view().mounts.contains_key(&mount) && !own.shutdown.has_begun()
+                    })
+                })
+                .await;
+        }
     }
 
     /// Never ends.

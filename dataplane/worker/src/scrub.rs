@@ -7,12 +7,14 @@ use forebay_cache::{CachedFile, ScrubMark};
 use forebay_config::ScrubConfig;
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{
-    Code, FileId, FileRef, PageIndex,
+    Code, FileRef, PageIndex,
     page::{bytes_of, page_count},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
+/// Files that are taken from the index at a time.
+const FILES: usize = 1024;
 /// Pages that are read at a time.
 const STEP: PageIndex = 4;
 /// A read counts as at least this many bytes, because small files cost seeks.
@@ -64,22 +66,32 @@ impl Scrub {
     }
 
     async fn pass(&self, mark: ScrubMark) {
-        let store = self.engine.store.clone();
-        let remaining = move || {
-            let ids = store.files().into_iter().map(|file| file.id());
-            let mut ids: Vec<FileId> = ids.filter(|id| Some(*id) >= mark.next).collect();
-            ids.sort_unstable();
-            ids
-        };
-        let (limiter, mut marked) = (BandwidthLimiter::default(), Instant::now());
-        for id in self.engine.disk.blocking(remaining).await {
-            if marked.elapsed() >= MARK_INTERVAL {
-                let next = Some(id);
-                self.record(ScrubMark { next, ..mark }).await;
-                marked = Instant::now();
+        let (limiter, mut marked, mut first) =
+            (BandwidthLimiter::default(), Instant::now(), mark.next);
+        self.engine.loaded().await;
+        loop {
+            let store = self.engine.store.clone();
+            let ids = self
+                .engine
+                .disk
+                .blocking(move || store.ids_from(first, FILES + 1))
+                .await;
+            let ids = ids
+                .inspect_err(|error| tracing::warn!(%error, "the scrub ends early"))
+                .unwrap_or_default();
+            for id in ids.iter().copied().take(FILES) {
+                if marked.elapsed() >= MARK_INTERVAL {
+                    let next = Some(id);
+                    self.record(ScrubMark { next, ..mark }).await;
+                    marked = Instant::now();
+                }
+                if let Some(file) = self.engine.store.get(id) {
+                    self.scrub(&file, &limiter).await;
+                }
             }
-            if let Some(file) = self.engine.store.get(id) {
-                self.scrub(&file, &limiter).await;
+            first = ids.get(FILES).copied();
+            if first.is_none() {
+                return;
             }
         }
     }

@@ -1,10 +1,12 @@
 //! Reads files of other nodes: pages streamed from their home workers, with read-ahead.
 
 mod budget;
+mod keep;
 mod put;
 mod streams;
 
 pub use budget::ReadAhead;
+pub use keep::Kept;
 
 use crate::{
     Error, Result, TopologyCache, WorkerInfo, WorkerPool, call::error_of, local::LocalWorker,

@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{
     DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalRescue,
-    LocalReserve, LocalStream, LocalSuccessor, local_request::Call,
+    LocalReserve, LocalStream, LocalSuccessor, LocalTagged, local_request::Call,
 };
-use forebay_types::{Code, ContentId, FileRef, Fingerprint, MountId, object::Receipt};
+use forebay_types::{Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
 use std::{
     ffi::OsString, fs::File, ops::Range, os::unix::ffi::OsStringExt, path::PathBuf, sync::Arc,
     time::Duration,
@@ -30,19 +30,26 @@ const RESERVE: Duration = Duration::from_secs(15);
 #[async_trait]
 impl LocalWorker for SocketWorker {
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
-        let epoch = self.connection.lock().epoch;
-        let call = Call::Open(LocalOpen {
+        self.open_by(Call::Open(LocalOpen {
             file: Some(file.clone().into()),
-        });
-        let answer = timeout(OPEN, self.call(call, None)).await;
-        let (response, fd) = answer.map_err(|_| self.failed("not responding"))??;
-        let fd = fd.ok_or_else(|| self.failed("the response to open has no file descriptor"))?;
-        let lease = pack(epoch, response.lease);
-        Ok(LocalFile {
-            lease,
-            file: Arc::new(File::from(fd)),
-            whole: response.whole,
-        })
+        }))
+        .await
+    }
+
+    async fn open_tagged(&self, id: FileId, tag: Tag) -> Result<LocalFile> {
+        self.open_by(Call::OpenTagged(LocalTagged {
+            file: Some(id.into()),
+            tag: tag.0.get(),
+        }))
+        .await
+    }
+
+    async fn create_spill(&self, mount: MountId) -> Result<File> {
+        let (_, fd) = timeout(OPEN, self.call(Call::Spill(mount.0), None))
+            .await
+            .map_err(|_| self.failed("not responding"))??;
+        fd.map(File::from)
+            .ok_or_else(|| self.failed("the response has no file descriptor"))
     }
 
     async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
@@ -228,5 +235,20 @@ impl LocalWorker for SocketWorker {
 
     fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
         self.taken.lock().take()
+    }
+}
+
+impl SocketWorker {
+    async fn open_by(&self, call: Call) -> Result<LocalFile> {
+        let epoch = self.connection.lock().epoch;
+        let answer = timeout(OPEN, self.call(call, None)).await;
+        let (response, fd) = answer.map_err(|_| self.failed("not responding"))??;
+        let fd = fd.ok_or_else(|| self.failed("the response to open has no file descriptor"))?;
+        let lease = pack(epoch, response.lease);
+        Ok(LocalFile {
+            lease,
+            file: Arc::new(File::from(fd)),
+            whole: response.whole,
+        })
     }
 }

@@ -263,6 +263,7 @@ impl Node {
         let row = |(name, ino): (&Vec<u8>, &u64)| {
             let attr = state.nodes[ino].attr;
             v1::DirEntry {
+                tag: 0,
                 name: name.clone().into(),
                 attr: Some(attr),
                 file: (with_files && !attr.directory).then(|| file_ref(&attr)),
@@ -311,6 +312,9 @@ impl FakeMaster {
             let child = parent.children.get(request.name.as_ref());
             let attr = child.map(|ino| state.nodes[ino].attr);
             let whole = (state.small && request.whole).then(|| v1::ReadDirResponse {
+                mount: 0,
+                is_in_memory: false,
+                settings: 0,
                 entries: parent.entries(&state, usize::MAX, true),
                 lease_ms: self.lease_ms(),
                 directory: Some(parent.attr),
@@ -428,12 +432,18 @@ impl Metadata for FakeMaster {
         let rows = dir.entries(&state, limit, false);
         let lease_ms = self.lease_ms();
         let first = v1::ReadDirResponse {
+            mount: 0,
+            is_in_memory: false,
+            settings: 0,
             directory: Some(dir.attr),
             parent: dir.parent,
             lease_ms,
             entries: Vec::new(),
         };
         let rest = rows.chunks(1000).map(|rows| v1::ReadDirResponse {
+            mount: 0,
+            is_in_memory: false,
+            settings: 0,
             entries: rows.to_vec(),
             lease_ms,
             ..v1::ReadDirResponse::default()

@@ -150,6 +150,22 @@ impl WorkerData for Service {
         Err(Status::unimplemented("not needed"))
     }
 
+    type KeepStream = futures::stream::Empty<Result<v1::FilesResponse, Status>>;
+
+    async fn keep(
+        &self,
+        _: Request<v1::KeepRequest>,
+    ) -> Result<Response<Self::KeepStream>, Status> {
+        Err(Status::unimplemented("as in version 0.3"))
+    }
+
+    async fn free_mount(
+        &self,
+        _: Request<v1::FreeMountRequest>,
+    ) -> Result<Response<v1::FilesResponse>, Status> {
+        Err(Status::unimplemented("as in version 0.3"))
+    }
+
     async fn alias(
         &self,
         _: Request<v1::FilesRequest>,

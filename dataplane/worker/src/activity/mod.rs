@@ -8,15 +8,12 @@ use forebay_cache::{
     policy::{Entry, Request, Role},
 };
 use forebay_proto::v1::{InspectResponse, Traffic};
-use forebay_types::{FileRef, MountId};
+use forebay_types::{FileRef, MountId, page::in_blocks};
 use forebay_ufs::{Meter, SecondariesInUse};
 use hot::HotFiles;
 use parking_lot::Mutex;
 use sample::Sample;
 use std::{collections::BTreeMap, time::Instant};
-
-/// A cached file takes whole blocks of this size.
-const BLOCK: u64 = 4096;
 
 /// Who wants a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,7 +75,7 @@ impl Activity {
         {
             let entry = Entry {
                 // The size may come from another node.
-                weight: file.size().clamp(1, 1 << 46).next_multiple_of(BLOCK),
+                weight: in_blocks(file.size().clamp(1, 1 << 46)),
                 mount: file.mount,
                 role: if is_home() { Role::Home } else { Role::Copy },
                 is_requested: by == Use::Load,

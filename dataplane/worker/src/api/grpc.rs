@@ -2,6 +2,7 @@
 
 use super::{list::list, put::put, read_stream::ReadStream, verifier::Verifier};
 use crate::{activity::Use, engine::Engine, load::Load, source::Reach};
+use forebay_cache::CachedFile;
 use forebay_client::{
     Error,
     placement::{BROADCAST_SIZE, EXTENT_SIZE},
@@ -9,25 +10,29 @@ use forebay_client::{
 use forebay_proto::{
     convert::status,
     v1::{
-        FilesRequest, FilesResponse, Fingerprint, ListRequest, ListResponse, LoadFile,
-        LoadFileResult, PutRequest, ReadRequest, ReadResponse, StatResponse, stat_response,
-        worker_data_server::WorkerData,
+        FilesRequest, FilesResponse, Fingerprint, FreeMountRequest, KeepRequest, ListRequest,
+        ListResponse, LoadFile, LoadFileResult, PutRequest, ReadRequest, ReadResponse,
+        StatResponse, stat_response, worker_data_server::WorkerData,
     },
 };
 use forebay_rpc::{Transport, caller};
 use forebay_service::bandwidth::BandwidthLimiter;
-use forebay_types::{Code, FileId, FileRef, WorkerId};
-use futures::{Stream, StreamExt};
+use forebay_types::{Code, FileId, FileRef, Principal, WorkerId, page::extents};
+use futures::{Stream, StreamExt, stream};
 use std::{pin::Pin, sync::Arc};
+use tokio::sync::{Semaphore, mpsc};
 use tonic::{Request, Response, Status, Streaming};
 
 /// Files of one `Load` call that are loaded at the same time.
 const MAX_LOADS: usize = 64;
+/// Files that are kept for readers on other nodes.
+const MAX_KEPT: usize = 16_384;
 
 #[derive(Debug)]
 pub struct WorkerService {
     engine: Arc<Engine>,
     verifier: Verifier,
+    kept: Arc<Semaphore>,
 }
 
 impl WorkerService {
@@ -35,7 +40,22 @@ impl WorkerService {
         WorkerService {
             engine,
             verifier: Verifier::new(transport),
+            kept: Arc::new(Semaphore::new(MAX_KEPT)),
         }
+    }
+
+    /// The file of a request, if the caller may read it.
+    fn permitted(
+        &self,
+        caller: Option<&Principal>,
+        file: Option<forebay_proto::v1::FileRef>,
+    ) -> Result<FileRef, Status> {
+        let file = file_of(file)?;
+        if let Some(caller) = caller {
+            self.verifier
+                .check(caller, &file, &self.engine.sources.view().topology)?;
+        }
+        Ok(file)
     }
 
     /// Calls `each` for every file, on a thread that may block, and adds up the results.
@@ -83,6 +103,7 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 #[tonic::async_trait]
 impl WorkerData for WorkerService {
     type ReadStream = Answers<ReadResponse>;
+    type KeepStream = Answers<FilesResponse>;
     type ListStream = Answers<ListResponse>;
     type LoadStream = Answers<LoadFileResult>;
 
@@ -90,11 +111,7 @@ impl WorkerData for WorkerService {
         &self,
         request: Request<ReadRequest>,
     ) -> Result<Response<Self::ReadStream>, Status> {
-        let file = file_of(request.get_ref().file.clone())?;
-        if let Some(caller) = caller(&request) {
-            self.verifier
-                .check(caller, &file, &self.engine.sources.view().topology)?;
-        }
+        let file = self.permitted(caller(&request), request.get_ref().file.clone())?;
         let request = request.into_inner();
         let range = request.offset..request.offset.saturating_add(request.length);
         let reach = match request.hops {
@@ -146,14 +163,72 @@ impl WorkerData for WorkerService {
         request: Request<ListRequest>,
     ) -> Result<Response<Self::ListStream>, Status> {
         let (store, request) = (self.engine.store.clone(), request.into_inner());
-        let messages = self
-            .engine
-            .disk
-            .blocking(move || list(&store, request))
-            .await;
+        let (out, mut messages) = mpsc::channel(2);
+        self.engine.disk.start(move || {
+            store.await_loaded();
+            // An error means that the caller is gone.
+            let _ =
+                list(&store, request).try_for_each(|message| out.blocking_send(Ok(message)).ok());
+        });
         Ok(Response::new(
-            futures::stream::iter(messages).map(Ok).boxed(),
+            stream::poll_fn(move |cx| messages.poll_recv(cx)).boxed(),
         ))
+    }
+
+    async fn keep(
+        &self,
+        request: Request<KeepRequest>,
+    ) -> Result<Response<Self::KeepStream>, Status> {
+        let file = self.permitted(caller(&request), request.get_ref().file.clone())?;
+        let (store, pages) = (&self.engine.store, &request.get_ref().pages);
+        let place = self
+            .kept
+            .clone()
+            .try_acquire_owned()
+            .map_err(|_| status(Code::Busy, "too many files are kept for other nodes"))?;
+        let has_all = |file: &CachedFile| {
+            !file.is_leaving()
+                && file.treatment().is_admitted
+                && pages.len() <= extents(file.size()).len()
+                && pages
+                    .iter()
+                    .all(|it| file.missing(it.start..it.end).is_empty())
+        };
+        let lease = store
+            .get_proven(&file)
+            .map(|file| store.lease(&file))
+            .filter(|lease| has_all(lease.file()));
+        let (lease, shutdown) = (
+            lease.ok_or_else(|| status(Code::NotFound, "the bytes are not cached here"))?,
+            self.engine.shutdown.clone(),
+        );
+        Ok(Response::new(
+            stream::pending()
+                .take_until(async move {
+                    let _held = (lease, place);
+                    shutdown.begun().await;
+                })
+                .boxed(),
+        ))
+    }
+
+    async fn free_mount(
+        &self,
+        request: Request<FreeMountRequest>,
+    ) -> Result<Response<FilesResponse>, Status> {
+        let (engine, mount) = (self.engine.clone(), request.get_ref().mount);
+        let free = move || {
+            engine.store.await_loaded();
+            let (files, bytes) = engine
+                .store
+                .free_mounts(|it| it.0 == mount && !engine.shutdown.has_begun());
+            engine.recall(&[]);
+            if engine.shutdown.has_begun() {
+                return Err(status(Code::Unavailable, "the worker is stopping"));
+            }
+            Ok(Response::new(FilesResponse { files, bytes }))
+        };
+        self.engine.disk.blocking(free).await
     }
 
     async fn load(
@@ -231,6 +306,11 @@ impl WorkerData for WorkerService {
             medium: file.medium().to_string(),
             cached_bytes: file.cached_bytes(),
             pinned: file.is_pinned(),
+            partial_extents: (0..)
+                .zip(extents(file.size()))
+                .filter(|(_, pages)| !file.missing(pages.clone()).is_empty())
+                .map(|(extent, _)| extent)
+                .collect(),
         });
         Ok(Response::new(StatResponse {
             files: files.collect(),

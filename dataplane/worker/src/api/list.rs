@@ -4,6 +4,7 @@ use crate::pending::table::random_id;
 use forebay_cache::{CachedFile, Store};
 use forebay_proto::v1::{ListRequest, ListResponse, PageRange, list_response::File};
 use std::{
+    collections::BTreeSet,
     iter,
     sync::{Arc, LazyLock},
 };
@@ -16,35 +17,46 @@ const MAX_RANGES: usize = 1024;
 /// Tells the marks of this process from those of earlier ones, whose generations began at 0, too.
 static PROCESS: LazyLock<u64> = LazyLock::new(|| (random_id() | 1) << 32);
 
-/// Visits every file before it returns.
-pub(super) fn list(
-    store: &Store,
-    request: ListRequest,
-) -> impl Iterator<Item = ListResponse> + use<> {
-    let is_own = request.since >> 32 == *PROCESS >> 32;
-    let (mut files, generation) =
-        store.changed_since(if is_own { request.since as u32 } else { 0 });
-    files.retain(|file| {
-        let is_kept =
-            || file.treatment().is_admitted && !file.is_leaving() && file.cached_bytes() > 0;
-        [0, file.mount().0].contains(&request.mount)
-            && file.is_served()
-            && (file.is_pinned() || !request.only_pinned && is_kept())
-    });
-    files.sort_by_cached_key(|file| (!file.is_pinned(), file.id()));
-    let totals = ListResponse {
-        files: Vec::new(),
-        files_total: files.len() as u64,
-        bytes_total: files.iter().map(|file| file.cached_bytes()).sum(),
-        mark: *PROCESS | u64::from(generation),
+/// Pinned files come first. The totals are those of the start, and the files those of their turn. Blocks on disks.
+pub(super) fn list(store: &Store, request: ListRequest) -> impl Iterator<Item = ListResponse> {
+    let since = if request.since >> 32 == *PROCESS >> 32 {
+        request.since as u32
+    } else {
+        0
     };
-    let batches = (0..files.len())
-        .step_by(BATCH)
-        .map(move |first| ListResponse {
-            files: files[first..].iter().take(BATCH).map(describe).collect(),
-            ..ListResponse::default()
-        });
-    iter::once(totals).chain(batches)
+    let mut totals = ListResponse {
+        mark: *PROCESS | u64::from(store.next_generation()),
+        ..ListResponse::default()
+    };
+    let wanted = move || {
+        store
+            .survey(move |mount| [0, mount.0].contains(&request.mount))
+            .filter(move |file| {
+                let is_kept =
+                    file.treatment.is_admitted && !file.is_leaving && file.cached_bytes > 0;
+                file.generation >= since
+                    && store.serves(file)
+                    && (file.is_pinned || !request.only_pinned && is_kept)
+            })
+    };
+    let mut kinds = BTreeSet::new();
+    for file in wanted() {
+        totals.files_total += 1;
+        totals.bytes_total += file.cached_bytes;
+        kinds.insert(file.is_pinned);
+    }
+    let files = kinds
+        .into_iter()
+        .rev()
+        .flat_map(move |is_pinned| wanted().filter(move |file| file.is_pinned == is_pinned));
+    let mut files = files
+        .filter_map(|file| store.get(file.id))
+        .map(|file| describe(&file));
+    let batches = iter::repeat_with(move || ListResponse {
+        files: files.by_ref().take(BATCH).collect(),
+        ..ListResponse::default()
+    });
+    iter::once(totals).chain(batches.take_while(|batch| !batch.files.is_empty()))
 }
 
 fn describe(file: &Arc<CachedFile>) -> File {

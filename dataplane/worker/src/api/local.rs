@@ -8,7 +8,7 @@ use forebay_client::{
     Reservation, Result, StreamEvent, Upload,
 };
 use forebay_proto::v1::LocalPut;
-use forebay_types::{ContentId, FileRef, Fingerprint, MountId, object::Receipt};
+use forebay_types::{ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -43,6 +43,14 @@ impl Drop for LocalSession {
 impl LocalWorker for LocalSession {
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         self.engine.open(self.owner, file).await
+    }
+
+    async fn open_tagged(&self, id: FileId, tag: Tag) -> Result<LocalFile> {
+        self.engine.open_tagged(self.owner, id, tag).await
+    }
+
+    async fn create_spill(&self, mount: MountId) -> Result<File> {
+        self.engine.create_spill(mount).await
     }
 
     async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {

@@ -9,7 +9,7 @@ use crate::{
     upload::unreadable,
 };
 use bytes::{Bytes, BytesMut};
-use forebay_cache::Lease;
+use forebay_cache::{CachedFile, Lease};
 use forebay_client::{Ensured, Error, Result};
 use forebay_types::{Code, FileRef, page::pages_of};
 use futures::Stream;
@@ -75,7 +75,7 @@ impl ReadStream {
                     if !lease.file().treatment().is_admitted {
                         // So that it is dropped afterwards.
                         lease.open();
-                    } else if is_use {
+                    } else if is_use && !continues_scan(lease.file(), range.start) {
                         engine.store.record_use(lease.file());
                     }
                     Origin::Cache {
@@ -200,6 +200,15 @@ impl ReadStream {
         }
         Ok(None)
     }
+}
+
+/// Whether a request adds to a partly cached file. One pass over many extents must not look like many uses.
+fn continues_scan(file: &CachedFile, offset: u64) -> bool {
+    offset > 0
+        && file.cached_bytes() > 0
+        && !file
+            .missing(pages_of(offset..offset + 1, file.size()))
+            .is_empty()
 }
 
 fn not_cached() -> Error {

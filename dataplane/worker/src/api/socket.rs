@@ -15,7 +15,7 @@ use forebay_proto::v1::{
 };
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, MountId, object::Receipt};
+use forebay_types::{Code, FileRef, MountId, Tag, object::Receipt};
 use futures::{StreamExt, poll, stream::FuturesUnordered};
 use prost::Message;
 use std::{
@@ -137,6 +137,10 @@ impl Connection {
                 return None;
             }
             Some(Call::Open(open)) => self.open(open.file).await,
+            Some(Call::OpenTagged(open)) => self.open_tagged(open).await,
+            Some(Call::Spill(mount)) => {
+                self.session.create_spill(MountId(mount)).await.map(created)
+            }
             Some(Call::Ensure(ensure)) => {
                 let range = ensure.offset..ensure.offset.saturating_add(ensure.length);
                 self.session
@@ -153,8 +157,7 @@ impl Connection {
                     })
             }
             Some(Call::Draft(mount)) => {
-                let created = self.session.create_draft(MountId(mount)).await;
-                created.map(|file| (LocalResponse::default(), Some(Arc::new(file))))
+                self.session.create_draft(MountId(mount)).await.map(created)
             }
             Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
@@ -207,15 +210,15 @@ impl Connection {
 
     async fn open(&self, file: Option<v1::FileRef>) -> Result<Answer> {
         let file = file_ref(file.ok_or_else(|| invalid("open without a file"))?)?;
-        let LocalFile { lease, file, whole } = self.session.open(&file).await?;
-        Ok((
-            LocalResponse {
-                lease: lease.0,
-                whole,
-                ..LocalResponse::default()
-            },
-            Some(file),
-        ))
+        self.session.open(&file).await.map(opened)
+    }
+
+    async fn open_tagged(&self, open: v1::LocalTagged) -> Result<Answer> {
+        let (file, tag) = open
+            .file
+            .zip(Tag::new(open.tag))
+            .ok_or_else(|| invalid("open without a file or tag"))?;
+        self.session.open_tagged(file.into(), tag).await.map(opened)
     }
 
     async fn stream(&self, stream: LocalStream, passed: Option<OwnedFd>) -> Result<Answer> {
@@ -328,6 +331,21 @@ impl Connection {
         };
         Ok((response, None))
     }
+}
+
+fn opened(LocalFile { lease, file, whole }: LocalFile) -> Answer {
+    (
+        LocalResponse {
+            lease: lease.0,
+            whole,
+            ..LocalResponse::default()
+        },
+        Some(file),
+    )
+}
+
+fn created(file: File) -> Answer {
+    (LocalResponse::default(), Some(Arc::new(file)))
 }
 
 fn stored_answer(stored: impl Into<Receipt>) -> Answer {

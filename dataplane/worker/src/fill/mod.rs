@@ -325,7 +325,7 @@ impl Filler {
                 .run(move || store.writer(&file, first, bytes))
                 .await
             {
-                Err(error) if error.code() == Code::NoSpace => error,
+                Err(error @ forebay_cache::Error::NoSpace(_)) => error,
                 done => return done,
             };
             let now = Instant::now();

@@ -222,6 +222,13 @@ impl Collector for Tiers {
                 gauge.encode(family.encode_family(&labels)?)?;
             }
         }
+        let memory = ConstGauge::<i64>::new(self.0.memory() as i64);
+        memory.encode(encoder.encode_descriptor(
+            "file_memory",
+            "Memory that the cached files take of the budget",
+            Some(&Unit::Bytes),
+            memory.metric_type(),
+        )?)?;
         let moved = self.0.counters();
         for (name, help, value) in [
             ("evicted_pages", "Evicted pages", moved.evicted_pages),

@@ -115,6 +115,7 @@ impl Registrant for Reporter {
             used: tier.used,
             files: tier.files,
             fault: tier.fault.unwrap_or_default(),
+            bound: tier.bound.unwrap_or_default(),
         });
         tiers.collect()
     }
@@ -208,12 +209,7 @@ impl Registrant for Reporter {
         let workers = topology.workers.len() as i64;
         self.engine.metrics.cluster_workers.set(workers);
         if first || removed {
-            let kept: Vec<MountId> = topology.mounts.iter().map(|(id, _)| *id).collect();
-            let store = self.engine.store.clone();
-            self.engine
-                .disk
-                .blocking(move || store.retain_mounts(&kept))
-                .await;
+            self.rules.mount_removed();
         }
     }
 }
