@@ -261,7 +261,7 @@ async fn a_snapshot_of_a_directory_stays_and_loses_its_lease_with_the_first_chan
     f.master.put(dir, "b", 1);
     changes.recv().await.unwrap();
     let (old, valid) = f.fs.snapshot(Ino(dir), first.handle).await.unwrap();
-    assert_eq!((old.entries.len(), valid), (1, Duration::ZERO));
+    assert_eq!((old.entries(0).count(), valid), (1, Duration::ZERO));
     let third = f.fs.opendir(Ino(dir)).await.unwrap();
     assert!(!third.keep_cache);
     assert_eq!(
@@ -269,14 +269,14 @@ async fn a_snapshot_of_a_directory_stays_and_loses_its_lease_with_the_first_chan
             .await
             .unwrap()
             .0
-            .entries
-            .len(),
+            .entries(0)
+            .count(),
         2
     );
     f.fs.releasedir(first.handle);
     // A handle that nobody knows is one of a predecessor of the process: it goes on with what is there now.
     let (resumed, _) = f.fs.snapshot(Ino(dir), first.handle).await.unwrap();
-    assert_eq!(resumed.entries.len(), 2);
+    assert_eq!(resumed.entries(0).count(), 2);
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Open files.
 
 use crate::{throttling::Wait, vfs::OpenFile};
-use forebay_client::LeaseId;
+use forebay_client::{Kept, LeaseId};
 use forebay_types::FileRef;
 use parking_lot::Mutex;
 use std::{
@@ -24,6 +24,8 @@ pub struct ReadHandle {
     /// Of a live file: a version that starts with this one.
     later: Mutex<Option<Arc<OpenFile>>>,
     pub(crate) wait: Mutex<Wait>,
+    /// Other workers keep the file while this node lacks it.
+    pub(crate) kept: Mutex<Option<Kept>>,
 }
 
 /// Where the bytes of an open file come from.
@@ -55,6 +57,7 @@ impl ReadHandle {
             is_distrusted: AtomicBool::new(false),
             later: Mutex::default(),
             wait: Mutex::default(),
+            kept: Mutex::default(),
         }
     }
 
@@ -113,6 +116,14 @@ impl ReadHandle {
     /// Makes each further read ask the worker, which has lost or revoked the lease.
     pub fn distrust(&self) {
         self.is_distrusted.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that this node has every byte.
+    pub(crate) fn set_whole(&self) {
+        if let Source::Cached { whole, .. } = &self.source {
+            whole.store(true, Ordering::Relaxed);
+            *self.kept.lock() = None;
+        }
     }
 
     pub(crate) fn is_stale(&self) -> bool {

@@ -20,6 +20,7 @@ mod data;
 mod draft;
 mod following;
 mod handle;
+mod locate;
 pub mod namespace;
 mod single_flight;
 mod throttling;
@@ -29,8 +30,9 @@ pub mod volume;
 pub use data::Data;
 pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
 pub use handle::{ReadHandle, Source};
-pub use namespace::{Invalidation, Leased, Listing, Namespace, Resolved, Usage};
-pub use vfs::{Located, NodeWorker, Vfs};
+pub use locate::Located;
+pub use namespace::{Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
+pub use vfs::{NodeWorker, Vfs};
 pub use volume::{
     Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,
 };

@@ -4,30 +4,27 @@ use crate::{
     ahead::ReadAhead,
     data::{Buffer, Data},
     handle::{ReadHandle, Source},
+    locate::Located,
     namespace::{Leased, Listing, Namespace},
 };
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Error, LeaseId, LocalFile, LocalWorker, Master, RemoteReader, Result, SocketWorker,
+    Ensured, Error, LeaseId, LocalWorker, Master, RemoteReader, Result, SocketWorker,
 };
 use forebay_proto::v1::{HostsRequest, HostsResponse};
 use forebay_rpc::Dialer;
-use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use std::{
     fmt,
     fs::File,
-    future::pending,
     ops::Range,
     path::PathBuf,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-
-/// How often the node's worker is asked for a file while no master answers.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a master may take to name the hosts of a file.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -104,14 +101,6 @@ impl Drop for OpenFile {
     }
 }
 
-/// A file about to be opened.
-pub struct Located {
-    /// What names its bytes.
-    pub file: FileRef,
-    /// The file as the worker has it, whole, if that had to be found out because no master answers.
-    pub cached: Option<LocalFile>,
-}
-
 impl Vfs {
     /// Names come from `namespace`, bytes from the worker of this node if there is one, else from workers of other
     /// nodes through `remote`.
@@ -120,6 +109,9 @@ impl Vfs {
         local: Option<Arc<dyn LocalWorker>>,
         remote: Arc<RemoteReader>,
     ) -> Vfs {
+        if let Some(local) = &local {
+            namespace.spill_through(local);
+        }
         Vfs {
             ahead: local
                 .clone()
@@ -320,44 +312,6 @@ impl Vfs {
         &self.remote
     }
 
-    /// Finds out what names the bytes of a file: from the masters, or from the node while none can be reached.
-    pub async fn locate(&self, ino: Ino, already_open: bool) -> Result<Located> {
-        tokio::select! {
-            biased;
-            file = self.namespace.file_ref(ino, already_open) => match file {
-                Ok(file) => Ok(Located { file, cached: None }),
-                Err(error) => Err(self.vanished(ino, error)),
-            },
-            located = self.locate_without_masters(ino) => Ok(located),
-        }
-    }
-
-    /// A file that the node has whole, while no master can be asked for it; never resolves otherwise.
-    async fn locate_without_masters(&self, ino: Ino) -> Located {
-        let attr = self.namespace.last_known(ino).await;
-        let version = attr.version;
-        let file = FileRef::unlocated(FileId { ino, version }, attr.size);
-        if attr.size == 0 {
-            return Located { file, cached: None };
-        }
-        let Some(local) = &self.local else {
-            return pending().await;
-        };
-        loop {
-            match local.open(&file).await {
-                Ok(cached) if cached.whole => {
-                    let cached = Some(cached);
-                    return Located { file, cached };
-                }
-                Ok(cached) => local.release(cached.lease),
-                // The worker may be starting again.
-                Err(error) if error.code.is_transient() => {}
-                Err(_) => return pending().await,
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
-    }
-
     /// Makes sure that the file was not replaced before it was opened. A read that finds out could only fail, while a caller
     /// that is about to open the file can look its path up again.
     pub async fn confirm(&self, handle: &ReadHandle) -> Result<()> {
@@ -371,7 +325,9 @@ impl Vfs {
             && let Ok(opened) = local.open(file).await
         {
             local.release(opened.lease);
-            whole.store(opened.whole, Ordering::Relaxed);
+            if opened.whole {
+                handle.set_whole();
+            }
         }
         self.confirm_version(handle).await
     }
@@ -391,10 +347,10 @@ impl Vfs {
             (Source::Cached { whole, .. }, _) if whole.load(Ordering::Relaxed) => return Ok(()),
             _ if size == 0 || !file.is_located() => return Ok(()),
             // All of a small file is wanted anyway, and then nothing is left to be found out.
-            (Source::Cached { lease, whole, .. }, Some(local)) if size <= PAGE_SIZE => {
+            (Source::Cached { lease, .. }, Some(local)) if size <= PAGE_SIZE => {
                 match local.ensure(*lease, 0..size).await {
                     Ok(Ensured::Present) => {
-                        whole.store(true, Ordering::Relaxed);
+                        handle.set_whole();
                         return Ok(());
                     }
                     Err(error) if error.code == Code::Stale => {
@@ -404,6 +360,16 @@ impl Vfs {
                 }
             }
             _ => {}
+        }
+        if !self.namespace.is_cut_off()
+            && let Some(kept) = Box::pin(
+                self.remote
+                    .keep(file, matches!(handle.source(), Source::Cached { .. })),
+            )
+            .await
+        {
+            *handle.kept.lock() = Some(kept);
+            return Ok(());
         }
         match Box::pin(self.namespace.is_current(file)).await {
             Ok(false) => Err(self.stale_handle(handle)),
@@ -452,7 +418,7 @@ impl Vfs {
         handle: &'a ReadHandle,
         range: Range<u64>,
     ) -> Result<Option<&'a Arc<File>>> {
-        let (Source::Cached { file, lease, whole }, Some(local)) = (handle.source(), &self.local)
+        let (Source::Cached { file, lease, .. }, Some(local)) = (handle.source(), &self.local)
         else {
             return Ok(None);
         };
@@ -462,7 +428,9 @@ impl Vfs {
         let is_all = range == (0..handle.file().size());
         match local.ensure(*lease, range).await {
             Ok(Ensured::Present) => {
-                whole.fetch_or(is_all, Ordering::Relaxed);
+                if is_all {
+                    handle.set_whole();
+                }
                 Ok(Some(file))
             }
             Ok(Ensured::NotCached) => Ok(None),
@@ -494,7 +462,7 @@ impl Vfs {
             return;
         }
         match local.ensure(*lease, 0..handle.file().size()).await {
-            Ok(Ensured::Present) => whole.store(true, Ordering::Relaxed),
+            Ok(Ensured::Present) => handle.set_whole(),
             Ok(Ensured::NotCached) => {}
             Err(error) => {
                 tracing::debug!(%error, file = %handle.file().id, "cannot keep the content of an open file");

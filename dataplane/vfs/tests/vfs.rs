@@ -194,7 +194,10 @@ async fn a_change_reaches_the_cache_and_the_listener() {
         .unwrap();
     assert!(new != old && found.ino == Ino(new) && found.size == 9);
     let listing = f.namespace.read_dir(Ino(ROOT)).await.unwrap().value;
-    assert_eq!(listing.entries[0].1.ino, Ino(new));
+    assert_eq!(
+        listing.entries(0).next().unwrap().unwrap().attr.ino,
+        Ino(new)
+    );
 }
 
 #[tokio::test]
@@ -324,7 +327,7 @@ async fn while_no_master_answers_the_last_known_answers_serve() {
         .unwrap();
     assert_eq!(file.unwrap().id.ino, Ino(old));
     let listing = f.namespace.read_dir(Ino(dir)).now_or_never().unwrap();
-    assert_eq!(listing.unwrap().value.entries.len(), 1);
+    assert_eq!(listing.unwrap().value.entries(0).count(), 1);
     let attr = f.namespace.attr(Ino(old)).now_or_never().unwrap();
     assert!(attr.unwrap().valid <= Duration::from_secs(1));
     let unknown = name("x");

@@ -1,7 +1,10 @@
 //! Open directories: a snapshot each, and what the kernel may still have cached of them.
 
+use super::links;
+use bytes::Bytes;
+use forebay_client::Result;
 use forebay_types::{Attr, Ino};
-use forebay_vfs::Listing;
+use forebay_vfs::{Listed, Listing};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::{
@@ -14,37 +17,44 @@ use std::{
 const REMEMBERED: usize = 16_384;
 
 /// A row of a directory, with the offset of the next one.
-#[derive(Clone, Copy, Debug)]
-pub struct Row<'a> {
+#[derive(Clone, Debug)]
+pub struct Row {
     /// Where to continue after this row.
     pub next: u64,
     /// The inode.
     pub ino: Ino,
     /// The name.
-    pub name: &'a [u8],
+    pub name: Bytes,
     /// Attributes; none for `.` and `..`.
-    pub attr: Option<&'a Attr>,
+    pub attr: Option<Attr>,
 }
 
 /// The rows of a listing from `offset` on: `.`, `..`, then the names. Offsets are positions, and the
 /// snapshot never changes, so they are stable. `root` is shown as [`Ino::ROOT`], and as its own parent.
-pub fn rows(listing: &Listing, root: Ino, offset: u64) -> impl Iterator<Item = Row<'_>> {
+pub fn rows(listing: &Listing, root: Ino, offset: u64) -> impl Iterator<Item = Result<Row>> {
     let (dir, parent) = (listing.directory.ino, listing.parent);
     let outer = |ino| if ino == root { Ino::ROOT } else { ino };
     let parent = if dir == root { dir } else { parent };
     let dots = [(outer(dir), &b"."[..]), (outer(parent), &b".."[..])];
-    let dots = dots.into_iter().map(|(ino, name)| (ino, name, None));
-    let names = listing.entries.iter();
-    let names = names.map(|(name, attr)| (attr.ino, name.as_bytes(), Some(attr)));
+    let dots = dots
+        .into_iter()
+        .map(|(ino, name)| Ok((ino, Bytes::from_static(name), None)));
     let start = usize::try_from(offset).unwrap_or(usize::MAX);
-    // `skip` over a chain of exact iterators is a jump, not a walk.
-    let (skip_dots, skip_names) = (start.min(2), start.saturating_sub(2));
-    let rows = dots.skip(skip_dots).chain(names.skip(skip_names));
-    rows.zip(offset + 1..).map(|((ino, name, attr), next)| Row {
-        next,
-        ino,
-        name,
-        attr,
+    let names = listing.entries(start.saturating_sub(2)).map(|entry| {
+        let Listed { name, attr, .. } = links::show(listing, entry?)?;
+        Ok((attr.ino, name.into_bytes(), Some(attr)))
+    });
+    let rows = dots
+        .skip(start)
+        .chain(names)
+        .zip(offset.saturating_add(1)..);
+    rows.map(|(row, next): (Result<_>, _)| {
+        row.map(|(ino, name, attr)| Row {
+            next,
+            ino,
+            name,
+            attr,
+        })
     })
 }
 
@@ -119,17 +129,18 @@ mod tests {
 
     fn listing() -> Listing {
         let file = |n: &'static str, ino| (Name::new(n).unwrap(), attr(ino, FileKind::File));
-        Listing {
-            directory: attr(5, FileKind::Directory),
-            parent: Ino(1),
-            entries: vec![file("a", 6), file("b", 7)],
-        }
+        Listing::new(
+            attr(5, FileKind::Directory),
+            Ino(1),
+            [file("a", 6), file("b", 7)],
+        )
     }
 
     #[test]
     fn a_listing_can_be_read_in_pieces_of_any_size() {
         let listing = listing();
         let all: Vec<_> = rows(&listing, Ino::ROOT, 0)
+            .map(Result::unwrap)
             .map(|r| (r.ino.0, r.name.to_vec(), r.next))
             .collect();
         let want = [
@@ -139,7 +150,9 @@ mod tests {
         ];
         assert_eq!(all[..3], want);
         for from in 0..=5 {
-            let rest: Vec<u64> = rows(&listing, Ino::ROOT, from).map(|r| r.next).collect();
+            let rest: Vec<u64> = rows(&listing, Ino::ROOT, from)
+                .map(|r| r.unwrap().next)
+                .collect();
             assert_eq!(rest, (from + 1..=4).collect::<Vec<_>>());
         }
         assert_eq!(rows(&listing, Ino::ROOT, u64::MAX - 1).count(), 0);

@@ -463,15 +463,16 @@ impl<B: Backing> Fs<B> {
 
     async fn listing(&self, ino: Ino) -> Result<Arc<Listing>> {
         let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
-        let listing = self
+        let mut listing = self
             .vfs
             .patiently(ino, || self.volume().read_dir(ino, |draft| Ino(draft.0)))
             .await?;
-        let shown = links::show(listing.clone());
-        let is_shown = self.is_writable()
-            || Arc::ptr_eq(&shown, &listing)
-            || self.namespace().behavior(ino).await?.shows_symlinks;
-        Ok(if is_shown { shown } else { listing })
+        if listing.has_links()
+            && (self.is_writable() || self.namespace().behavior(ino).await?.shows_symlinks)
+        {
+            Arc::make_mut(&mut listing).shows_links = true;
+        }
+        Ok(listing)
     }
 
     /// Closes a directory.

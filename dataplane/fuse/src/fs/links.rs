@@ -6,8 +6,8 @@
 use super::failure::{Failure, Result};
 use crate::inodes::link_ino;
 use forebay_types::{Attr, FileKind, Ino, Name};
-use forebay_vfs::{Leased, Listing, Place, Volume};
-use std::{sync::Arc, time::Duration};
+use forebay_vfs::{Leased, Listed, Listing, Place, Volume};
+use std::time::Duration;
 
 /// Longest target (`PATH_MAX` of Linux).
 pub(super) const TARGET: u64 = 4096;
@@ -30,26 +30,15 @@ fn shown(name: &Name, attr: &Attr) -> Option<Name> {
     Name::new(link.to_vec()).ok().filter(|_| is_file)
 }
 
-/// A listing with links in place of the files that they are.
-pub(super) fn show(listing: Arc<Listing>) -> Arc<Listing> {
-    let link = |(name, attr): &(Name, Attr)| {
-        let link = shown(name, attr)?;
-        // A file of the same name hides it.
-        let is_free = listing.find(&link).is_none();
-        let ino = link_ino(attr.ino);
-        is_free.then_some((link, Attr { ino, ..*attr }))
-    };
-    if listing.entries.iter().all(|entry| link(entry).is_none()) {
-        return listing;
+/// An entry as its listing shows it: a link in place of the file that it is, unless a file of the same name hides it.
+pub(super) fn show(listing: &Listing, mut entry: Listed) -> forebay_client::Result<Listed> {
+    if listing.shows_links
+        && let Some(link) = shown(&entry.name, &entry.attr)
+        && listing.find(&link)?.is_none()
+    {
+        (entry.name, entry.attr.ino) = (link, link_ino(entry.attr.ino));
     }
-    let entries = listing.entries.iter();
-    let entries = entries.map(|entry| link(entry).unwrap_or_else(|| entry.clone()));
-    let mut entries: Vec<_> = entries.collect();
-    entries.sort_by(|a, b| a.0.cmp(&b.0));
-    Arc::new(Listing {
-        entries,
-        ..*listing
-    })
+    Ok(entry)
 }
 
 /// The link with a name, if there is one.
@@ -119,24 +108,24 @@ mod tests {
         let listing = |names: &[&'static str]| {
             let entries = names.iter().zip(5..);
             let entries = entries.map(|(name, ino)| (Name::new(*name).unwrap(), attr(ino)));
-            Arc::new(Listing {
-                directory: attr(1),
-                parent: Ino(1),
-                entries: entries.collect(),
-            })
+            Listing::new(attr(1), Ino(1), entries)
         };
-        let plain = listing(&["a", ".rclonelink"]);
-        assert!(Arc::ptr_eq(&plain, &show(plain.clone())));
-        let shown = show(listing(&["a", "a.rclonelink", "c", "b.rclonelink"]));
-        let names = shown.entries.iter().map(|(name, attr)| {
-            let ino = attr.ino;
+        assert!(!listing(&[".rclonelink", "a"]).has_links());
+        let mut shown = listing(&["a", "a.rclonelink", "b.rclonelink", "c"]);
+        shown.shows_links = shown.has_links();
+        let names = shown.entries(0).map(|entry| {
+            let Listed {
+                name,
+                attr: Attr { ino, .. },
+                ..
+            } = show(&shown, entry.unwrap()).unwrap();
             (name.to_string(), is_link(ino), master_ino(ino).0)
         });
         let want = [
             ("a", false, 5),
             ("a.rclonelink", false, 6),
-            ("b", true, 8),
-            ("c", false, 7),
+            ("b", true, 7),
+            ("c", false, 8),
         ];
         let want = want.map(|(name, link, ino)| (name.to_owned(), link, ino));
         assert_eq!(names.collect::<Vec<_>>(), want);

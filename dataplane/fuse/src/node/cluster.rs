@@ -128,7 +128,7 @@ impl Clusters {
         }
         let share = self.shares.of_one_more()?;
         let part = self.shutdown.part();
-        let master = Master::new(&self.dialer, masters);
+        let master = Master::spreading_reads(&self.dialer, masters);
         let namespace = Namespace::connect(master.clone(), share, part.token()).await?;
         let cluster = Arc::new(Cluster {
             master,

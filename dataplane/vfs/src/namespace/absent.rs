@@ -3,6 +3,7 @@
 //! Every new file is looked up first, and changes its directory. The masters report each new name, so all others are
 //! still absent, and a program that creates many files need not ask for them.
 
+use super::Listing;
 use forebay_types::Name;
 use std::{
     collections::HashSet,
@@ -19,11 +20,16 @@ pub(super) struct Absent {
 }
 
 impl Absent {
-    /// `None`: there are too many names.
-    pub(super) fn beside<'a>(names: impl ExactSizeIterator<Item = &'a Name>) -> Option<Absent> {
+    /// `None`: there are too many names, or they cannot be read.
+    pub(super) fn beside(listing: &Listing) -> Option<Absent> {
         let hasher = RandomState::new();
-        let possible =
-            (names.len() < MAX_NAMES).then(|| names.map(|name| hasher.hash_one(name)).collect())?;
+        if listing.names.len() >= MAX_NAMES {
+            return None;
+        }
+        let possible = listing
+            .entries(0)
+            .map(|entry| Some(hasher.hash_one(entry.ok()?.name)))
+            .collect::<Option<_>>()?;
         Some(Absent { hasher, possible })
     }
 

@@ -1,12 +1,11 @@
 //! Cached answers, each with its lease, in tables that are bounded in bytes.
 
-use super::listing::Listing;
 use forebay_types::{Attr, FileRef, Ino, Name};
 use quick_cache::{
     DefaultHashBuilder, Equivalent, OptionsBuilder, Weighter,
     sync::{Cache, DefaultLifecycle},
 };
-use std::{hash::Hash, sync::Arc, time::Instant};
+use std::{hash::Hash, time::Instant};
 
 /// What names the bytes of a file.
 #[derive(Clone)]
@@ -67,12 +66,6 @@ impl Weighter<(Ino, Name), Cached<Option<Ino>>> for Weight {
 impl Weighter<Ino, Cached<Attr>> for Weight {
     fn weight(&self, _: &Ino, _: &Cached<Attr>) -> u64 {
         TABLE_ROW + 96
-    }
-}
-
-impl Weighter<Ino, Cached<Arc<Listing>>> for Weight {
-    fn weight(&self, _: &Ino, listing: &Cached<Arc<Listing>>) -> u64 {
-        TABLE_ROW + listing.value.bytes()
     }
 }
 

@@ -1,5 +1,5 @@
 //! The metadata cache: entries, attributes, listings and file references under leases, bounded in
-//! bytes. No I/O; the caller passes the time.
+//! bytes. The caller passes the time.
 //!
 //! Every answer comes with the mark of the moment at which it was asked for, and is kept only if
 //! no change since then concerns it: insertion and invalidation exclude each other.
@@ -11,14 +11,15 @@ use super::{
     absent::Absent,
     bounded::{Cached, EntryKey, KnownFile, Lease, Weight, bounded, split},
     change_log::{ChangeLog, MetadataChange, UNKNOWN_INDEX},
-    listing::{Leased, Listing},
+    listing::{Leased, Listing, table::Listings},
 };
-use forebay_types::{Attr, FileKind, FileRef, Ino, Name};
+use forebay_client::Result;
+use forebay_types::{Attr, FileKind, FileRef, Ino, Name, Tag};
+use misses::Misses;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::{
-    collections::{HashSet, VecDeque},
-    ops::RangeInclusive,
+    collections::VecDeque,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -26,18 +27,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The numbers of misses in one directory after which the whole directory is fetched, if it can be. The master declines until
-/// it has listed a long directory.
-const MISSES: [u32; 6] = [4, 16, 64, 256, 1_024, 4_096];
-/// Misses further apart than this do not add up.
-const MISS_WINDOW: Duration = Duration::from_secs(30);
+mod misses;
+
+pub(super) use misses::{BATCH, Miss, PREFETCHED};
 
 /// Changing directories of which absent names (up to 300 KB each) and the journal index are remembered.
 const CHANGING: usize = 16;
-
-/// Listings whose spans of inodes are remembered. Short ones are searched as quickly without.
-const SPANS: usize = 16_384;
-const SHORT: usize = 16;
 
 /// The lease of what never changes.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
@@ -53,23 +48,13 @@ pub(super) enum Trust {
     Known,
 }
 
-/// Lookups in a directory that missed.
-#[derive(Clone, Copy)]
-struct Misses {
-    count: u32,
-    until: Instant,
-    is_large: bool,
-}
-
-/// How much of a directory to ask for after a lookup that missed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Miss {
-    /// The name, and all of the directory if it is small.
-    First,
-    /// All of the directory, if the master can list it quickly.
-    Many,
-    /// The name.
-    Other,
+impl Trust {
+    fn time(self) -> Option<Instant> {
+        match self {
+            Trust::Leased(now) => Some(now),
+            Trust::Known => None,
+        }
+    }
 }
 
 /// Orders insertions and invalidations.
@@ -89,11 +74,12 @@ struct Order {
 pub(super) struct MetaCache {
     entries: Cache<(Ino, Name), Cached<Option<Ino>>, Weight>,
     attrs: Cache<Ino, Cached<Attr>, Weight>,
-    listings: Cache<Ino, Cached<Arc<Listing>>, Weight>,
+    pub(super) listings: Listings,
     files: Cache<Ino, Cached<KnownFile>, Weight>,
-    /// By directory, the lowest and highest inode in its listing. Most changes need not search most listings.
-    spans: Cache<Ino, RangeInclusive<Ino>>,
+
     misses: Cache<Ino, Misses>,
+    /// By directory and the position of a batch.
+    missed_files: Cache<(Ino, usize), u8>,
     /// The most recent first.
     absent: Mutex<VecDeque<(Ino, Cached<Absent>)>>,
     /// A copy of that in `order`, for readers.
@@ -108,10 +94,9 @@ impl MetaCache {
         MetaCache {
             entries: bounded(entries, 8),
             attrs: bounded(attrs, 8),
-            // One shard: a shard cannot hold an item heavier than itself, and listings are heavy.
-            listings: bounded(listings, 1),
+            listings: Listings::new(listings),
             files: bounded(files, 8),
-            spans: Cache::new(SPANS),
+            missed_files: Cache::new(8_192),
             misses: Cache::new(4_096),
             absent: Mutex::default(),
             epoch: AtomicU64::new(0),
@@ -131,7 +116,7 @@ impl MetaCache {
         let [entries, attrs, listings, _] = split(bytes);
         self.entries.set_capacity(entries);
         self.attrs.set_capacity(attrs);
-        self.listings.set_capacity(listings);
+        self.listings.set_limit(listings);
         let mut order = self.order.lock();
         order.bytes = bytes;
         self.lend(&mut order);
@@ -140,7 +125,7 @@ impl MetaCache {
     /// Gives file references the room that the other tables do not use: each one that is missing costs an open a call to
     /// the masters.
     fn lend(&self, order: &mut Order) {
-        let used = self.entries.weight() + self.attrs.weight() + self.listings.weight();
+        let used = self.entries.weight() + self.attrs.weight() + self.listings.memory();
         // In steps, because each change rounds the table's own targets down.
         let room = order
             .bytes
@@ -174,7 +159,7 @@ impl MetaCache {
     ) -> Option<Leased<Option<Attr>>> {
         if let Some(listing) = self.listing(parent, trust) {
             return Some(Leased {
-                value: listing.value.find(name),
+                value: self.find_in(&listing.value, name).ok()?,
                 valid: listing.valid,
             });
         }
@@ -193,6 +178,13 @@ impl MetaCache {
             value: Some(attr.value),
             valid: entry.valid.min(attr.valid),
         })
+    }
+
+    /// A listing that cannot be read is fetched again.
+    fn find_in(&self, listing: &Listing, name: &Name) -> Result<Option<Attr>> {
+        listing
+            .find(name)
+            .inspect_err(|_| drop(self.listings.remove(listing.directory.ino)))
     }
 
     /// The answer for a name that was not in the last listing of its directory, and has not changed since.
@@ -216,15 +208,12 @@ impl MetaCache {
     /// Drops the listing of a directory in which a name has changed, but remembers which others are absent.
     fn change_name(&self, parent: Ino, name: &Name) {
         let mut all = self.absent.lock();
-        if let Some((
-            _,
-            Cached {
-                value,
-                until,
-                epoch,
-            },
-        )) = self.listings.remove(&parent)
-            && let Some(value) = Absent::beside(value.entries.iter().map(|(name, _)| name))
+        if let Some(Cached {
+            value,
+            until,
+            epoch,
+        }) = self.listings.remove(parent)
+            && let Some(value) = Absent::beside(&value)
         {
             all.retain(|(dir, _)| *dir != parent);
             all.push_front((
@@ -241,40 +230,41 @@ impl MetaCache {
     }
 
     pub(super) fn attr(&self, ino: Ino, trust: Trust) -> Option<Leased<Attr>> {
-        match (self.attrs.get(&ino), trust) {
-            (Some(attr), _) => self.trusted(attr, trust),
-            (None, Trust::Leased(_)) => None,
-            (None, Trust::Known) => self.listed(ino),
-        }
+        let listed = || {
+            let Leased { value, valid } = self.listed(ino, trust)?;
+            Some(Leased {
+                value: value.0,
+                valid,
+            })
+        };
+        // The lease of a listing is not that of its directory's attributes.
+        let of_directory = || {
+            let Trust::Known = trust else { return None };
+            let Leased { value, valid } = self.listing(ino, trust)?;
+            Some(Leased {
+                value: value.directory,
+                valid,
+            })
+        };
+        self.attrs
+            .get(&ino)
+            .and_then(|attr| self.trusted(attr, trust))
+            .or_else(listed)
+            .or_else(of_directory)
     }
 
-    /// Attributes of an inode that only a listing shows: rarely asked for, and then kept.
-    fn listed(&self, ino: Ino) -> Option<Leased<Attr>> {
-        let _order = self.order.lock();
-        let mut listings = self.listings.iter();
-        let attr = listings.find_map(
-            |(
-                _,
-                Cached {
-                    value,
-                    until,
-                    epoch,
-                },
-            )| {
-                let value = value.attr(ino)?;
-                Some(Cached {
-                    value,
-                    until,
-                    epoch,
-                })
-            },
-        )?;
-        self.attrs.insert(ino, attr.clone());
-        self.trusted(attr, Trust::Known)
+    /// What the listing of its directory says about an inode.
+    pub(super) fn listed(&self, ino: Ino, trust: Trust) -> Option<Leased<(Attr, Option<Tag>)>> {
+        let (listing, position) = self.listings.with_inode(ino, trust.time())?;
+        let Leased { value, valid } = self.trusted(listing, trust)?;
+        Some(Leased {
+            value: value.names.at(position)?,
+            valid,
+        })
     }
 
     pub(super) fn listing(&self, dir: Ino, trust: Trust) -> Option<Leased<Arc<Listing>>> {
-        self.trusted(self.listings.get(&dir)?, trust)
+        self.trusted(self.listings.get(dir, trust.time())?, trust)
     }
 
     pub(super) fn file(&self, ino: Ino, trust: Trust) -> Option<FileRef> {
@@ -287,49 +277,15 @@ impl MetaCache {
         let KnownFile { file, dir } = self.trusted(self.files.get(&ino)?, trust)?.value;
         let listing = self.listing(dir?, trust)?.value;
         let name = file.key.rsplit(|byte| *byte == b'/').next()?;
-        let after = listing
-            .entries
-            .partition_point(|(n, _)| n.as_bytes() <= name);
-        let next = listing.entries[after..].iter().take(count);
-        let files = next.filter(|(_, attr)| attr.kind == FileKind::File);
-        files.map(|(_, attr)| self.file(attr.ino, trust)).collect()
-    }
-
-    /// Counts a lookup that missed.
-    pub(super) fn missed(&self, parent: Ino, now: Instant) -> Miss {
-        let known = self.misses.get(&parent);
-        let is_large = known.is_some_and(|misses| misses.is_large);
-        let (count, until) = match known {
-            Some(misses) if now < misses.until => (misses.count + 1, misses.until),
-            _ => (1, now + MISS_WINDOW),
-        };
-        let misses = Misses {
-            count,
-            until,
-            is_large,
-        };
-        self.misses.insert(parent, misses);
-        match count {
-            1 if !is_large => Miss::First,
-            _ if MISSES.contains(&count) => Miss::Many,
-            _ => Miss::Other,
-        }
-    }
-
-    /// Records that the master does not answer lookups in a directory with all of it.
-    pub(super) fn set_large(&self, dir: Ino) {
-        if let Some(misses) = self.misses.get(&dir) {
-            let is_large = true;
-            self.misses.insert(dir, Misses { is_large, ..misses });
-        }
-    }
-
-    /// Records that a directory is too long to be fetched, so that it is not tried again for the present misses.
-    pub(super) fn set_too_long(&self, dir: Ino) {
-        if let Some(misses) = self.misses.get(&dir) {
-            let [.., count] = MISSES;
-            self.misses.insert(dir, Misses { count, ..misses });
-        }
+        let (before, own) = listing.names.search(name).ok()?;
+        let next = listing
+            .entries(before + usize::from(own.is_some()))
+            .take(count)
+            .map_while(Result::ok);
+        let files = next.filter(|entry| entry.attr.kind == FileKind::File);
+        files
+            .map(|entry| self.file(entry.attr.ino, trust))
+            .collect()
     }
 
     /// Keeps the answer to a lookup; returns how long the caller may keep it.
@@ -346,9 +302,9 @@ impl MetaCache {
             MetadataChange::Inode(ino) => attr.is_some_and(|a| a.ino == *ino),
         };
         // An unconfirmed listing that differs is outdated.
-        let listing = self.listings.peek(&parent);
-        if listing.is_some_and(|l| l.value.find(name) != attr) {
-            self.listings.remove(&parent);
+        let listing = self.listings.get(parent, None);
+        if listing.is_some_and(|l| l.value.find(name).ok() != Some(attr)) {
+            self.listings.remove(parent);
         }
         if attr.is_some() {
             // Its invalidation may still be under way.
@@ -403,28 +359,27 @@ impl MetaCache {
     ) -> Leased<Arc<Listing>> {
         let dir = listing.directory.ino;
         self.absent.lock().retain(|(other, _)| *other != dir);
-        let value = match self.listings.peek(&dir) {
-            Some(kept) if *kept.value == listing => kept.value,
+        let value = match self.listings.get(dir, None) {
+            Some(kept) if kept.value.is_same(&listing) => kept.value,
             _ => Arc::new(listing),
         };
         let affects = |change: &MetadataChange| match change {
             MetadataChange::Entry(parent, _) => *parent == dir,
-            MetadataChange::Inode(ino) => value.contains(*ino),
+            MetadataChange::Inode(ino) => value.may_contain(*ino),
         };
-        let span = value.span().filter(|_| value.entries.len() > SHORT);
+
         let valid = self.put(mark, lease, now, affects, |lease| {
-            match span {
-                Some(span) => self.spans.insert(dir, span),
-                None => drop(self.spans.remove(&dir)),
-            }
-            self.listings.insert(dir, lease.on(value.clone()));
+            self.listings.insert(lease.on(value.clone()), now);
         });
         Leased { value, valid }
     }
 
     /// How long a listing that was handed out may still be kept; zero once anything in it changed.
     pub(super) fn lease_of(&self, listing: &Arc<Listing>, now: Instant) -> Duration {
-        let kept = self.listing(listing.directory.ino, Trust::Leased(now));
+        let kept = self
+            .listings
+            .get(listing.directory.ino, None)
+            .and_then(|kept| self.trusted(kept, Trust::Leased(now)));
         kept.filter(|k| Arc::ptr_eq(&k.value, listing))
             .map_or(Duration::ZERO, |k| k.valid)
     }
@@ -474,7 +429,7 @@ impl MetaCache {
     /// The same for changes whose index in the journal is `index` at most.
     pub(super) fn invalidate_up_to(&self, changes: &[MetadataChange], index: u64) {
         let mut order = self.order.lock();
-        let mut inodes = HashSet::new();
+
         for change in changes {
             match change {
                 MetadataChange::Entry(parent, name) => {
@@ -487,19 +442,10 @@ impl MetaCache {
                         self.attrs.remove(ino);
                     }
                     self.files.remove(ino);
-                    inodes.insert(*ino);
+                    self.listings.remove_inode(*ino);
                 }
             }
             order.changes.push(change.clone(), index);
-        }
-        if !inodes.is_empty() {
-            self.listings.retain(|dir, listing| {
-                let is_long = listing.value.entries.len() > SHORT.max(inodes.len());
-                let span = is_long.then(|| self.spans.peek(dir)).flatten();
-                let is_apart =
-                    span.is_some_and(|span| !inodes.iter().any(|ino| span.contains(ino)));
-                !inodes.contains(dir) && (is_apart || !listing.value.contains_any(&inodes))
-            });
         }
     }
 
@@ -528,6 +474,7 @@ impl MetaCache {
         order.epoch += 1;
         self.epoch.store(order.epoch, Ordering::Release);
         self.misses.clear();
+        self.missed_files.clear();
     }
 }
 

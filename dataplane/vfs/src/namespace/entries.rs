@@ -1,9 +1,8 @@
 //! Directories of any size, in batches: memory holds one of them.
 
-use super::fetch::add_entries;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use forebay_client::{Master, Result};
-use forebay_proto::v1::{ReadDirRequest, ReadDirResponse};
+use forebay_proto::v1::{DirEntry, ReadDirRequest, ReadDirResponse};
 use forebay_types::{Attr, Ino, Name};
 use tokio::sync::Mutex;
 use tonic::Streaming;
@@ -55,5 +54,20 @@ impl Entries {
         let mut entries = Vec::with_capacity(batch.entries.len());
         add_entries(&mut entries, batch.entries);
         Ok(Some(entries))
+    }
+}
+
+/// Adds the entries of a message.
+fn add_entries(entries: &mut Vec<(Name, Attr)>, received: Vec<DirEntry>) {
+    // One allocation for the names of a batch; a slice of the message would keep all of it.
+    let bytes = received.iter().map(|e| e.name.len()).sum();
+    let mut names = BytesMut::with_capacity(bytes);
+    for entry in received {
+        let Some(attr) = entry.attr else { continue };
+        names.extend_from_slice(&entry.name);
+        // A name that Linux cannot show never gets this far; the master keeps it out.
+        if let Ok(name) = Name::new(names.split().freeze()) {
+            entries.push((name, attr.into()));
+        }
     }
 }

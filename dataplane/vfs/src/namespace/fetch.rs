@@ -4,7 +4,6 @@ use super::{
     listing::{Leased, Listing},
     view::{View, compact},
 };
-use bytes::{Bytes, BytesMut};
 use forebay_client::{Error, Result, Voter};
 use forebay_proto::v1;
 use forebay_types::{Attr, Code, FileRef, Ino, Name};
@@ -13,8 +12,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Most entries of a directory that is fetched whole because of lookups in it.
-const PREFETCH_ENTRIES: usize = 65_536;
 /// The longest lease on the attributes of a file that the caller knows only by the number of the file that it replaced.
 const REPLACED: Duration = Duration::from_secs(1);
 
@@ -64,24 +61,6 @@ impl View {
             found,
             listing,
         }
-    }
-
-    /// Keeps a directory with its files.
-    pub(super) fn put_whole(
-        &self,
-        mut whole: v1::ReadDirResponse,
-        mark: u64,
-        asked: Instant,
-    ) -> Option<Leased<Arc<Listing>>> {
-        let dir = whole.directory.as_ref().map(|dir| Ino(dir.ino));
-        for entry in &mut whole.entries {
-            if let Some(Ok(file)) = entry.file.take().map(FileRef::try_from) {
-                self.put_file(file, dir, mark, asked);
-            }
-        }
-        let mut parts = Parts::default();
-        parts.add(whole);
-        Some(self.put(parts.listing()?, mark, asked))
     }
 
     async fn ask_lookup(
@@ -153,6 +132,9 @@ impl View {
         already_open: bool,
         mark: u64,
     ) -> Result<FileRef> {
+        if let Some(file) = Box::pin(self.fetch_neighbours(ino, mark)).await {
+            return Ok(file);
+        }
         match self.ask_file(ino, already_open, mark).await {
             // Replaced: its name leads to another file now.
             Err(error) if error.code == Code::Stale => {
@@ -195,120 +177,11 @@ impl View {
         FileRef::try_from(answer).map_err(|_| self.incomplete(what))
     }
 
-    pub(super) async fn fetch_listing(
-        self: Arc<Self>,
-        dir: Ino,
-        mark: u64,
-    ) -> Result<Leased<Arc<Listing>>> {
-        let asked = Instant::now();
-        let listing = self.collect(dir, None).await?.listing();
-        let listing = listing.ok_or_else(|| self.incomplete("readdir"))?;
-        Ok(self.put(listing, mark, asked))
-    }
-
-    /// The listing of a directory that is not too large; `None` if it is.
-    pub(super) async fn fetch_small(
-        self: Arc<Self>,
-        dir: Ino,
-        mark: u64,
-    ) -> Result<Option<Leased<Arc<Listing>>>> {
-        // A listing cut at the limit must not be taken for a whole one.
-        let asked = Instant::now();
-        let parts = self.collect(dir, Some(PREFETCH_ENTRIES as u64 + 1));
-        let parts = parts.await?;
-        if parts.entries.len() > PREFETCH_ENTRIES {
-            self.cache.set_too_long(dir);
-            return Ok(None);
-        }
-        Ok(parts
-            .listing()
-            .map(|listing| self.put(listing, mark, asked)))
-    }
-
-    fn put(
-        &self,
-        (listing, lease): (Listing, Duration),
-        mark: u64,
-        asked: Instant,
-    ) -> Leased<Arc<Listing>> {
-        let cached = self.cache.put_listing(mark, listing, lease, asked);
-        cached.since(asked)
-    }
-
-    /// The listing of a directory. With a limit it is prefetched: up to that many entries, and only if the master can
-    /// answer without many requests to the under store.
-    async fn collect(&self, dir: Ino, limit: Option<u64>) -> Result<Parts> {
-        let ask = |master: Voter| {
-            let request = v1::ReadDirRequest {
-                ino: dir.0,
-                after: Bytes::new(),
-                limit: limit.unwrap_or(0),
-                ahead: limit.is_some(),
-            };
-            async move {
-                let mut stream = master.read_dir(request).await?;
-                let mut parts = Parts::default();
-                while let Some(message) = stream.message().await? {
-                    parts.add(message);
-                }
-                Ok(parts)
-            }
-        };
-        self.master.ask("readdir", ask).await
-    }
-
     pub(super) fn incomplete(&self, what: &str) -> Error {
         let master = self.master.address();
         Error::new(
             Code::Internal,
             format!("{what} at {master}: the answer is incomplete"),
         )
-    }
-}
-
-/// A listing that is being received.
-#[derive(Default)]
-struct Parts {
-    directory: Option<v1::Attr>,
-    parent: u64,
-    lease: Option<Duration>,
-    entries: Vec<(Name, Attr)>,
-}
-
-impl Parts {
-    fn add(&mut self, message: v1::ReadDirResponse) {
-        if let Some(directory) = message.directory {
-            self.directory = Some(directory);
-            self.parent = message.parent;
-        }
-        let lease = Duration::from_millis(message.lease_ms);
-        self.lease = Some(self.lease.map_or(lease, |known| known.min(lease)));
-        add_entries(&mut self.entries, message.entries);
-    }
-
-    /// The listing with its lease; `None` if the master sent none.
-    fn listing(mut self) -> Option<(Listing, Duration)> {
-        self.entries.shrink_to_fit();
-        let listing = Listing {
-            directory: self.directory?.into(),
-            parent: Ino(self.parent),
-            entries: self.entries,
-        };
-        Some((listing, self.lease.unwrap_or_default()))
-    }
-}
-
-/// Adds the entries of a message.
-pub(super) fn add_entries(entries: &mut Vec<(Name, Attr)>, received: Vec<v1::DirEntry>) {
-    // One allocation for the names of a batch; a slice of the message would keep all of it.
-    let bytes = received.iter().map(|e| e.name.len()).sum();
-    let mut names = BytesMut::with_capacity(bytes);
-    for entry in received {
-        let Some(attr) = entry.attr else { continue };
-        names.extend_from_slice(&entry.name);
-        // A name that Linux cannot show never gets this far; the master keeps it out.
-        if let Ok(name) = Name::new(names.split().freeze()) {
-            entries.push((name, attr.into()));
-        }
     }
 }

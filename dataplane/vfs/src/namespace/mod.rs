@@ -15,6 +15,7 @@ mod cache;
 mod change_log;
 mod entries;
 mod fetch;
+mod fetch_listing;
 mod leased;
 mod listing;
 mod progress;
@@ -24,7 +25,7 @@ mod watch;
 mod writing;
 
 pub use entries::Entries;
-pub use listing::{Leased, Listing};
+pub use listing::{Leased, Listed, Listing};
 pub use view::Invalidation;
 
 use crate::single_flight::SingleFlight;
@@ -32,12 +33,12 @@ use bytes::Bytes;
 use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::FirstLookup;
-use forebay_client::{Error, Master, Result, Session, Watch, call::error_of};
+use forebay_client::{Error, LocalWorker, Master, Result, Session, Watch, call::error_of};
 use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
 };
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Xattrs};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Tag, Xattrs};
 use std::{
     future::pending,
     sync::Arc,
@@ -257,7 +258,14 @@ impl Namespace {
     async fn ask_lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
         let (view, questions) = (&self.view, &self.questions);
         let mark = view.cache.mark();
-        let missed = view.cache.missed(parent, Instant::now());
+        let mut missed = view.cache.missed(parent, Instant::now());
+        if view
+            .cache
+            .renewable(parent, Instant::now())
+            .is_some_and(|(_, is_in_use)| is_in_use)
+        {
+            missed = Miss::Many;
+        }
         let first = if missed == Miss::First {
             let ask = || view.clone().fetch_first_lookup(parent, name.clone(), mark);
             Some(questions.first_lookups.join(parent, mark, ask).await)
@@ -274,14 +282,14 @@ impl Namespace {
             None => None,
         };
         if listing.is_none() && missed == Miss::Many {
-            let ask = || view.clone().fetch_small(parent, mark);
+            let ask = || view.clone().prefetch(parent, mark);
             // A failure here is no answer to the question; the lookup below gives the right one.
             let fetched = questions.prefetches.join(parent, mark, ask).await;
             listing = fetched.unwrap_or_default();
         }
         if let Some(listing) = listing {
             return Ok(Leased {
-                value: listing.value.find(name),
+                value: listing.value.find(name)?,
                 valid: listing.valid,
             });
         }
@@ -351,6 +359,18 @@ impl Namespace {
         };
         view.known_or(|trust| view.cache.file(ino, trust), ask)
             .await
+    }
+
+    /// The leased attributes and the tag of a file, unless its reference is at hand.
+    pub(crate) fn tagged(&self, ino: Ino) -> Option<(Attr, Tag)> {
+        let (cache, trust) = (&self.view.cache, Trust::Leased(Instant::now()));
+        let (attr, tag) = cache.listed(ino, trust)?.value;
+        Some((attr, tag?)).filter(|_| cache.file(ino, trust).is_none())
+    }
+
+    /// Lets long listings use the disks of a worker on this node, as long as the connection lives.
+    pub(crate) fn spill_through(&self, worker: &Arc<dyn LocalWorker>) {
+        self.view.spills.add(worker);
     }
 
     /// The last known attributes of an inode, once no master can be reached; never resolves if there

@@ -5,6 +5,7 @@ use super::{
     cache::{MetaCache, Trust},
     change_log::{MetadataChange, UNKNOWN_INDEX},
     leased::LeasedDirectories,
+    listing::spill::Spills,
     progress::Progress,
     reachability::Reachability,
 };
@@ -40,6 +41,7 @@ pub(super) struct View {
     pub(super) progress: Progress,
     pub(super) leased: LeasedDirectories,
     pub(super) behaviors: Behaviors,
+    pub(super) spills: Spills,
     invalidations: broadcast::Sender<Invalidation>,
 }
 
@@ -48,6 +50,7 @@ impl View {
     pub(super) fn new(master: Master, cache_bytes: u64) -> View {
         View {
             behaviors: Behaviors::default(),
+            spills: Spills::default(),
             master,
             cache: MetaCache::new(cache_bytes),
             reachability: Reachability::default(),

@@ -92,8 +92,7 @@ impl Volume {
         // First, because a draft may be published and end while the masters answer.
         let shown = self.drafts.shown_in(dir).into_iter();
         let listing = self.vfs().read_dir(dir).await?.value;
-        let new =
-            shown.filter(|(name, draft)| listing.find(name).is_none() && draft.is_at(dir, name));
+        let new = shown.filter(|(name, draft)| draft.is_at(dir, name));
         let new = new.map(|(name, draft)| {
             let ino = number(draft.id);
             (
@@ -104,16 +103,7 @@ impl Volume {
                 },
             )
         });
-        let mut entries: Vec<_> = new.collect();
-        if entries.is_empty() {
-            return Ok(listing);
-        }
-        entries.extend_from_slice(&listing.entries);
-        entries.sort_by(|a, b| a.0.cmp(&b.0));
-        Ok(Arc::new(Listing {
-            entries,
-            ..*listing
-        }))
+        listing.with(new.collect())
     }
 
     /// The mount of a directory, and whether that has no under store.

@@ -6,9 +6,10 @@ use super::{
     stat::{file_type, stat},
 };
 use crate::{
-    fs::directory::rows,
+    fs::{Fs, directory::rows},
     kernel::{
         ahead::AHEAD,
+        backing::BackingFile,
         protocol::{
             abi::{EntryOut, IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
             reply::{Dirents, Reply},
@@ -17,7 +18,9 @@ use crate::{
     },
     metrics::Op,
 };
+use forebay_client::Error;
 use forebay_types::Attr;
+use forebay_vfs::Listing;
 
 impl Adapter {
     pub(super) fn opendir(&self, request: Request, reply: Reply) {
@@ -42,12 +45,16 @@ impl Adapter {
             };
             let mut dirents = Dirents::new(read.size);
             for row in rows(&listing, fs.root().ino(), read.offset) {
-                let kind = row.attr.map_or(libc::S_IFDIR, file_type);
+                let row = match row {
+                    Ok(row) => row,
+                    Err(error) => return unreadable(&fs, &listing, error, reply),
+                };
+                let kind = row.attr.as_ref().map_or(libc::S_IFDIR, file_type);
                 let ino = row.attr.map_or(row.ino, |attr| {
-                    let ino = fs.node_of(attr);
-                    fs.st_ino(&Attr { ino, ..*attr }).0
+                    let ino = fs.node_of(&attr);
+                    fs.st_ino(&Attr { ino, ..attr }).0
                 });
-                if !dirents.add(None, ino.0, row.next, kind, row.name) {
+                if !dirents.add(None, ino.0, row.next, kind, &row.name) {
                     break;
                 }
             }
@@ -64,10 +71,14 @@ impl Adapter {
             };
             let mut dirents = Dirents::new(read.size);
             for row in rows(&listing, fs.root().ino(), read.offset) {
+                let row = match row {
+                    Ok(row) => row,
+                    Err(error) => return unreadable(&fs, &listing, error, reply),
+                };
                 // The kernel takes only the number and the kind of `.` and `..`.
                 let attr = Attr {
                     ino: fs.inodes().number(row.ino),
-                    ..*row.attr.unwrap_or(&listing.directory)
+                    ..row.attr.unwrap_or(listing.directory)
                 };
                 // Only read-only mounts get this request.
                 let (stat, lease) = (stat(&attr, fs.ownership()), kernel_lease(valid));
@@ -77,7 +88,7 @@ impl Adapter {
                     entry.attr.ino,
                     row.next,
                     entry.attr.mode,
-                    row.name,
+                    &row.name,
                 ) {
                     break;
                 }
@@ -114,4 +125,10 @@ impl Adapter {
             }
         });
     }
+}
+
+/// The next `opendir` gets a new listing.
+fn unreadable(fs: &Fs<BackingFile>, listing: &Listing, error: Error, reply: Reply) {
+    fs.namespace().distrust(listing.directory.ino);
+    fail(fs, Op::ReadDir, &error.into(), reply);
 }

@@ -1,4 +1,4 @@
-use super::*;
+use super::{misses::MISS_WINDOW, *};
 
 const LEASE: Duration = Duration::from_secs(10);
 
@@ -18,11 +18,7 @@ fn cache() -> MetaCache {
 
 fn listing() -> Listing {
     let entries = vec![(name("a"), attr_of(2)), (name("c"), attr_of(3))];
-    Listing {
-        directory: attr_of(1),
-        parent: Ino(1),
-        entries,
-    }
+    Listing::new(attr_of(1), Ino(1), entries)
 }
 
 #[test]
@@ -240,11 +236,7 @@ fn the_first_miss_asks_for_a_small_directory_and_the_fourth_for_a_large_one() {
 #[test]
 fn other_names_stay_absent_when_one_changes() {
     let (cache, now, dir) = (cache(), Instant::now(), Ino(1));
-    let listing = Listing {
-        directory: attr_of(1),
-        parent: dir,
-        entries: vec![(name("old"), attr_of(2))],
-    };
+    let listing = Listing::new(attr_of(1), dir, [(name("old"), attr_of(2))]);
     cache.put_listing(cache.mark(), listing, LEASE, now);
     for new in ["a", "b"] {
         cache.invalidate(&[
@@ -272,11 +264,7 @@ fn a_long_listing_is_dropped_only_for_its_own_inodes() {
                 attr_of(first + 2 * n),
             )
         };
-        let listing = Listing {
-            directory: attr_of(1),
-            parent: Ino(1),
-            entries: (0..100).map(entry).collect(),
-        };
+        let listing = Listing::new(attr_of(1), Ino(1), (0..100).map(entry));
         cache.put_listing(cache.mark(), listing, LEASE, now);
         cache.invalidate(&[MetadataChange::Inode(Ino(changed))]);
         cache.listing(Ino(1), Trust::Leased(now)).is_some()
