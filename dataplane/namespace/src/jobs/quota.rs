@@ -15,13 +15,15 @@ use quick_cache::sync::Cache;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 /// The pause between two counts of a directory, as a multiple of the duration of the first …
 const PAUSE_FACTOR: u32 = 4;
 /// … and at most.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// After this time the last count is the answer: a write waits for 10 s.
+const PATIENCE: Duration = Duration::from_secs(8);
 /// How long a count is reused, as a multiple of its duration.
 const REUSE_FACTOR: u32 = 20;
 /// Directories whose last count is remembered.
@@ -70,34 +72,56 @@ impl QuotaCounter {
         let Some(mount) = self.namespace.meta().mount(id) else {
             return Ok(Vec::new());
         };
-        let mut quotas = Vec::new();
+        let (mut quotas, deadline) = (Vec::new(), Instant::now() + PATIENCE);
         for (prefix, limit) in mount.spec.quotas().limits() {
             if !is_visible(prefix) {
                 continue;
             }
             let directory = (id, format!("{}/{prefix}", mount.spec.path));
             let prefix = Bytes::copy_from_slice(prefix.as_bytes());
-            let (used, is_cached) = if request.recount.contains(&prefix) {
-                // Objects may have been deleted in the under store.
-                (Some(self.used(directory, Unlisted::Load).await?), false)
-            } else if !request.recount.is_empty() || !request.key.starts_with(&prefix) {
-                (None, false)
-            } else if let Some(last) = self.last.get(&directory)
-                && !request.is_first
-                && last.ended.elapsed() < last.took * REUSE_FACTOR
-            {
-                (Some(last.bytes), true)
-            } else {
-                (Some(self.used(directory, Unlisted::LoadOnce).await?), false)
-            };
-            quotas.push(v1::Quota {
+            let mut quota = v1::Quota {
                 prefix,
                 limit,
-                used,
-                is_cached,
-            });
+                ..v1::Quota::default()
+            };
+            let is_recount = request.recount.contains(&quota.prefix);
+            if is_recount || request.recount.is_empty() && request.key.starts_with(&quota.prefix) {
+                let is_recent = self
+                    .last
+                    .get(&directory)
+                    .is_some_and(|last| last.ended.elapsed() < last.took * REUSE_FACTOR);
+                if is_recount || request.is_first || !is_recent {
+                    // Objects may have been deleted in the under store. A late count goes on.
+                    let unlisted = if is_recount {
+                        Unlisted::Load
+                    } else {
+                        Unlisted::LoadOnce
+                    };
+                    quota.used = timeout_at(deadline, self.used(directory.clone(), unlisted))
+                        .await
+                        .ok()
+                        .transpose()?;
+                }
+                if quota.used.is_none() {
+                    self.use_last(&mut quota, &directory);
+                }
+            }
+            quotas.push(quota);
         }
         Ok(quotas)
+    }
+
+    /// Before the first count has ended, only the usage of a whole mount is known, as far as it was listed.
+    fn use_last(&self, quota: &mut v1::Quota, directory: &Directory) {
+        let last = self.last.get(directory);
+        let known = self
+            .namespace
+            .meta()
+            .usage(directory.0)
+            .filter(|_| quota.prefix.is_empty())
+            .map_or(0, |usage| usage.bytes);
+        (quota.used, quota.is_cached) = (Some(last.map_or(known, |last| last.bytes)), true);
+        quota.age_ms = last.map(|last| (last.ended.elapsed() + last.took).as_millis() as u64);
     }
 
     /// The quotas above and below a path, as they are now.

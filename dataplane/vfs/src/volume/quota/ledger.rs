@@ -23,6 +23,8 @@ struct Account {
     space: Space,
     /// When to count again; `None`: never counted.
     due: Option<Instant>,
+    /// Nothing was charged or unstored since then.
+    quiet_since: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -80,7 +82,10 @@ impl Ledger {
         let bytes = growth();
         let fits = bytes <= space.free();
         if fits {
-            self.change(key, |account| account.space.used += bytes);
+            self.change(key, |account| {
+                account.space.used += bytes;
+                account.quiet_since.take_if(|_| bytes > 0);
+            });
         }
         fits
     }
@@ -93,10 +98,22 @@ impl Ledger {
     }
 
     /// Takes over an answer of the masters. `unstored`: keys and growth that they do not know yet.
-    pub(super) fn update(&mut self, quotas: Vec<Quota>, unstored: &[(Bytes, i64)]) {
+    pub(super) fn update(&mut self, quotas: Vec<Quota>, unstored: &[(Bytes, i64)], now: Instant) {
         let accounts = quotas.into_iter().map(|quota| {
             let before = self.accounts.get(&quota.prefix);
             let mut used = before.map_or(0, |account| account.space.used);
+            let is_quiet = !unstored
+                .iter()
+                .any(|(key, growth)| *growth > 0 && key.starts_with(&quota.prefix));
+            let quiet_since = is_quiet.then(|| {
+                before
+                    .and_then(|account| account.quiet_since)
+                    .unwrap_or(now)
+            });
+            let is_complete = quota
+                .age_ms
+                .zip(quiet_since)
+                .is_some_and(|(age_ms, since)| u128::from(age_ms) < (now - since).as_millis());
             if let Some(counted) = quota.used {
                 let below = unstored
                     .iter()
@@ -105,7 +122,7 @@ impl Ledger {
                     .map(|(_, growth)| *growth)
                     .fold(counted, u64::saturating_add_signed);
                 // An old count lacks what was stored since.
-                used = if quota.is_cached {
+                used = if quota.is_cached && !is_complete {
                     used.max(total)
                 } else {
                     total
@@ -113,7 +130,14 @@ impl Ledger {
             }
             let (limit, due) = (quota.limit, before.and_then(|account| account.due));
             let space = Space { limit, used };
-            (quota.prefix, Account { space, due })
+            (
+                quota.prefix,
+                Account {
+                    space,
+                    due,
+                    quiet_since,
+                },
+            )
         });
         self.accounts = accounts.collect();
     }
@@ -130,6 +154,7 @@ mod tests {
             limit,
             used,
             is_cached: false,
+            age_ms: None,
         }
     }
 
@@ -143,6 +168,7 @@ mod tests {
                     ..quota("", 9, Some(used))
                 }],
                 &[],
+                Instant::now(),
             );
             assert_eq!(ledger.space(b"x").unwrap().free(), free);
         }
@@ -152,7 +178,11 @@ mod tests {
     fn growth_is_charged_to_every_quota_above_a_file_or_to_none() {
         let mut ledger = Ledger::default();
         let quotas = vec![quota("", 100, Some(50)), quota("a/", 30, Some(10))];
-        ledger.update(quotas, &[("a/open".into(), 5), ("ab".into(), -15)]);
+        ledger.update(
+            quotas,
+            &[("a/open".into(), 5), ("ab".into(), -15)],
+            Instant::now(),
+        );
         assert!(!ledger.charge(b"a/b/c", || 16));
         assert_eq!(ledger.full(b"a/b/c", 16), ["a/"]);
         assert!(ledger.charge(b"a/b/c", || 15));
@@ -165,12 +195,34 @@ mod tests {
     fn each_quota_is_counted_before_its_first_use() {
         let (mut ledger, due) = (Ledger::default(), Instant::now());
         assert_eq!(ledger.due(b"a/x"), None);
-        ledger.update(vec![quota("a/", 9, Some(3)), quota("b/", 9, None)], &[]);
+        ledger.update(
+            vec![quota("a/", 9, Some(3)), quota("b/", 9, None)],
+            &[],
+            Instant::now(),
+        );
         ledger.postpone(b"a/x", due);
         let dues = [b"a/y", b"b/x", b"c/x"].map(|key| ledger.due(key));
         assert_eq!(dues, [Some(due), None, Some(due)]);
-        ledger.update(vec![quota("a/", 20, None)], &[]);
+        ledger.update(vec![quota("a/", 20, None)], &[], Instant::now());
         assert_eq!(ledger.space(b"a/"), Some(Space { limit: 20, used: 3 }));
         assert_eq!(ledger.space(b"b/"), None);
+    }
+
+    #[test]
+    fn an_old_count_frees_space_if_nothing_was_written_since_it_began() {
+        let (mut ledger, start) = (Ledger::default(), Instant::now());
+        ledger.update(vec![quota("", 9, Some(9))], &[], start);
+        for (age_ms, free) in [(31_000, 0), (29_000, 8)] {
+            ledger.update(
+                vec![Quota {
+                    is_cached: true,
+                    age_ms: Some(age_ms),
+                    ..quota("", 9, Some(1))
+                }],
+                &[],
+                start + std::time::Duration::from_secs(30),
+            );
+            assert_eq!(ledger.space(b"a").unwrap().free(), free);
+        }
     }
 }

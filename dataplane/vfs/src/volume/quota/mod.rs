@@ -25,7 +25,7 @@ use tokio::{task::JoinHandle, time::timeout};
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long they may take to answer.
 const COUNT_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long a write waits for a count before it is allowed.
+/// How long a write waits for a count.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The ledgers of the mounts that are written. Cheap to clone.
@@ -110,9 +110,9 @@ impl Quotas {
             return Ok(());
         }
         let full = self.of(mount).full(key, growth());
-        let recount = timeout(WRITE_TIMEOUT, self.count(mount, key, full)).await;
-        // Outdated figures slow a program down, but must not end it.
-        if fits(&mut self.of(mount)) || recount.is_err() {
+        // Without an answer in time, the last count decides.
+        let _late = timeout(WRITE_TIMEOUT, self.count(mount, key, full)).await;
+        if fits(&mut self.of(mount)) {
             return Ok(());
         }
         let text = format!("cannot write {shown}: quota exceeded");
@@ -166,7 +166,7 @@ impl Quotas {
             match answer {
                 Ok(Ok(answer)) => {
                     ledger.max_file_size = answer.max_file_size;
-                    ledger.update(answer.quotas, &unstored);
+                    ledger.update(answer.quotas, &unstored, Instant::now());
                 }
                 Ok(Err(error)) => {
                     tracing::warn!(%error, %mount, "cannot check quotas; using the last known figures");
