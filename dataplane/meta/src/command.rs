@@ -2,7 +2,7 @@
 //! feature level, and neither the fields nor the effect of a released one change.
 
 use crate::{
-    legacy,
+    WarmupPosition, legacy,
     table::{
         daily::DailyUsage,
         lock::LockCommand,
@@ -217,6 +217,12 @@ pub enum Command {
         version: Box<(Fingerprint, i64)>,
         headers: Packed,
     },
+    /// Records how far the current run of a warm-up has come.
+    AdvanceWarmup {
+        name: String,
+        run: String,
+        position: Box<WarmupPosition>,
+    },
 }
 
 impl Command {
@@ -241,9 +247,10 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
-            Command::StartEra { .. } | Command::Describe { .. } | Command::ReleaseLost => {
-                Level::V0_4
-            }
+            Command::StartEra { .. }
+            | Command::Describe { .. }
+            | Command::ReleaseLost
+            | Command::AdvanceWarmup { .. } => Level::V0_4,
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
             | Command::Lock(_)

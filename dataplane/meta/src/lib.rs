@@ -44,11 +44,11 @@ pub use table::{
     relocation::{Relocate, Relocation, RelocationState},
     rename::{BackgroundRename, Moved, ObjectCopy, RenameStep, StoreRename},
     usage::Usage,
-    warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
+    warmup::{Following, Warmup, WarmupEnd, WarmupPosition, WarmupSpec},
 };
 pub use view::{
     DirEntry, DirState, Mount, Placed,
     insight::{Scanned, Sieve},
-    listing::Listed,
+    listing::{Listed, Tagged},
     locks::Locks,
 };

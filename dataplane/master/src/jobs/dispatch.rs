@@ -1,12 +1,18 @@
 //! Decides which worker loads which file next. Pure.
 //!
-//! A file with a number of copies goes to one home after the other, so that the under store is read once. One for every
+//! Each extent of a file goes to one home after the other, so that the under store is read once. A file for every
 //! worker goes to all at once, which then get it from each other; with a bandwidth limit, its home loads it first. A
 //! worker has at most [`WINDOW`] files at a time. When it is lost, its files go to their next homes.
 
-use forebay_client::{Topology, WorkerInfo, placement::homes};
-use forebay_types::{Code, FileRef, Ino};
-use std::collections::{HashMap, HashSet, VecDeque};
+use forebay_client::{Topology, WorkerInfo, placement::first_homes};
+use forebay_types::{
+    Code, FileRef, Ino, PAGE_SIZE, PageIndex,
+    page::{extents, page_count},
+};
+use std::{
+    collections::{BTreeSet, HashMap, HashSet, VecDeque},
+    ops::Range,
+};
 
 /// Unanswered files of a worker.
 pub(crate) const WINDOW: usize = 256;
@@ -46,14 +52,38 @@ struct Item {
     cached_before: bool,
     /// Why the last worker could not load it.
     fault: Option<(Code, String)>,
-    /// Workers with a copy.
-    placed: usize,
+    parts: Vec<Part>,
     /// Lanes that have yet to answer.
     pending: usize,
-    /// Lanes that have got it on its own.
-    tried: Vec<usize>,
+
     /// All other lanes have got it, too.
     is_spread: bool,
+}
+
+/// Pages with the same homes.
+#[derive(Debug)]
+struct Part {
+    pages: Range<PageIndex>,
+    /// Workers with a copy.
+    placed: usize,
+    /// Lanes that have got it on its own, and the one of them that is asked now.
+    tried: Vec<usize>,
+    lane: Option<usize>,
+}
+
+impl Item {
+    fn placed(&self) -> usize {
+        self.parts.iter().map(|part| part.placed).min().unwrap_or(0)
+    }
+}
+
+/// The pages that are loaded together: each extent, unless nodes cannot read the file from each other.
+pub(crate) fn parts(size: u64, is_isolated: bool) -> Vec<Range<PageIndex>> {
+    if is_isolated {
+        std::iter::once(0..page_count(size)).collect()
+    } else {
+        extents(size).collect()
+    }
 }
 
 /// A file that needs no further worker.
@@ -70,6 +100,8 @@ pub(crate) struct Ended {
 pub(crate) struct Order<'a> {
     pub(crate) lane: usize,
     pub(crate) file: &'a FileRef,
+    /// Empty: all.
+    pub(crate) pages: Vec<Range<PageIndex>>,
     /// No worker has it yet, and only this one is asked.
     pub(crate) is_first: bool,
     /// All workers are asked.
@@ -81,8 +113,11 @@ pub(crate) struct Dispatch {
     copies: Copies,
     /// The first copy must be complete before others are made.
     is_paced: bool,
+    is_isolated: bool,
     items: HashMap<Ino, Item>,
     lanes: Vec<Lane>,
+    /// Lanes that are lost.
+    lost: usize,
     /// Files in lanes.
     held: usize,
     /// The lane to look at next.
@@ -104,10 +139,20 @@ impl Dispatch {
             topology,
             copies,
             is_paced,
+            is_isolated: false,
             items: HashMap::new(),
             lanes,
+            lost: 0,
             held: 0,
             turn: 0,
+        }
+    }
+
+    /// See [`parts`].
+    pub(crate) fn isolated(self, is_isolated: bool) -> Dispatch {
+        Dispatch {
+            is_isolated,
+            ..self
         }
     }
 
@@ -117,12 +162,16 @@ impl Dispatch {
 
     /// The number of lanes that are not lost, at least 1.
     pub(crate) fn live(&self) -> usize {
-        let live = self.lanes.iter().filter(|lane| !lane.lost);
-        live.count().max(1)
+        (self.lanes.len() - self.lost).max(1)
     }
 
     pub(crate) fn has_room(&self) -> bool {
         self.held < (HELD * self.lanes.len().max(1)).min(HELD_MAX)
+    }
+
+    /// The files that have not ended.
+    pub(crate) fn files(&self) -> HashSet<Ino> {
+        self.items.keys().copied().collect()
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -137,14 +186,22 @@ impl Dispatch {
             item.twins += 1;
             return None;
         }
+        let part = |pages| Part {
+            pages,
+            placed: 0,
+            tried: Vec::new(),
+            lane: None,
+        };
         let item = Item {
+            parts: parts(file.size(), self.is_isolated)
+                .into_iter()
+                .map(part)
+                .collect(),
             file,
             twins: 0,
             cached_before: true,
             fault: None,
-            placed: 0,
             pending: 0,
-            tried: Vec::new(),
             is_spread: false,
         };
         self.advance(item, None)
@@ -165,8 +222,8 @@ impl Dispatch {
             return None;
         }
         let is_done = match self.copies {
-            Copies::Some(copies) => item.placed >= copies,
-            Copies::All => item.placed > 0 && item.fault.is_none(),
+            Copies::Some(copies) => item.placed() >= copies,
+            Copies::All => item.placed() > 0 && item.fault.is_none(),
         };
         let vacancy = || {
             let text = loss.unwrap_or("there are fewer workers than copies");
@@ -191,19 +248,33 @@ impl Dispatch {
             .fault
             .as_ref()
             .is_some_and(|(code, _)| !may_pass(*code));
-        if is_hopeless || item.is_spread || item.placed >= self.copies.of(usize::MAX) {
+        if is_hopeless || item.is_spread || item.placed() >= self.copies.of(usize::MAX) {
             return Vec::new();
         }
-        let is_free = |lane: &usize| !self.lanes[*lane].lost && !item.tried.contains(lane);
-        if is_all && (item.placed > 0 || !self.is_paced) {
-            let lanes = (0..self.lanes.len()).filter(is_free).collect();
+        let is_free =
+            |lane: usize, part: &Part| !self.lanes[lane].lost && !part.tried.contains(&lane);
+        if is_all && (item.placed() > 0 || !self.is_paced) {
+            let lanes = (0..self.lanes.len())
+                .filter(|lane| item.parts.iter().any(|part| is_free(*lane, part)))
+                .collect();
             item.is_spread = true;
             return lanes;
         }
-        let homes = homes(item.file.id, 0, self.topology.candidates());
-        let lane = homes.into_iter().find(is_free);
-        item.tried.extend(lane);
-        lane.into_iter().collect()
+        let least = item.placed();
+        for part in &mut item.parts {
+            let homes = first_homes(
+                item.file.id,
+                u64::from(part.pages.start) * PAGE_SIZE,
+                self.topology.candidates(),
+                1 + part.tried.len() + self.lost,
+            );
+            part.lane = homes
+                .into_iter()
+                .find(|lane| part.placed == least && is_free(*lane, part));
+            part.tried.extend(part.lane);
+        }
+        let lanes: BTreeSet<_> = item.parts.iter().filter_map(|part| part.lane).collect();
+        lanes.into_iter().collect()
     }
 
     /// The next file to send.
@@ -218,10 +289,14 @@ impl Dispatch {
             if let Some(ino) = lane.waiting.pop_front() {
                 lane.sent.insert(ino);
                 let item = &self.items[&ino];
+                let own = item.parts.iter().filter(|part| {
+                    part.lane == Some(at) && item.parts.len() > 1 && !item.is_spread
+                });
                 return Some(Order {
+                    pages: own.map(|part| part.pages.clone()).collect(),
                     lane: at,
                     file: &item.file,
-                    is_first: item.placed == 0 && !item.is_spread,
+                    is_first: item.placed() == 0 && !item.is_spread,
                     is_spread: item.is_spread,
                 });
             }
@@ -242,7 +317,13 @@ impl Dispatch {
         let mut item = self.take(ino)?;
         match answer {
             Ok(cached_before) => {
-                item.placed += 1;
+                for part in item
+                    .parts
+                    .iter_mut()
+                    .filter(|part| item.is_spread || part.lane == Some(lane))
+                {
+                    part.placed += 1;
+                }
                 item.cached_before &= cached_before;
             }
             Err(fault) => item.fault = Some(fault),
@@ -265,7 +346,7 @@ impl Dispatch {
     /// Moves the files of a lost worker to their next homes; returns those that need or have none.
     pub(crate) fn lost(&mut self, lane: usize, reason: &str) -> Vec<Ended> {
         let lane = &mut self.lanes[lane];
-        lane.lost = true;
+        self.lost += usize::from(!std::mem::replace(&mut lane.lost, true));
         let files: Vec<Ino> = lane.waiting.drain(..).chain(lane.sent.drain()).collect();
         let pass_on = |ino| {
             let item = self.take(ino)?;
@@ -341,6 +422,39 @@ mod tests {
             "answered twice"
         );
         assert_eq!(dispatch.next().map(|order| order.lane), Some(lane));
+    }
+
+    #[test]
+    fn each_extent_goes_to_its_home_and_then_to_the_next() {
+        let (mut dispatch, id) = (dispatch(4, Copies::Some(2), false, 0), file(0).id);
+        assert_eq!(dispatch.add(FileRef::unlocated(id, (20 << 30) - 5)), None);
+        let mut ended = None;
+        for rank in 0..2 {
+            let orders: Vec<_> =
+                std::iter::from_fn(|| dispatch.next().map(|order| (order.lane, order.pages)))
+                    .collect();
+            assert_eq!(
+                orders
+                    .iter()
+                    .flat_map(|(_, pages)| pages.clone())
+                    .flatten()
+                    .count(),
+                20 << 10
+            );
+            for (lane, pages) in orders {
+                for pages in pages {
+                    assert_eq!(
+                        dispatch.topology.homes(id, u64::from(pages.start) << 20)[rank].id,
+                        dispatch.worker(lane).id
+                    );
+                }
+                assert_eq!(
+                    std::mem::replace(&mut ended, dispatch.answered(lane, id.ino, Ok(false))),
+                    None
+                );
+            }
+        }
+        assert_eq!(ended.unwrap().result, Ok(false));
     }
 
     #[test]

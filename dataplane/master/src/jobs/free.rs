@@ -7,14 +7,15 @@ use forebay_namespace::{
     tree::{Namespace, Resolved},
 };
 use forebay_proto::v1;
-use forebay_types::FileId;
-use futures::FutureExt;
-use std::future::Future;
+use forebay_types::{Code, FileId, MountId, policy::is_within};
+use futures::{FutureExt, future::join_all};
+use std::{future::Future, time::Instant};
 use tokio::sync::mpsc;
 
-/// Calls `each` with the known files at and below `start` that match the filter, a few thousand at a time;
+/// Calls `each` with the known files at and below `start` that match the filter, `size` at a time;
 /// returns the number of inodes.
 pub(crate) async fn in_batches<F>(
+    size: usize,
     namespace: &Namespace,
     start: Resolved,
     filter: Filter,
@@ -34,8 +35,9 @@ where
                 Found::Files(files) => {
                     inodes += files.len() as u64;
                     batch.extend(files);
-                    if batch.len() >= FILES {
-                        each(std::mem::take(&mut batch)).await?;
+                    while batch.len() >= size {
+                        let rest = batch.split_off(size);
+                        each(std::mem::replace(&mut batch, rest)).await?;
                     }
                 }
                 Found::Failed(_, error) => return Err(error),
@@ -55,8 +57,15 @@ pub(crate) async fn free(
     start: Resolved,
 ) -> Result<v1::FreeResponse> {
     let mut freed = v1::FreeResponse::default();
+    if let Some(mounts) = whole_mounts(namespace, &start)? {
+        match free_mounts(fleet, &mounts, &mut freed).await {
+            // Workers before version 0.4.
+            Err(error) if error.code == Code::Unsupported => {}
+            done => return done.map(|()| freed),
+        }
+    }
     let total = parking_lot::Mutex::new(&mut freed);
-    in_batches(namespace, start, Filter::default(), async |files| {
+    in_batches(FILES, namespace, start, Filter::default(), async |files| {
         let files: Vec<FileId> = files.iter().map(|file| file.id).collect();
         let call = async |mut client: Client, request| client.free(request).await;
         for (_, answer) in fleet.ask_all("free", &files, call).await? {
@@ -68,4 +77,50 @@ pub(crate) async fn free(
     })
     .await?;
     Ok(freed)
+}
+
+/// The mounts at and below a directory, unless it is a part of another.
+fn whole_mounts(namespace: &Namespace, start: &Resolved) -> Result<Option<Vec<MountId>>> {
+    let (meta, ino) = (namespace.meta(), start.attr.ino);
+    let Some((state, path)) = meta.dir_state(ino)?.zip(meta.path(ino)?) else {
+        return Ok(None);
+    };
+    let below: Vec<_> = meta
+        .mounts()
+        .into_iter()
+        .filter(|(_, mount)| is_within(mount.spec.path.as_bytes(), &path))
+        .map(|(id, _)| id)
+        .collect();
+    Ok(state
+        .mount
+        .is_none_or(|own| below.contains(&own))
+        .then_some(below))
+}
+
+async fn free_mounts(
+    fleet: &Fleet,
+    mounts: &[MountId],
+    freed: &mut v1::FreeResponse,
+) -> Result<()> {
+    let (workers, mut result) = (fleet.workers().live(Instant::now()), Ok(()));
+    for MountId(mount) in mounts.iter().copied() {
+        let calls: Vec<_> = workers
+            .iter()
+            .map(|worker| {
+                fleet.while_live("free", worker, async move {
+                    fleet
+                        .client(worker)
+                        .free_mount(v1::FreeMountRequest { mount })
+                        .await
+                })
+            })
+            .collect();
+        for answer in join_all(calls).await {
+            result = result.and(answer.map(|answer| {
+                freed.files = freed.files.saturating_add(answer.get_ref().files);
+                freed.bytes = freed.bytes.saturating_add(answer.get_ref().bytes);
+            }));
+        }
+    }
+    result
 }

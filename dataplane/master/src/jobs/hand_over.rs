@@ -13,14 +13,15 @@ use forebay_namespace::{
 };
 use forebay_proto::v1::{self, PageRange, list_response::File};
 use forebay_types::{
-    Code, FileId, FileRef, Ino, PAGE_SIZE, WorkerId,
-    page::{bytes_of, page_count},
+    Code, FileId, FileRef, Ino, WorkerId,
+    page::{EXTENT_PAGES, bytes_of, page_count},
 };
-use futures::{future::try_join_all, stream};
+use futures::{TryStreamExt as _, future::try_join_all, stream};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 
-const EXTENT_PAGES: u32 = (EXTENT_SIZE / PAGE_SIZE) as u32;
+/// Messages of a listing whose files are copied at the same time.
+const AT_ONCE: usize = 8;
 
 pub(super) struct HandOver<'a> {
     pub(super) context: &'a JobContext,
@@ -46,20 +47,40 @@ impl HandOver<'_> {
     /// Hands over the files that a request lists, and adds them to the progress of the job. Returns the mark with which
     /// the next call gets only newer ones.
     pub(super) async fn run(&self, request: v1::ListRequest) -> Result<u64> {
-        let mut listing = self.context.fleet.list(self.source, request).await?;
+        let listing = self.context.fleet.list(self.source, request).await?;
         self.job.update(|progress| {
             progress.files_total += listing.totals.files_total;
             progress.bytes_total = progress
                 .bytes_total
                 .saturating_add(listing.totals.bytes_total);
         });
-        while let Some(files) = listing.next().await? {
-            let namespace = self.context.namespace.clone();
-            let locate = move |file: File| (current(&namespace, &file), file);
-            let files = blocking(move || files.into_iter().map(locate).collect()).await?;
-            self.copy(files).await?;
-        }
-        Ok(listing.totals.mark)
+        let (totals, mut listed) = (listing.totals.clone(), (0, 0_u64));
+        let messages = stream::try_unfold(listing, |mut listing| async move {
+            Ok(listing.next().await?.map(|files| (files, listing)))
+        });
+        messages
+            .try_for_each_concurrent(AT_ONCE, |files: Vec<File>| {
+                listed = files.iter().fold(listed, |(count, bytes), file| {
+                    (count + 1, bytes.saturating_add(file.cached_bytes))
+                });
+                let namespace = self.context.namespace.clone();
+                let locate = move |file: File| (current(&namespace, &file), file);
+                async move {
+                    self.copy(blocking(move || files.into_iter().map(locate).collect()).await?)
+                        .await
+                }
+            })
+            .await?;
+        // The cache has changed meanwhile.
+        self.job.update(|progress| {
+            progress.files_total =
+                (progress.files_total + listed.0).saturating_sub(totals.files_total);
+            progress.bytes_total = progress
+                .bytes_total
+                .saturating_add(listed.1)
+                .saturating_sub(totals.bytes_total);
+        });
+        Ok(totals.mark)
     }
 
     async fn copy(&self, files: Vec<(Option<FileRef>, File)>) -> Result<()> {
@@ -200,6 +221,7 @@ fn shares(
 mod tests {
     use super::*;
     use forebay_types::ContentVersion;
+    use forebay_types::PAGE_SIZE;
 
     #[test]
     fn each_extent_goes_to_its_own_homes() {

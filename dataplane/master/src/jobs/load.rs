@@ -6,6 +6,7 @@
 use super::{
     context::JobContext,
     dispatch::{Copies, Dispatch, Ended, WINDOW},
+    marks::Marks,
     progress::Progress,
 };
 use crate::{
@@ -129,8 +130,9 @@ impl Load {
         });
     }
 
-    /// The workers that may cache the files: for isolated mounts, those whose nodes may read all of them.
-    fn workers(&self) -> Result<Topology> {
+    /// The workers that may cache the files: for isolated mounts, those whose nodes may read all of them. Also returns
+    /// whether that is the case.
+    pub(super) fn workers(&self) -> Result<(Topology, bool)> {
         let meta = self.context.namespace.meta();
         let path = meta.last_path(self.start.attr.ino)?.unwrap_or_default();
         let is_isolated = meta.mounts().iter().any(|(_, mount)| {
@@ -161,12 +163,12 @@ impl Load {
         if topology.workers.is_empty() && !self.metadata_only {
             return Err(Error::new(Code::Unavailable, none));
         }
-        Ok(topology)
+        Ok((topology, is_isolated && meta.policy().is_some()))
     }
 
     /// Runs until everything is loaded. Reports regularly and at the end, each time with the new failures.
     pub(crate) async fn work(&self, report: impl Fn(v1::JobProgress) + Send) -> Result<()> {
-        let topology = self.workers()?;
+        let (topology, is_isolated) = self.workers()?;
         let (out, mut found) = mpsc::channel(16);
         let mut tasks = JoinSet::new();
         let walking = walk(
@@ -178,7 +180,8 @@ impl Load {
         );
         tasks.spawn(walking);
         let (events, mut happened) = mpsc::channel(WINDOW);
-        let dispatch = Dispatch::new(topology, self.copies, self.bandwidth > 0);
+        let dispatch =
+            Dispatch::new(topology, self.copies, self.bandwidth > 0).isolated(is_isolated);
         let mut running = Running {
             load: self,
             dispatch,
@@ -188,6 +191,7 @@ impl Load {
             waiting: VecDeque::new(),
             progress: Progress::default(),
             pins: HashMap::new(),
+            marks: Marks::default(),
         };
         let mut tick = tokio::time::interval(TELL_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -207,11 +211,12 @@ impl Load {
                 }
                 Some(event) = happened.recv() => running.happened(event),
                 _ = tick.tick() => {
-                    running.give_up_the_dead();
+                    running.give_up_the_dead(); running.follow_trail();
                     report(running.progress.take());
                 }
             }
         }
+        running.follow_trail();
         report(running.finish().await.take());
         Ok(())
     }
@@ -227,6 +232,7 @@ struct Running<'a> {
     /// Found, but not yet dispatched.
     waiting: VecDeque<Ino>,
     progress: Progress,
+    marks: Marks,
     /// Loaded files to pin, by worker; sent in batches.
     pins: HashMap<WorkerId, Vec<FileId>>,
 }
@@ -241,7 +247,7 @@ impl Running<'_> {
         match found {
             Found::Directory(_) => {}
             Found::Files(files) => {
-                for File { id, size } in files {
+                for File { id, size } in files.iter().copied() {
                     self.progress.found(size);
                     // An empty file has nothing to load.
                     if self.load.metadata_only || size == 0 {
@@ -250,9 +256,33 @@ impl Running<'_> {
                         self.waiting.push_back(id.ino);
                     }
                 }
+                self.marks.received(files.len(), self.waiting.len(), || {
+                    self.load.filter.trail.as_ref()?.reached()
+                });
             }
             Found::Failed(dir, error) => self.fail(dir, error.code, &error.message),
         }
+    }
+
+    /// Counts what an earlier leader has loaded, and says how far this load has come.
+    fn follow_trail(&mut self) {
+        let Some(trail) = &self.load.filter.trail else {
+            return;
+        };
+        self.progress.skipped(trail.take_skipped());
+        if !self.progress.has_failures()
+            && let Some(position) = self.marks.passed(|| self.dispatch.files())
+        {
+            self.flush_pins();
+            trail.set_done(position);
+        }
+    }
+
+    fn flush_pins(&mut self) {
+        for (worker, files) in std::mem::take(&mut self.pins) {
+            self.send_pins(worker, files);
+        }
+        while self.tasks.try_join_next().is_some() {}
     }
 
     /// Sends as many files as the windows allow.
@@ -260,6 +290,7 @@ impl Running<'_> {
         while self.dispatch.has_room()
             && let Some(ino) = self.waiting.pop_front()
         {
+            self.marks.dispatched();
             match self.load.context.namespace.file(ino, true) {
                 Ok(file) => {
                     let ended = self.dispatch.add(file);
@@ -278,6 +309,14 @@ impl Running<'_> {
             let request = v1::LoadFile {
                 file: Some(order.file.clone().into()),
                 bandwidth: if order.is_first { share } else { 0 },
+                pages: order
+                    .pages
+                    .iter()
+                    .map(|it| v1::PageRange {
+                        start: it.start,
+                        end: it.end,
+                    })
+                    .collect(),
                 is_broadcast: order.is_spread && order.file.size() > BROADCAST_SIZE,
                 ..v1::LoadFile::default()
             };
@@ -295,6 +334,7 @@ impl Running<'_> {
             result,
         } in ended
         {
+            self.marks.ended(file.id.ino);
             for _ in 0..times {
                 match &result {
                     Ok(cached_before) => {
@@ -430,9 +470,7 @@ impl Running<'_> {
         for (_, lane) in self.lanes.drain() {
             lane.task.abort();
         }
-        for (worker, files) in std::mem::take(&mut self.pins) {
-            self.send_pins(worker, files);
-        }
+        self.flush_pins();
         while self.tasks.join_next().await.is_some() {}
         self.progress
     }

@@ -7,6 +7,7 @@ pub(crate) mod free;
 mod hand_over;
 pub(crate) mod load;
 pub(crate) mod location;
+mod marks;
 pub(crate) mod pin;
 pub(crate) mod progress;
 pub(crate) mod replicate;

@@ -4,7 +4,7 @@
 use super::{context::JobContext, free::in_batches};
 use crate::{
     raft::proposer::Proposer,
-    workers::fleet::{Client, Fleet},
+    workers::fleet::{Client, FILES, Fleet},
 };
 use forebay_meta::Command;
 use forebay_namespace::{
@@ -31,7 +31,7 @@ pub(crate) async fn set(
     let ino = start.attr.ino;
     // Recorded first, so that loads pin the files from now on.
     proposer.propose(Command::SetPin { ino, pinned }).await?;
-    let inodes = in_batches(namespace, start, Filter::default(), async |files| {
+    let inodes = in_batches(FILES, namespace, start, Filter::default(), async |files| {
         let mut files: Vec<FileId> = files.iter().map(|file| file.id).collect();
         if !pinned {
             files = unpinned(namespace, files).await?;

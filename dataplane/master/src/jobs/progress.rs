@@ -19,6 +19,25 @@ impl Progress {
         self.now.bytes_total = self.now.bytes_total.saturating_add(size);
     }
 
+    /// Counts files and bytes that an earlier attempt has loaded.
+    pub(crate) fn skipped(&mut self, (files, bytes): (u64, u64)) {
+        let now = &mut self.now;
+        for sum in [
+            &mut now.files_total,
+            &mut now.files_done,
+            &mut now.files_cached_before,
+        ] {
+            *sum += files;
+        }
+        for sum in [&mut now.bytes_total, &mut now.bytes_done] {
+            *sum = sum.saturating_add(bytes);
+        }
+    }
+
+    pub(crate) fn has_failures(&self) -> bool {
+        self.now.files_failed > 0
+    }
+
     pub(crate) fn listed(&mut self) {
         self.now.listed = true;
     }

@@ -540,6 +540,7 @@ async fn directories_are_read_in_parts() {
         after: "f09".into(),
         limit: 5,
         ahead: false,
+        ..v1::ReadDirRequest::default()
     };
     let mut parts = cluster
         .metadata()

@@ -110,3 +110,32 @@ async fn a_page_compares_other_directories_but_neither_undoes_nor_removes_anythi
     assert_eq!(size(&cluster, dirs[30], "1").await, Some(5));
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_in_use_is_listed_before_anybody_waits() {
+    let store = MemStore::new();
+    store.put("a", "old");
+    let cluster = Cluster::start(vec![("/", "5s", Arc::new(store.clone()))]).await;
+    let request = v1::ReadDirRequest {
+        ino: 1,
+        limit: 1,
+        is_in_use: true,
+        ..v1::ReadDirRequest::default()
+    };
+    cluster.metadata().read_dir(request).await.unwrap();
+    let (mut watch, before) = (cluster.watch().await, store.requests());
+    store.put("b", "new");
+    let reported = async { while watch.message().await.unwrap().unwrap().entries.is_empty() {} };
+    tokio::time::timeout(crate::fixture::PATIENCE, reported)
+        .await
+        .unwrap();
+    assert_eq!(size(&cluster, 1, "b").await, Some(3));
+    assert_eq!(
+        (
+            store.requests().list - before.list,
+            store.requests().stat - before.stat
+        ),
+        (1, 0)
+    );
+    cluster.stop().await;
+}

@@ -246,3 +246,97 @@ async fn pins_last_as_long_as_somebody_wants_them() {
     assert_eq!(names.collect::<Vec<_>>(), ["b"]);
     cluster.stop().await;
 }
+
+/// The ids that a warm-up sends for each file.
+async fn ids_per_file(count: usize, nodes: u64) -> f64 {
+    let cluster = cluster(&store(count)).await;
+    let workers = workers(&cluster, 1..=nodes).await;
+    start(&cluster, "w", "1", spec("/", 1, false)).await;
+    let ids = || {
+        workers
+            .iter()
+            .map(|it| it.script.lock().unwrap())
+            .map(|it| it.taken + it.asked)
+            .sum::<usize>()
+    };
+    while list(&cluster).await[0].ended_ns == 0 {
+        let before = ids();
+        when(&cluster, "w", |it| {
+            it.ended_ns != 0 || ids() > before + 1_000
+        })
+        .await;
+    }
+    assert_eq!(
+        files(&ended(&cluster, "w").await.1),
+        [count as u64, count as u64, 0]
+    );
+    cluster.stop().await;
+    ids() as f64 / count as f64
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_home_of_a_file_hears_of_it() {
+    assert!(ids_per_file(2_000, 20).await <= 2.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "benchmark: 10^6 files on 1,000 workers"]
+async fn a_warm_up_of_a_million_files() {
+    forebay_service::limits::raise_open_files();
+    println!(
+        "{:.2} ids sent per file",
+        ids_per_file(1_000_000, 1_000).await
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_next_leader_goes_on_from_the_recorded_position() {
+    let store = store(10_000);
+    let cluster = cluster(&store).await;
+    for dir in cluster.names("/").await {
+        cluster.names(&format!("/{dir}")).await;
+    }
+    let first = Worker::start(
+        &cluster,
+        1,
+        Script {
+            stalls_at: Some("d99/"),
+            ..Script::default()
+        },
+    )
+    .await;
+    start(&cluster, "w", "1", spec("/", 1, false)).await;
+    let index = || async {
+        cluster
+            .admin()
+            .report(v1::ReportRequest {})
+            .await
+            .unwrap()
+            .into_inner()
+            .journal_index
+    };
+    let started = index().await;
+    eventually("a position is recorded", || async {
+        index().await > started
+    })
+    .await;
+    let cluster =
+        Cluster::start_in(cluster.stop().await, vec![("/", "never", Arc::new(store))]).await;
+    let there = first.script.lock().unwrap().there.clone();
+    let second = Worker::start(
+        &cluster,
+        2,
+        Script {
+            there,
+            ..Script::default()
+        },
+    )
+    .await;
+    assert_eq!(files(&ended(&cluster, "w").await.1), [10_000, 10_000, 0]);
+    assert!(
+        (100..10_000).contains(&second.loaded().len()),
+        "{}",
+        second.loaded().len()
+    );
+    cluster.stop().await;
+}

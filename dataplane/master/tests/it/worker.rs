@@ -32,6 +32,10 @@ pub(crate) struct Script {
     /// Answers when this is closed.
     pub(crate) gate: Option<Arc<Semaphore>>,
     pub(crate) taken: usize,
+    /// Files that it was asked about.
+    pub(crate) asked: usize,
+    /// Never answers for keys from this one on.
+    pub(crate) stalls_at: Option<&'static str>,
     pub(crate) loaded: Vec<String>,
     /// The files of these, with their sizes.
     pub(crate) there: BTreeMap<u64, u64>,
@@ -107,7 +111,7 @@ impl Worker {
                 if registry.heartbeat(beat).await.is_err() {
                     return;
                 }
-                tokio::time::sleep(Duration::from_millis(200)).await;
+                tokio::time::sleep(Duration::from_millis(200.max(id))).await;
             }
         });
         Running {
@@ -119,7 +123,7 @@ impl Worker {
     fn answer(&self, file: &v1::FileRef) -> Option<v1::LoadFileResult> {
         let mut script = self.script.lock().unwrap();
         script.taken += 1;
-        if script.silent {
+        if script.silent || script.stalls_at.is_some_and(|key| file.key >= key) {
             return None;
         }
         let key = String::from_utf8_lossy(&file.key).into_owned();
@@ -251,6 +255,22 @@ impl WorkerData for Worker {
         Err(Status::unimplemented("not needed"))
     }
 
+    type KeepStream = futures::stream::Empty<Result<v1::FilesResponse, Status>>;
+
+    async fn keep(
+        &self,
+        _: Request<v1::KeepRequest>,
+    ) -> Result<Response<Self::KeepStream>, Status> {
+        Err(Status::unimplemented("as in version 0.3"))
+    }
+
+    async fn free_mount(
+        &self,
+        _: Request<v1::FreeMountRequest>,
+    ) -> Result<Response<v1::FilesResponse>, Status> {
+        Err(Status::unimplemented("as in version 0.3"))
+    }
+
     async fn alias(
         &self,
         _: Request<v1::FilesRequest>,
@@ -262,12 +282,14 @@ impl WorkerData for Worker {
         &self,
         request: Request<v1::FilesRequest>,
     ) -> Result<Response<v1::StatResponse>, Status> {
-        let script = self.script.lock().unwrap();
+        let mut script = self.script.lock().unwrap();
+        script.asked += request.get_ref().files.len();
         let file = |id: v1::FileId| v1::stat_response::File {
             file: Some(id),
             medium: "SSD".into(),
             cached_bytes: script.there.get(&id.ino).copied().unwrap_or(7),
             pinned: false,
+            partial_extents: Vec::new(),
         };
         let files = request.into_inner().files.into_iter().map(file).collect();
         Ok(Response::new(v1::StatResponse { files }))

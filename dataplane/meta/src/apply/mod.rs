@@ -137,6 +137,11 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::Op(op) => namespace::apply(txn, op),
         Command::StartWarmup { name, run, spec } => warmup::start(txn, name, run, spec),
         Command::FollowWarmup { name, following } => warmup::follow(txn, name, following),
+        Command::AdvanceWarmup {
+            name,
+            run,
+            position,
+        } => warmup::advance(txn, name, run, position),
         Command::EndWarmup { name, run, end } => warmup::end(txn, name, run, end),
         Command::RemoveWarmup {
             name,

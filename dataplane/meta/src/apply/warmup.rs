@@ -3,6 +3,7 @@
 
 use super::txn::{Fault, Txn, refused};
 use crate::{
+    WarmupPosition,
     error::Result,
     outcome::Reply,
     table::{
@@ -95,6 +96,20 @@ pub(crate) fn follow(txn: &mut Txn, name: &str, following: &Following) -> Result
     Ok(Reply::Done)
 }
 
+/// Ignored unless `run` is under way.
+pub(crate) fn advance(
+    txn: &mut Txn,
+    name: &str,
+    run: &str,
+    position: &WarmupPosition,
+) -> Result<Reply, Fault> {
+    if get(txn, name)?.is_some_and(|row| row.run == run && row.end.is_none() && !row.removed) {
+        txn.batch
+            .put(schema::position(name), schema::encode(position));
+    }
+    Ok(Reply::Done)
+}
+
 /// Removes the warm-up, or marks it while it may hold pins.
 pub(crate) fn remove(txn: &mut Txn, name: &str, pins_released: bool) -> Result<Reply, Fault> {
     if let Some(mut warmup) = get(txn, name)? {
@@ -105,6 +120,7 @@ pub(crate) fn remove(txn: &mut Txn, name: &str, pins_released: bool) -> Result<R
         txn.batch.delete(schema::following(name));
         if pins_released || !warmup.holds() {
             txn.batch.delete(schema::warmup(name));
+            txn.batch.delete(schema::position(name));
         } else {
             warmup.removed = true;
             put(txn, name, &warmup);
@@ -119,5 +135,7 @@ fn get(txn: &Txn, name: &str) -> Result<Option<Warmup>> {
 }
 
 fn put(txn: &mut Txn, name: &str, warmup: &Warmup) {
+    // Each change starts or ends a run.
+    txn.batch.delete(schema::position(name));
     txn.batch.put(schema::warmup(name), schema::encode(warmup));
 }

@@ -37,6 +37,7 @@ const LOCK: u8 = 0x26;
 const RELOCATION: u8 = 0x27;
 const DAILY: u8 = 0x28;
 const DELETION: u8 = 0x29;
+const POSITION: u8 = 0x2a;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -156,6 +157,10 @@ pub(crate) fn warmup(name: &str) -> Vec<u8> {
 
 pub(crate) fn following(name: &str) -> Vec<u8> {
     [&[FOLLOWING], name.as_bytes()].concat()
+}
+
+pub(crate) fn position(name: &str) -> Vec<u8> {
+    [&[POSITION], name.as_bytes()].concat()
 }
 
 pub(crate) fn warmups() -> Range<Vec<u8>> {

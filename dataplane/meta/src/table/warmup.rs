@@ -84,3 +84,11 @@ impl Following {
         Ok(row.transpose()?.filter(|following| following.run == run))
     }
 }
+
+/// How far a run has loaded all files: those of directories with lower paths, and in this one up to a name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WarmupPosition {
+    /// Relative to the path of the warm-up: empty, or ending in `/`.
+    pub dir: Vec<u8>,
+    pub name: Vec<u8>,
+}

@@ -6,12 +6,16 @@ use crate::{
     table::{
         edge::{self, Origin},
         inode::{self, InodeRow},
+        schema,
     },
 };
-use forebay_types::{Attr, Fingerprint, Ino, Name};
+use forebay_types::{Attr, FileRef, Fingerprint, Ino, Name, Tag};
+use std::ops::Range;
 
 /// Entries that are read, and in memory, at once.
 const PORTION: usize = 131_072;
+
+pub type Tagged = (Attr, Option<Tag>);
 
 #[derive(Clone, Debug)]
 pub struct Listed {
@@ -52,6 +56,42 @@ impl Meta {
                 uploaded_ns: Some(row.uploaded_ns()),
             }
         })
+    }
+
+    /// As [`Meta::read_dir`], with the tags of the files that `wants_tag`.
+    pub fn read_tagged(
+        &self,
+        dir: Ino,
+        after: Option<&Name>,
+        limit: usize,
+        wants_tag: impl Fn(&FileRef) -> bool,
+    ) -> Result<Vec<(Name, Tagged)>> {
+        let parent = self.row(self.inner(dir))?;
+        let tag = |ino, row: &InodeRow| {
+            let file = row.as_file()?.file_ref(
+                ino,
+                row.place.as_ref()?,
+                parent.as_ref()?.as_directory()?,
+            )?;
+            wants_tag(&file).then(|| file.tag())
+        };
+        self.read_rows((dir, after), limit, |ino, row| {
+            (self.shown(ino, row), tag(ino, row))
+        })
+    }
+
+    /// Calls `each` with the directory of every inode of a range.
+    pub fn parents_of(&self, inos: Range<Ino>, mut each: impl FnMut(Ino)) -> Result<()> {
+        let root = self.inner(Ino::ROOT);
+        for row in self
+            .kv
+            .scan(&schema::inode(inos.start)..&schema::inode(inos.end))
+        {
+            for (dir, _) in inode::decode(&row?.1)?.names() {
+                each(if dir == root { Ino::ROOT } else { dir });
+            }
+        }
+        Ok(())
     }
 
     fn read_rows<T: Clone>(

@@ -1,7 +1,7 @@
 //! Reads the table of warm-ups.
 
 use crate::{
-    Meta,
+    Meta, WarmupPosition,
     error::Result,
     table::{
         schema,
@@ -18,6 +18,14 @@ impl Meta {
             Ok((schema::warmup_of(&key)?, schema::decode(&value, "warm-up")?))
         })
         .collect()
+    }
+
+    /// How far the run that is under way has come, if that was recorded.
+    pub fn warmup_position(&self, name: &str) -> Result<Option<WarmupPosition>> {
+        self.kv
+            .get(&schema::position(name))?
+            .map(|row| schema::decode(&row, "position of a warm-up"))
+            .transpose()
     }
 
     /// `None`: this run of the warm-up was not asked to follow new files.

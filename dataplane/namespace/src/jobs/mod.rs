@@ -6,6 +6,7 @@ pub mod quota;
 pub(crate) mod reap;
 pub mod refresh;
 pub mod table;
+pub mod trail;
 pub mod volume;
 pub mod walk;
 

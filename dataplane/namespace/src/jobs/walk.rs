@@ -1,13 +1,14 @@
 //! Walks a part of the tree, with several directories in parallel.
 
+use super::trail::{Trail, Visited};
 use crate::{
     error::{Error, Result, blocking},
     tree::{DIR_BATCH, Namespace, Resolved},
 };
-use forebay_types::{Attr, Code, FileId, FileKind, Ino, MountId, policy::is_within};
+use forebay_types::{Attr, Code, FileId, FileKind, Ino, MountId, Name, policy::is_within};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt, sync::Arc};
+use std::{collections::BTreeMap, ffi::OsStr, os::unix::ffi::OsStrExt, sync::Arc};
 use tokio::sync::mpsc;
 
 /// Directories that are read concurrently.
@@ -50,6 +51,10 @@ pub struct Filter {
     first: Option<Ino>,
     /// Only directories of this mount.
     mount: Option<MountId>,
+    /// Only files after its start.
+    pub trail: Option<Arc<Trail>>,
+    /// Only files of directories that have changed since.
+    pub visited: Option<Arc<Visited>>,
 }
 
 impl Filter {
@@ -123,7 +128,7 @@ impl Filter {
 }
 
 /// With their paths relative to the start of the walk, which end in `/` unless they are empty.
-type Directories = Vec<(Ino, Vec<u8>)>;
+pub(super) type Directories = Vec<(Ino, Vec<u8>)>;
 
 /// Sends everything at and below `start` to `out`; stops early if nobody listens.
 pub async fn walk(
@@ -166,12 +171,12 @@ pub async fn walk(
         )
         .boxed()
     };
-    // Depth first, so that only the siblings along the current paths wait.
-    let mut waiting = vec![(start.attr.ino, Vec::new())];
+    // In the order of paths, so that only the siblings along the current paths wait.
+    let mut waiting = BTreeMap::from([(Vec::new(), start.attr.ino)]);
     let mut running: FuturesUnordered<BoxFuture<Directories>> = FuturesUnordered::new();
     loop {
         while running.len() < PARALLEL
-            && let Some((dir, path)) = waiting.pop()
+            && let Some((path, dir)) = waiting.pop_first()
         {
             running.push(visit(dir, path));
         }
@@ -181,7 +186,7 @@ pub async fn walk(
         if out.is_closed() {
             return;
         }
-        waiting.extend(below);
+        waiting.extend(below.into_iter().map(|(dir, path)| (path, dir)));
     }
 }
 
@@ -223,57 +228,86 @@ async fn read(
     if lists {
         namespace.sync().directory(dir).await?;
     }
-    let mut send = Some(Found::Directory(dir));
-    let mut after = None;
+    if out.send(Found::Directory(dir)).await.is_err() {
+        return Ok(());
+    }
+    let visit = filter.visited.as_ref().zip(namespace.meta().attr(dir)?);
+    if let Some(known) = visit.and_then(|(visited, attr)| visited.unchanged(&attr, &path)) {
+        *below = known;
+        return Ok(());
+    }
+    let (mut after, mut names) = (None, 0);
     loop {
-        if let Some(found) = send.take()
-            && out.send(found).await.is_err()
-        {
-            return Ok(());
-        }
-        let (meta, path, filter) = (namespace.meta().clone(), path.clone(), filter.clone());
-        let (files, directories, last) = blocking(move || {
-            let entries = meta.read_dir(dir, after.as_ref(), DIR_BATCH)?;
-            let full = entries.len() == DIR_BATCH;
-            let last = if full {
-                entries.last().map(|(name, _)| name.clone())
-            } else {
-                None
-            };
-            let mut files = Vec::with_capacity(entries.len());
-            let mut directories = Vec::new();
-            for (name, attr) in entries {
-                let full = || [&path, name.as_bytes()].concat();
-                match attr.kind {
-                    FileKind::Directory => {
-                        let mut path = full();
-                        path.push(b'/');
-                        directories.push((attr.ino, path));
-                    }
-                    FileKind::File if filter.wants(&attr, full) => {
-                        let id = FileId {
-                            ino: attr.ino,
-                            version: attr.version,
-                        };
-                        files.push(File {
-                            id,
-                            size: attr.size,
-                        });
-                    }
-                    FileKind::File => {}
-                }
-            }
-            Ok::<_, forebay_meta::Error>((files, directories, last))
+        let (meta, own, wanted) = (namespace.meta().clone(), path.clone(), filter.clone());
+        let part = blocking(move || {
+            meta.read_dir(dir, after.as_ref(), DIR_BATCH)
+                .map(|entries| Part::of(&entries, &own, &wanted))
         })
         .await??;
-        below.extend(directories);
-        if !files.is_empty() && out.send(Found::Files(files)).await.is_err() {
+        if let Some(trail) = &filter.trail {
+            trail.sending(part.files.len());
+        }
+        if !part.files.is_empty() && out.send(Found::Files(part.files)).await.is_err() {
             return Ok(());
         }
-        match last {
-            Some(last) => after = Some(last),
-            None => return Ok(()),
+        if let Some(trail) = &filter.trail {
+            trail.sent(
+                &path,
+                part.last.as_ref().map(Name::as_bytes),
+                &part.directories,
+            );
         }
+        below.extend(part.directories);
+        (after, names) = (part.last, names + part.names);
+        if after.is_none() {
+            break;
+        }
+    }
+    if let Some((visited, attr)) = visit {
+        visited.put(attr, path, names, below);
+    }
+    Ok(())
+}
+
+/// What a walk wants of consecutive entries of a directory.
+struct Part {
+    files: Vec<File>,
+    directories: Directories,
+    names: usize,
+    /// `None`: the directory has no more.
+    last: Option<Name>,
+}
+
+impl Part {
+    fn of(entries: &[(Name, Attr)], path: &[u8], filter: &Filter) -> Part {
+        let mut part = Part {
+            files: Vec::with_capacity(entries.len()),
+            directories: Vec::new(),
+            names: entries.len(),
+            last: entries.get(DIR_BATCH - 1).map(|(name, _)| name.clone()),
+        };
+        for (
+            name,
+            attr @ &Attr {
+                ino, version, size, ..
+            },
+        ) in entries.iter().map(|(name, attr)| (name.as_bytes(), attr))
+        {
+            if attr.kind == FileKind::Directory {
+                part.directories.push((ino, [path, name, b"/"].concat()));
+            } else if filter.wants(attr, || [path, name].concat())
+                && !filter
+                    .trail
+                    .as_ref()
+                    .is_some_and(|trail| trail.skips(path, name, size))
+            {
+                part.files.push(File {
+                    id: FileId { ino, version },
+                    size,
+                });
+            }
+        }
+        part
     }
 }
 

@@ -1,19 +1,21 @@
 //! After its run, a warm-up with `follow` loads new files, and unpins those that grow too old.
 //!
 //! Each pass walks the tree, which compares directories with their store as the mount's sync policy demands. New and
-//! changed files have higher inode numbers than any before, so only those are sent to workers.
+//! changed files have higher inode numbers than any before, so only their directories are read, and only they are sent
+//! to workers.
 
 use super::{Subject, cutoff, selection};
 use crate::raft::proposer::now_ns;
 use forebay_namespace::{
-    error::Result,
+    error::{Result, blocking},
     jobs::{
         table::{Job, Work},
+        trail::Visited,
         walk::Filter,
     },
 };
 use forebay_types::Ino;
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// How often files are unpinned, …
@@ -32,6 +34,7 @@ impl Work for Follow {
         let (mut first, mut workers, mut attempts) = (Ino(0), BTreeSet::new(), 0);
         // When files were last unpinned, and the cutoff at that time.
         let mut unpinned: Option<(Instant, i64)> = None;
+        let mut visited = Arc::<Visited>::default();
         loop {
             context.fleet.staffed().await;
             let (begun, now_ns) = (Instant::now(), now_ns());
@@ -45,9 +48,12 @@ impl Work for Follow {
             }
             let (next, present) = (context.namespace.meta().next_ino()?, context.fleet.ids());
             if present != workers {
-                (first, workers) = (Ino(0), present);
+                (first, workers, visited) = (Ino(0), present, Arc::default());
             }
-            let load = self.0.load(selection(spec, now_ns)?.from(first)).await?;
+            let (meta, known) = (context.namespace.meta().clone(), visited.clone());
+            blocking(move || known.forget(&meta, first..next)).await??;
+            let mut load = self.0.load(selection(spec, now_ns)?.from(first)).await?;
+            load.filter.visited = Some(visited.clone());
             job.restart();
             load.work(|progress| job.report(progress)).await?;
             attempts += 1;

@@ -2,6 +2,7 @@
 
 mod follow;
 mod pins;
+mod proof;
 mod run;
 
 use super::{context::JobContext, dispatch::Copies, load::Load};

@@ -4,7 +4,7 @@ use super::{Subject, selection};
 use crate::{
     jobs::{context::JobContext, free::in_batches, pin},
     raft::proposer::now_ns,
-    workers::fleet::Client,
+    workers::fleet::{Client, FILES},
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Meta};
@@ -63,7 +63,7 @@ impl Subject {
             resolved => resolved?,
         };
         let others = self.others(path)?;
-        in_batches(namespace, start, filter, async |files| {
+        in_batches(FILES, namespace, start, filter, async |files| {
             let files =
                 pin::unpinned(namespace, files.iter().map(|file| file.id).collect()).await?;
             let (meta, others) = (namespace.meta().clone(), others.clone());

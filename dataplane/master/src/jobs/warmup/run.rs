@@ -1,31 +1,27 @@
 //! One run of a warm-up. At its end all files are verified to be still cached.
 
-use super::{Subject, cutoff, selection};
-use crate::{
-    jobs::{context::JobContext, free::in_batches, load::Load, pin::release_gone},
-    raft::proposer::now_ns,
-    workers::fleet::Client,
-};
+use super::{Subject, cutoff, proof::verify, selection};
+use crate::{jobs::pin::release_gone, raft::proposer::now_ns};
 use forebay_meta::{Command, WarmupEnd};
 use forebay_namespace::{
     error::{Error, Result},
     jobs::{
         table::{Job, Work},
-        walk::{File, Filter},
+        trail::Trail,
+        walk::Filter,
     },
+    ports::Journal as _,
 };
 use forebay_proto::v1;
-use forebay_types::FileId;
-use parking_lot::Mutex;
-use std::{collections::HashMap, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 /// Attempts to load what has failed.
 const ATTEMPTS: u32 = 3;
 /// The pause before another attempt.
 const PAUSE: Duration = Duration::from_secs(2);
-/// Evicted files that are reported one by one.
-const MAX_FAILURES: usize = 20;
+/// How often the position is recorded.
+const POSITION_INTERVAL: Duration = Duration::from_mins(1);
 
 pub(super) struct Run(pub(super) Subject);
 
@@ -90,14 +86,17 @@ impl Run {
             counts
                 .lock()
                 .insert(self.0.name.clone(), before.len() as u32);
-            let (end, failed) = self.attempt(job).await.unwrap_or_else(|error| {
-                let end = WarmupEnd {
-                    files_failed: 1,
-                    failures: vec![self.failure(&error)],
-                    ..WarmupEnd::default()
-                };
-                (end, true)
-            });
+            let (end, failed) = self
+                .attempt(job, attempt == 1)
+                .await
+                .unwrap_or_else(|error| {
+                    let end = WarmupEnd {
+                        files_failed: 1,
+                        failures: vec![self.failure(&error)],
+                        ..WarmupEnd::default()
+                    };
+                    (end, true)
+                });
             // After a change of the leader, workers may register late: files loaded without them are not on their home workers.
             let moved = fleet.ids() != before;
             // If many files were evicted after they were loaded, loading them again would evict others. A few may be new.
@@ -112,18 +111,57 @@ impl Run {
         }
     }
 
-    /// Loads what is missing, then verifies. Also returns whether anything could not be loaded.
-    async fn attempt(&self, job: &Job) -> Result<(WarmupEnd, bool)> {
+    /// Loads what is missing, then verifies. Also returns whether anything was not loaded by this attempt.
+    async fn attempt(&self, job: &Job, is_first: bool) -> Result<(WarmupEnd, bool)> {
         let row = &self.0.row;
-        let load = self.0.load(selection(&row.spec, row.started_ns)?).await?;
+        let mut load = self.0.load(selection(&row.spec, row.started_ns)?).await?;
         job.restart();
-        load.work(|progress| job.report(progress)).await?;
+        let start = self
+            .0
+            .context()
+            .namespace
+            .meta()
+            .warmup_position(&self.0.name)?
+            .filter(|_| is_first);
+        let (is_resumed, trail) = (
+            start.is_some(),
+            Arc::new(Trail::after(start.unwrap_or_default())),
+        );
+        load.filter.trail = Some(trail.clone());
+        tokio::select! { loaded = load.work(|progress| job.report(progress)) => loaded?, never = self.record_positions(&trail) => match never {} }
+        load.filter.trail = None;
         let mut end = self.end(job.progress());
         let failed = end.files_failed > 0;
         if !failed {
-            verify(load, &mut end).await?;
+            verify(&load, &mut end).await?;
         }
-        Ok((end, failed))
+        Ok((end, failed || is_resumed))
+    }
+
+    /// Lets the next leader go on from there. Below feature level 2, it starts again.
+    async fn record_positions(&self, trail: &Trail) -> Infallible {
+        let mut pause = PAUSE;
+        loop {
+            sleep(pause).await;
+            let Some(position) = trail.take_done().map(Box::new) else {
+                continue;
+            };
+            let (name, run) = (self.0.name.clone(), self.0.row.run.clone());
+            if let Err(error) = self
+                .0
+                .context()
+                .proposer
+                .propose(Command::AdvanceWarmup {
+                    name,
+                    run,
+                    position,
+                })
+                .await
+            {
+                tracing::debug!(%error, "cannot record the position of a warm-up");
+            }
+            pause = POSITION_INTERVAL;
+        }
     }
 
     fn end(&self, progress: v1::JobProgress) -> WarmupEnd {
@@ -147,56 +185,4 @@ impl Run {
     fn failure(&self, error: &Error) -> (bytes::Bytes, String) {
         (self.0.row.spec.path.clone(), error.to_string())
     }
-}
-
-/// Corrects `end` for files that are no longer cached where they should be.
-async fn verify(load: Load, end: &mut WarmupEnd) -> Result<()> {
-    let Load {
-        context: JobContext {
-            namespace, fleet, ..
-        },
-        start,
-        filter,
-        copies,
-        ..
-    } = load;
-    let missing = Mutex::new((0, 0, Vec::new()));
-    in_batches(&namespace, start, filter, async |files| {
-        let files: Vec<File> = files.into_iter().filter(|file| file.size > 0).collect();
-        let ids: Vec<FileId> = files.iter().map(|file| file.id).collect();
-        let stat = async |mut client: Client, request| client.stat(request).await;
-        let answers = fleet.ask_all("stat", &ids, stat).await?;
-        let wanted = copies.of(answers.len());
-        let mut there = HashMap::<FileId, (u64, usize)>::new();
-        there.extend(files.iter().map(|file| (file.id, (file.size, 0))));
-        for found in answers.into_iter().flat_map(|(_, answer)| answer.files) {
-            if let Some(file) = found.file
-                && let Some((size, copies)) = there.get_mut(&FileId::from(file))
-                && found.cached_bytes >= *size
-            {
-                *copies += 1;
-            }
-        }
-        let gone = files.into_iter().filter(|file| there[&file.id].1 < wanted);
-        let mut missing = missing.lock();
-        for file in gone {
-            missing.0 += 1;
-            missing.1 = file.size.saturating_add(missing.1);
-            if missing.2.len() < MAX_FAILURES {
-                missing.2.push(file.id.ino);
-            }
-        }
-        Ok(())
-    })
-    .await?;
-    let (files, bytes, first) = missing.into_inner();
-    end.files_done = end.files_done.saturating_sub(files);
-    end.bytes_done = end.bytes_done.saturating_sub(bytes);
-    end.files_failed += files;
-    for ino in first {
-        let path = namespace.meta().path(ino)?.unwrap_or_default();
-        let reason = "NoSpace: evicted after it was loaded: give the workers larger tiers, or choose fewer files";
-        end.failures.push((path.into(), reason.to_owned()));
-    }
-    Ok(())
 }
