@@ -191,12 +191,15 @@ impl Cursor {
                 attr: entry.attr,
                 file: None,
             };
+            let (tags, settings) = self.namespace.tags(attr.ino, &entries)?;
             let entries = entries.iter().map(without_file).collect();
             self.found.directories.push(SmallDir {
                 attr,
                 parent,
                 entries,
+                tags,
                 lease,
+                settings,
             });
         }
         self.levels.push(Level::new(attr.ino, entries, PORTION));

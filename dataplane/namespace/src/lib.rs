@@ -14,6 +14,7 @@ mod event_metrics;
 pub mod following;
 pub mod jobs;
 pub mod keys;
+pub mod listing;
 mod live;
 mod locks;
 pub mod metrics;

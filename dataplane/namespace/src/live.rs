@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use forebay_meta::Meta;
-use forebay_types::{FileRef, Ino, Level, LiveFiles, Op};
+use forebay_types::{FileRef, Ino, Level, LiveFiles, MountId, Op};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 
@@ -18,14 +18,16 @@ impl Default for Live {
 }
 
 impl Live {
+    pub(crate) fn files(&self, meta: &Meta, mount: MountId) -> Option<Arc<LiveFiles>> {
+        let spec = meta.mount(mount)?.spec;
+        self.0
+            .get_or_insert_with(spec.live()?, || LiveFiles::of(&*spec).map(Arc::new))
+            .ok()
+    }
+
     /// The value of [`FileRef::live`].
     pub(crate) fn of(&self, meta: &Meta, file: &FileRef) -> Option<Ino> {
-        let spec = meta.mount(file.mount)?.spec;
-        let files = self
-            .0
-            .get_or_insert_with(spec.live()?, || LiveFiles::of(&*spec).map(Arc::new))
-            .ok()?;
-        files
+        self.files(meta, file.mount)?
             .contains(&file.key)
             .then(|| first(meta, file.id.ino).unwrap_or(file.id.ino))
     }

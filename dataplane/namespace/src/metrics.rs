@@ -20,6 +20,7 @@ pub struct Metrics {
     pub(crate) listing_failures: Counter,
     /// Answers that could not be compared with the under store although that was due.
     pub(crate) stale_answers: Counter,
+    pub(crate) sync_waits: Counter,
     /// Mounts whose under store is unreachable.
     pub(crate) stores_unreachable: Gauge,
     entries_added: Counter,
@@ -36,6 +37,7 @@ impl Default for Metrics {
             listing_seconds: Histogram::new([0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0]),
             listing_failures: Counter::default(),
             stale_answers: Counter::default(),
+            sync_waits: Counter::default(),
             stores_unreachable: Gauge::default(),
             entries_added: Counter::default(),
             entries_changed: Counter::default(),
@@ -60,6 +62,11 @@ impl Metrics {
         r.register("listing_failures", help, self.listing_failures.clone());
         let help = "Answers that may be outdated, because the under store could not be reached";
         r.register("stale_answers", help, self.stale_answers.clone());
+        r.register(
+            "sync_waits",
+            "Calls that waited for a comparison with an under store",
+            self.sync_waits.clone(),
+        );
         let help = "Mounts whose under store is unreachable: their metadata may be outdated";
         r.register("stores_unreachable", help, self.stores_unreachable.clone());
         r.register(

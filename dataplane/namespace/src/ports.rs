@@ -45,6 +45,11 @@ pub trait Journal: Clock {
     /// The error that sends a client to the leader.
     fn not_leader(&self) -> Error;
 
+    /// The budget of this master, in bytes.
+    fn memory(&self) -> u64 {
+        u64::MAX
+    }
+
     /// Replaces the observer.
     fn observe(&self, observer: Weak<dyn Observer>);
 

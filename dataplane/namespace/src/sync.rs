@@ -5,7 +5,7 @@ use self::{
     comparisons::{Comparisons, Key},
     context::Context,
     failures::{DirectoryFailures, Outages},
-    freshness::{AUTO, Freshness, LEASE_MAX, adapted, freshness, lease, tolerance},
+    freshness::{Freshness, LEASE_MAX, freshness, lease, tolerance},
     listings::Listings,
     names::Names,
     refresh_ahead::RefreshAhead,
@@ -24,10 +24,12 @@ use crate::{
     pipeline::EntryChanges,
     ports::Journal,
 };
+use comparisons::PAGE;
 use forebay_meta::{Command, DirState, Meta};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, MountId, Name, SyncPolicy};
 use forebay_ufs::events::EventKind;
+use renewals::Renewals;
 use std::{future::Future, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -39,12 +41,15 @@ mod existing;
 mod failures;
 mod find;
 mod freshness;
+mod interval;
 mod listings;
 mod names;
 mod naming;
 mod outage;
 mod refresh_ahead;
 pub(super) mod renames;
+mod renewals;
+mod seen;
 mod trees;
 mod walks;
 
@@ -69,6 +74,7 @@ pub struct Sync {
     names: Names,
     walks: Walks,
     refresh_ahead: RefreshAhead,
+    renewals: Arc<Renewals>,
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     outages: Arc<Outages>,
@@ -121,6 +127,7 @@ impl Sync {
             names,
             walks,
             refresh_ahead,
+            renewals: Arc::default(),
             comparisons,
             failures,
             outages,
@@ -156,7 +163,8 @@ impl Sync {
             }
             Freshness::Due => {
                 let listed = async {
-                    self.refresh_ahead.waited(dir, &state);
+                    self.refresh_ahead
+                        .waited(dir, &state, self.comparisons.large(dir).is_some());
                     let listing = self.listings.list(dir, self.recent(dir, &state));
                     listing
                         .result_within(self.context.sync_timeout(&state))
@@ -382,21 +390,6 @@ impl Sync {
         self.context.moments.oldest(&self.context.meta)
     }
 
-    /// The policy of the directory's mount, with the interval that `auto` stands for there.
-    fn policy(&self, dir: Ino, state: &DirState) -> Option<SyncPolicy> {
-        let policy = self.context.mounts.policy(state.mount)?;
-        if policy != SyncPolicy::Auto {
-            return Some(policy);
-        }
-        let interval = self.comparisons.large(dir).map(|large| {
-            let since = state.changed_ns.max(large.first_ns);
-            let unchanged = state.synced_ns.unwrap_or(0).saturating_sub(since);
-            let unchanged = Duration::from_nanos(u64::try_from(unchanged).unwrap_or(0));
-            adapted(large.pages, unchanged)
-        });
-        Some(SyncPolicy::Interval(interval.unwrap_or(AUTO[0])))
-    }
-
     fn freshness(&self, dir: Ino, state: &DirState) -> Result<Freshness> {
         let mut found = freshness(
             self.policy(dir, state),
@@ -468,6 +461,10 @@ impl Sync {
             return Ok(None);
         };
         let always = self.context.mounts.policy(state.mount) == Some(SyncPolicy::Always);
+        self.context
+            .metrics
+            .sync_waits
+            .inc_by(known.is_none().into());
         let error = match known {
             Some(error) => error,
             None => match comparison.await {
@@ -515,7 +512,17 @@ impl Sync {
         let window = window.unwrap_or_default();
         let mut turn = self.comparisons.turn(dir, window, Instant::now());
         if turn.is_first() && state.synced_ns.is_some() {
-            self.refresh_ahead.waited(dir, state);
+            let large = self.comparisons.large(dir);
+            // A reader that goes through many directories comes back to each.
+            if self.refresh_ahead.waited(dir, state, large.is_some())
+                && large.is_some_and(|it| it.pages as usize * PAGE <= QUICKLY_LISTED)
+            {
+                return self
+                    .listings
+                    .list(dir, recent)
+                    .result_within(patience)
+                    .await;
+            }
         }
         if let Some(length) = turn.worth_listing()
             && self.failures.recent(dir).is_none()

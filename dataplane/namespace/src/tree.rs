@@ -15,6 +15,7 @@ use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name, SCRATCH_PREFIX,
+    Tag,
 };
 use std::{
     sync::{Arc, OnceLock},
@@ -47,8 +48,12 @@ pub struct SmallDir {
     /// The root is its own parent.
     pub parent: Ino,
     pub entries: Vec<DirEntry>,
+    /// Those of the entries.
+    pub tags: Vec<Option<Tag>>,
     /// How long all of it may be cached.
     pub lease: Duration,
+    /// See [`Setting::digest`](crate::listing::Setting::digest).
+    pub settings: u64,
 }
 
 /// Cheap to clone.
@@ -60,7 +65,7 @@ pub struct Namespace {
     journal: Arc<dyn Journal>,
     large_listings: Arc<Semaphore>,
     signer: Arc<OnceLock<Signer>>,
-    live: Arc<Live>,
+    pub(crate) live: Arc<Live>,
 }
 
 impl Namespace {
@@ -197,11 +202,14 @@ impl Namespace {
         };
         let placed = self.meta.attr_within(dir)?.ok_or_else(|| unknown(dir))?;
         self.sign(entries.iter_mut().filter_map(|entry| entry.file.as_mut()));
+        let (tags, settings) = self.tags(dir, &entries)?;
         Ok(Some(SmallDir {
             attr: placed.attr,
             parent: placed.dir.map_or(dir, |(parent, _)| parent),
             entries,
             lease,
+            tags,
+            settings,
         }))
     }
 

@@ -5,12 +5,14 @@
 //! table.
 
 use super::millis;
+use forebay_meta::Tagged;
 use forebay_namespace::{
     error::{Error, Result},
+    listing::Setting,
     tree::{DIR_BATCH, Namespace},
 };
 use forebay_proto::v1;
-use forebay_types::{Attr, Code, Ino, Name};
+use forebay_types::{Attr, Code, Ino, Name, Tag};
 use std::{time::Duration, vec};
 use tokio::{
     sync::OwnedSemaphorePermit,
@@ -25,7 +27,7 @@ const GROWTH: usize = 4;
 /// Most entries of a portion. Only a few listings may have this many in memory.
 const LARGE: usize = 131_072;
 
-type Entries = Vec<(Name, Attr)>;
+type Entries = Vec<(Name, Tagged)>;
 
 pub(super) struct Listing {
     namespace: Namespace,
@@ -33,12 +35,13 @@ pub(super) struct Listing {
     /// Entries that the client wants and that are not being read yet.
     left: u64,
     lease: Duration,
+    setting: Setting,
     /// The directory and its parent, for the first message.
     first: Option<(Attr, Ino)>,
     portion: usize,
     /// Present if the portions may be large.
     large: Option<OwnedSemaphorePermit>,
-    ready: vec::IntoIter<(Name, Attr)>,
+    ready: vec::IntoIter<(Name, Tagged)>,
     /// The next portion, and how many entries were requested.
     ahead: Option<(usize, JoinHandle<forebay_meta::Result<Entries>>)>,
 }
@@ -50,9 +53,13 @@ impl Listing {
         dir: Ino,
         after: Option<Name>,
         limit: Option<u64>,
+        with_tags: bool,
     ) -> Result<Listing> {
         let (attr, parent, lease) = namespace.open_dir(dir).await?;
+        let mut setting = namespace.setting(dir)?;
+        setting.has_tags &= with_tags;
         let mut listing = Listing {
+            setting,
             namespace: namespace.clone(),
             dir,
             left: limit.unwrap_or(u64::MAX),
@@ -86,14 +93,18 @@ impl Listing {
         if self.ready.as_slice().is_empty() && first.is_none() {
             return Ok(None);
         }
-        let entry = |(name, attr): (Name, Attr)| v1::DirEntry {
+        let entry = |(name, (attr, tag)): (Name, Tagged)| v1::DirEntry {
             name: name.into_bytes(),
             attr: Some(attr.into()),
             file: None,
+            tag: Tag::number(tag),
         };
         let response = v1::ReadDirResponse {
             entries: self.ready.by_ref().take(DIR_BATCH).map(entry).collect(),
             lease_ms: millis(self.lease),
+            mount: self.setting.mount.0,
+            is_in_memory: self.setting.is_in_memory,
+            settings: self.setting.digest,
             directory: first.map(|(attr, _)| attr.into()),
             parent: first.map_or(0, |(_, parent)| parent.0),
         };
@@ -107,8 +118,18 @@ impl Listing {
             return;
         }
         self.left -= limit as u64;
-        let (meta, dir) = (self.namespace.meta().clone(), self.dir);
-        let reading = spawn_blocking(move || meta.read_dir(dir, after.as_ref(), limit));
+        let (namespace, dir, setting) = (self.namespace.clone(), self.dir, self.setting);
+        let reading = spawn_blocking(move || {
+            if setting.has_tags {
+                return namespace.read_tagged(dir, after.as_ref(), limit, setting.mount);
+            }
+            Ok(namespace
+                .meta()
+                .read_dir(dir, after.as_ref(), limit)?
+                .into_iter()
+                .map(|(name, attr)| (name, (attr, None)))
+                .collect())
+        });
         self.ahead = Some((limit, reading));
         self.grow();
     }

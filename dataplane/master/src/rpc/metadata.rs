@@ -2,7 +2,7 @@
 
 use super::{
     Answer,
-    calls::{Calls, whole},
+    calls::{Calls, whole, with_files},
     listing::Listing,
 };
 use crate::{
@@ -146,14 +146,28 @@ impl Metadata for MetadataService {
             }
             node.admit(Need::Read, &path).await?;
         }
+        if request.with_files {
+            return Ok(Response::new(
+                stream::iter([Ok(with_files(tree.files_after(dir, after.as_ref())?))]).boxed(),
+            ));
+        }
         if request.ahead && !tree.is_quickly_listed(dir).await? {
             return Ok(Response::new(stream::empty().boxed()));
         }
-        let listing = Listing::open(&tree, dir, after, limit).await?;
-        let batches = stream::try_unfold(listing, Listing::next);
-        let batches = batches.take_until({
-            let shutdown = self.shutdown.clone();
-            async move { shutdown.begun().await }
+        let listing = Listing::open(&tree, dir, after, limit, request.with_tags).await?;
+        if request.is_in_use {
+            tree.sync().keep_fresh(dir, limit == Some(1))?;
+        }
+        // With an error, or the client would take the part for the whole directory.
+        let shutdown = self.shutdown.clone();
+        let batches = stream::try_unfold(listing, move |listing| {
+            let is_stopping = shutdown.has_begun();
+            async move {
+                if is_stopping {
+                    return Err(status(Code::Unavailable, "the master is stopping"));
+                }
+                listing.next().await
+            }
         });
         Ok(Response::new(batches.boxed()))
     }

@@ -23,7 +23,7 @@ const FEW: u32 = 4;
 const AT_ONCE: usize = 32;
 
 /// Names in a page of a listing.
-const PAGE: usize = 1_000;
+pub(super) const PAGE: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Key {
@@ -40,6 +40,8 @@ pub(crate) struct Comparisons {
     long: Cache<Ino, ()>,
     /// Directories whose listings take more than one request.
     large: Cache<Ino, Large>,
+    /// When comparisons have last found changes in directories, nanoseconds since the Unix epoch.
+    changed: Cache<Ino, i64>,
 }
 
 /// A directory whose listing takes more than one request.
@@ -87,7 +89,8 @@ impl Default for Comparisons {
             compared: Cache::new(REMEMBERED),
             directories: Mutex::default(),
             long: Cache::new(COUNTED),
-            large: Cache::new(COUNTED),
+            large: Cache::new(REMEMBERED),
+            changed: Cache::new(REMEMBERED),
         }
     }
 }
@@ -148,6 +151,14 @@ impl Comparisons {
         let known = self.large.get(&dir);
         let first_ns = known.map_or(started_ns, |known| known.first_ns);
         self.large.insert(dir, Large { pages, first_ns });
+    }
+
+    pub(crate) fn changed_ns(&self, dir: Ino) -> Option<i64> {
+        self.changed.get(&dir)
+    }
+
+    pub(crate) fn set_changed(&self, dir: Ino, at_ns: i64) {
+        self.changed.insert(dir, at_ns);
     }
 
     /// The directory was listed: wakes all that wait, and starts to count anew.

@@ -1,18 +1,14 @@
 //! Compares a listing with the metadata. Pure: the caller adds entries as they arrive, in any order, and
 //! proposes the changes.
 //!
-//! Memory is limited: names are stored as 128-bit hashes (20 to 35 bytes per name), and at most
+//! Memory is limited: names are stored as hashes, and at most
 //! [`PROBLEMS_MAX`] problems per directory.
 
-use super::naming::Named;
+use super::{naming::Named, seen::Seen};
 use bytes::Bytes;
 use forebay_meta::{Problem, ProblemReason, UfsEntry, UfsKind};
-use forebay_types::{Fingerprint, Name};
-use std::{
-    collections::{BTreeMap, HashMap, btree_map, hash_map},
-    hash::{BuildHasherDefault, Hasher},
-};
-use xxhash_rust::xxh3::xxh3_128;
+use forebay_types::{FileKind, Fingerprint, Name};
+use std::collections::{BTreeMap, btree_map};
 
 /// Most recorded problems of a directory; others are only counted.
 pub(crate) const PROBLEMS_MAX: usize = 10_000;
@@ -70,7 +66,7 @@ pub(crate) enum Protection {
 pub(crate) struct Diff {
     prefix: Bytes,
     protected: BTreeMap<Name, Protection>,
-    seen: HashMap<u128, Kind, BuildHasherDefault<Folded>>,
+    seen: Seen,
     /// Files where the metadata has a directory. The rest of the listing shows whether the file replaces the
     /// directory, or is hidden by one of the under store.
     undecided: BTreeMap<Name, UfsEntry>,
@@ -78,36 +74,12 @@ pub(crate) struct Diff {
     more_problems: u64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    File,
-    Directory,
-}
-
-/// The keys are hashes already.
-#[derive(Default)]
-struct Folded(u64);
-
-impl Hasher for Folded {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
-        }
-    }
-    fn write_u128(&mut self, hash: u128) {
-        self.0 = hash as u64;
-    }
-}
-
 impl Diff {
     pub(crate) fn new(prefix: Bytes, protected: BTreeMap<Name, Protection>) -> Diff {
         Diff {
             prefix,
             protected,
-            seen: HashMap::default(),
+            seen: Seen::default(),
             undecided: BTreeMap::new(),
             problems: Vec::new(),
             more_problems: 0,
@@ -144,16 +116,11 @@ impl Diff {
             self.hidden(&entry.name, b"", ProblemReason::HiddenByMount);
             return Ok(());
         }
-        match self.seen.entry(hash(&entry.name)) {
-            hash_map::Entry::Occupied(earlier) => {
-                if *earlier.get() == Kind::Directory {
-                    self.hidden(&entry.name, b"", ProblemReason::HiddenByDirectory);
-                }
-                return Ok(());
+        if let Some(earlier) = self.seen.insert(&entry.name, FileKind::File) {
+            if earlier == FileKind::Directory {
+                self.hidden(&entry.name, b"", ProblemReason::HiddenByDirectory);
             }
-            hash_map::Entry::Vacant(place) => {
-                place.insert(Kind::File);
-            }
+            return Ok(());
         }
         match (existing(&entry.name)?, &entry.kind) {
             (
@@ -182,9 +149,9 @@ impl Diff {
             self.hidden(&entry.name, b"/", ProblemReason::HiddenByMount);
             return Ok(());
         }
-        match self.seen.insert(hash(&entry.name), Kind::Directory) {
-            Some(Kind::Directory) => return Ok(()),
-            Some(Kind::File) => {
+        match self.seen.insert(&entry.name, FileKind::Directory) {
+            Some(FileKind::Directory) => return Ok(()),
+            Some(FileKind::File) => {
                 self.undecided.remove(&entry.name);
                 self.hidden(&entry.name, b"", ProblemReason::HiddenByDirectory);
             }
@@ -209,7 +176,7 @@ impl Diff {
 
     /// After a complete listing: whether a name of the metadata is missing.
     pub(crate) fn is_gone(&self, name: &Name) -> bool {
-        !self.protected.contains_key(name) && !self.seen.contains_key(&hash(name))
+        !self.protected.contains_key(name) && !self.seen.contains(name)
     }
 
     /// The problems to record, sorted by key, and the number of others.
@@ -268,11 +235,6 @@ pub(crate) fn protected<'a>(
         }
     }
     names
-}
-
-/// With 128 bits, a collision among 10^9 names is less likely than 10^-20.
-fn hash(name: &Name) -> u128 {
-    xxh3_128(name.as_bytes())
 }
 
 #[cfg(test)]

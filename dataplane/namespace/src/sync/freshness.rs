@@ -18,6 +18,27 @@ pub(super) fn adapted(pages: u32, unchanged: Duration) -> Duration {
     unchanged.clamp(least, most)
 }
 
+/// The interval with which the `pages` of a whole mount take at most `per_minute` requests, even if all are renewed early.
+/// After a change, a directory starts with the shortest one again.
+pub(super) fn limited(pages: u64, per_minute: u32, unchanged: Option<Duration>) -> Duration {
+    let [least, most] = AUTO;
+    let whole =
+        least.saturating_mul(pages.try_into().unwrap_or(u32::MAX)) / per_minute.max(1) + EARLY[1];
+    whole.min(unchanged.unwrap_or(most)).clamp(least, most)
+}
+
+/// How long before it is due a directory in steady use is listed, with an interval of a minute or more.
+const EARLY: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(15)];
+
+/// The same for any interval. Directories that are due together differ by their `lot`, and long ones get time for their pages.
+pub(super) fn early(interval: Duration, pages: u32, lot: u64) -> Duration {
+    let [least, most] = EARLY;
+    let spread = least + most.saturating_sub(least) * (lot % 101) as u32 / 100;
+    (spread + Duration::from_millis(20) * pages)
+        .mul_f64(interval.div_duration_f64(AUTO[0]).min(1.0))
+        .min(interval / 2)
+}
+
 /// What a directory needs before it can answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Freshness {
@@ -80,6 +101,25 @@ pub(crate) fn tolerance(policy: SyncPolicy) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_of_requests_stretches_the_interval_of_unchanged_directories_up_to_an_hour() {
+        let minutes = |pages, unchanged: Option<u64>| {
+            limited(pages, 60, unchanged.map(Duration::from_mins)).as_secs() / 60
+        };
+        assert_eq!(
+            [
+                minutes(10, None),
+                minutes(2_282, None),
+                minutes(u64::MAX, None)
+            ],
+            [1, 38, 60]
+        );
+        assert_eq!(
+            [0, 4, 500].map(|since| minutes(2_282, Some(since))),
+            [1, 4, 38]
+        );
+    }
 
     const SECOND: i64 = 1_000_000_000;
 

@@ -58,8 +58,8 @@ impl Demand {
         self.running == 0 && now.duration_since(self.last) >= OVER
     }
 
-    /// Counts a wait. Returns whether to request a page.
-    fn waited(&mut self, dir: Ino, now: Instant) -> bool {
+    /// Counts a wait. Returns `false` if that directory has just counted.
+    fn count(&mut self, dir: Ino, now: Instant) -> bool {
         if self.recent.contains(&dir) {
             return false;
         }
@@ -68,7 +68,12 @@ impl Demand {
         self.last = now;
         // With a reserve for one useless page.
         self.waits = (self.waits + 1).min(2 * RECOGNIZED);
-        let pays = self.waits >= RECOGNIZED && self.running < AT_ONCE;
+        true
+    }
+
+    /// The same, but returns whether to request a page.
+    fn waited(&mut self, dir: Ino, now: Instant) -> bool {
+        let pays = self.count(dir, now) && self.waits >= RECOGNIZED && self.running < AT_ONCE;
         self.running += u32::from(pays);
         pays
     }
@@ -92,18 +97,22 @@ impl RefreshAhead {
         }
     }
 
-    /// A client is about to wait for a directory that is due.
-    pub(super) fn waited(&self, dir: Ino, state: &DirState) {
+    /// A client is about to wait for a directory that is due, and that may fill a page by itself. Returns whether it is one of many.
+    pub(super) fn waited(&self, dir: Ino, state: &DirState, is_large: bool) -> bool {
         let interval = self.context.mounts.policy(state.mount).map(tolerance);
         let Some((mount, interval)) = state.mount.zip(interval.filter(|i| !i.is_zero())) else {
-            return;
+            return false;
         };
         {
             let (mut demands, now) = (self.demands.lock(), Instant::now());
             demands.retain(|_, demand| !demand.is_over(now));
             let demand = demands.entry(mount).or_insert_with(|| Demand::new(now));
+            if is_large {
+                demand.count(dir, now);
+                return demand.waits >= RECOGNIZED;
+            }
             if !demand.waited(dir, now) {
-                return;
+                return demand.waits >= RECOGNIZED;
             }
         }
         let (listings, demands) = (self.listings.clone(), self.demands.clone());
@@ -117,6 +126,7 @@ impl RefreshAhead {
                 demand.answered(covered.unwrap_or(0));
             }
         });
+        true
     }
 }
 

@@ -16,6 +16,7 @@ use super::{
     failures::DirectoryFailures,
     find::find,
     naming::name_page,
+    seen::require_memory,
     trees::Trees,
 };
 use crate::{
@@ -342,6 +343,9 @@ impl Listings {
         };
         pipeline.push(finish).await?;
         changes += pipeline.drain().await?;
+        if state.synced_ns.is_some() && changes.added + changes.changed + changes.removed > 0 {
+            self.comparisons.set_changed(dir, started_ns);
+        }
         Ok(changes)
     }
 
@@ -357,6 +361,7 @@ impl Listings {
         let mut diff = Diff::new(prefix.clone(), listing.guard.clone());
         while let Some(page) = pages.next().await {
             listing.progress.record();
+            require_memory(diff.names(), self.context.journal.memory())?;
             let mut page = page?;
             listing.reserved.remove_from(&mut page);
             let named = name_page(prefix, page);
