@@ -59,6 +59,13 @@ pub(crate) struct Bounds {
     pub(crate) max_bytes: u64,
 }
 
+impl Bounds {
+    /// Further bytes that stay for a follower that is getting a snapshot.
+    fn held_bytes(self) -> u64 {
+        self.max_bytes.saturating_mul(4)
+    }
+}
+
 /// Where proposals went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Accepted {
@@ -359,13 +366,28 @@ impl Node {
     /// continues a snapshot, until the journal gets too long. The batch needs no fsync.
     pub(crate) fn cut(&mut self, durable: u64) -> Option<Batch> {
         let mut index = durable.min(self.applied);
+        let was_held = std::mem::take(&mut self.outgoing.holds_journal);
         if !self.is_alone() {
             let store = self.raw.store();
             index = index.min(store.cut_keeping(self.bounds.tail_bytes));
-            if let Some(pin) = self.outgoing.pin()
-                && store.bytes() < self.bounds.max_bytes / 2
+            // After its snapshot, a follower needs what was held for it. It has to get on between two cuts.
+            let matched = self
+                .raw
+                .raft
+                .prs()
+                .iter()
+                .map(|(_, progress)| progress.matched);
+            let behind = matched
+                .filter(|matched| was_held && *matched > store.cut_index())
+                .min();
+            if let Some(needed) = self
+                .outgoing
+                .pin()
+                .or(behind)
+                .filter(|needed| (store.cut_index()..index).contains(needed))
+                && store.bytes() < self.bounds.held_bytes()
             {
-                index = index.min(pin);
+                (index, self.outgoing.holds_journal) = (needed, true);
             }
         }
         self.raw.mut_store().cut(index)
@@ -374,7 +396,12 @@ impl Node {
     /// Whether the journal has reached its bound: then it takes no more proposals, and a flush of
     /// the state machine is called for.
     pub(crate) fn is_full(&self) -> bool {
-        self.raw.store().bytes() >= self.bounds.max_bytes
+        let held = if self.outgoing.holds_journal {
+            self.bounds.held_bytes()
+        } else {
+            0
+        };
+        self.raw.store().bytes() >= self.bounds.max_bytes.saturating_add(held)
     }
 
     /// Bytes of the entries in the journal, about.

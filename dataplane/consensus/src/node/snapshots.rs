@@ -43,6 +43,8 @@ impl Incoming {
 #[derive(Default)]
 pub(super) struct Outgoing {
     state: Checkpoint,
+    /// The last cut of the journal has left what such a follower needs.
+    pub(super) holds_journal: bool,
     /// Ticks since each follower was last offered a snapshot.
     offered: BTreeMap<u64, u32>,
 }

@@ -321,6 +321,12 @@ fn a_group_keeps_a_tail_and_what_continues_a_checkpoint_until_the_journal_is_too
     fill(&mut node, 6);
     node.cut(u64::MAX);
     assert_eq!(node.raw.store().cut_index(), last);
+    fill(&mut node, 70);
+    node.cut(u64::MAX);
+    assert_eq!(
+        (node.raw.store().cut_index(), node.is_full()),
+        (last, false)
+    );
     fill(&mut node, 6);
     node.cut(u64::MAX);
     assert!(node.raw.store().cut_index() > last);
