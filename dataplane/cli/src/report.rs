@@ -58,6 +58,12 @@ fn print(report: &ReportResponse) {
             report.loss
         );
     }
+    if !report.disk_warning.is_empty() {
+        println!(
+            "disk        {}: enlarge the disk, or remove a mount",
+            report.disk_warning
+        );
+    }
     println!("inodes      {}", report.inodes);
     println!("journal     index {}", report.journal_index);
     if report.problems > 0 {
@@ -101,6 +107,18 @@ fn print(report: &ReportResponse) {
         }
     }
     output::print(&tiers);
+    for (id, tiers) in report
+        .workers
+        .iter()
+        .map(|it| (it.worker.as_ref().map_or(0, |w| w.id), &it.tiers))
+    {
+        for tier in tiers.iter().filter(|tier| !tier.bound.is_empty()) {
+            println!(
+                "limit       {} of worker {id:016x}: {}",
+                tier.medium, tier.bound
+            );
+        }
+    }
     println!();
     if !report.mounts.is_empty() {
         print_mounts(report);
@@ -295,7 +313,7 @@ fn json(report: &ReportResponse) -> serde_json::Value {
                 .map(|t| {
                     serde_json::json!({
                         "medium": t.medium, "dir": t.dir, "quota": t.quota, "used": t.used,
-                        "files": t.files, "fault": t.fault,
+                        "files": t.files, "fault": t.fault, "bound": t.bound,
                     })
                 })
                 .collect();
@@ -345,6 +363,7 @@ fn json(report: &ReportResponse) -> serde_json::Value {
     let mounts: Vec<_> = mounts.collect();
     serde_json::json!({
         "cluster": report.cluster,
+        "disk_warning": Some(&report.disk_warning).filter(|text| !text.is_empty()),
         "loss": Some(&report.loss).filter(|loss| !loss.is_empty()),
         "inodes": report.inodes,
         "journal_index": report.journal_index,

@@ -60,6 +60,7 @@ mod access;
 pub mod backup;
 mod chance;
 pub mod config;
+mod disk;
 pub mod dump;
 mod insight;
 mod jobs;
@@ -167,7 +168,8 @@ impl Master {
                 let joining = ask_to_join(raft.clone(), dialer.clone(), node, config.clone(), own);
                 shutdown.spawn(joining);
             }
-            let proposer = Arc::new(Proposer::new(raft, machine.clone()));
+            let proposer = Arc::new(Proposer::new(raft, machine.clone(), config.memory.0));
+            shutdown.spawn(proposer.disk().clone().measure(config.data_dir.clone()));
             let authorizer = Arc::new(Authorizer::new(machine.clone(), dialer.transport().clone()));
             let context = MasterContext {
                 dialer: dialer.clone(),

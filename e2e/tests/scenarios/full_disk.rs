@@ -35,7 +35,11 @@ impl Small {
             command.args(["--masters", "1", "--workers", "0", "--mounts", "0"])
         };
         Playground::start(command()).unwrap().stop().unwrap();
-        let mount_point = home.join("master-0").join(part);
+        let mount_point = home
+            .join("master-0")
+            .join(part)
+            .components()
+            .collect::<PathBuf>();
         let playground = Playground::start(command().with_disk(&mount_point, 64)).unwrap();
         let member = playground.role("master").next().unwrap().clone();
         let root = format!("/proc/{}/root", member.pid);
@@ -148,4 +152,40 @@ fn a_master_whose_metadata_has_no_space_is_read_only_until_there_is() {
     let copy = small.dir.path().join("copy");
     small.run(&["backup", copy.to_str().unwrap()]).unwrap_err();
     small.refuses_changes_until_there_is_space();
+}
+
+#[test]
+fn a_master_warns_and_then_refuses_names_while_it_can_still_remove_them() {
+    let small = Small::start("");
+    small.run(&["fs", "mount", "/s", "scratch:"]).unwrap();
+    small.run(&["fs", "mkdir", "/s/old"]).unwrap();
+    // In place of millions of names. It has no blocks, so RocksDB keeps its room.
+    let grow_to = |percent: u64| {
+        let disk = rustix::fs::statvfs(&small.disk).unwrap();
+        File::create(small.ballast())
+            .unwrap()
+            .set_len(disk.f_bavail * disk.f_frsize * percent / (100 - percent))
+            .unwrap();
+    };
+    let warns = |text| small.run(&["report"]).unwrap().contains(text);
+    assert!(!warns("of its disk"));
+    grow_to(75);
+    eventually("the warning", PATIENCE, || {
+        warns("/s has 100 % of the names")
+    });
+    small.run(&["fs", "mkdir", "/s/new"]).unwrap();
+    grow_to(95);
+    eventually("it is nearly full", PATIENCE, || warns("takes 9"));
+    let store = small.dir.path().join("store");
+    fs::create_dir_all(store.join("a")).unwrap();
+    small
+        .run(&["fs", "mount", "/f", store.to_str().unwrap()])
+        .unwrap();
+    for refused in [["fs", "mkdir", "/s/more"], ["fs", "ls", "/f"]] {
+        let why = small.run(&refused).unwrap_err();
+        assert!(why.contains("no space for further names"), "{why}");
+    }
+    small.run(&["fs", "rm", "-r", "/s/old"]).unwrap();
+    assert_eq!(small.run(&["fs", "ls", "/s"]).unwrap().lines().count(), 1);
+    small.run(&["fs", "unmount", "/f"]).unwrap();
 }

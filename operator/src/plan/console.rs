@@ -206,8 +206,7 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
         .collect()
 }
 
-fn cluster(cluster: &CacheCluster, grant: &Grant) -> console::Cluster {
-    let is_whole = grant.clusters.contains(&Key::of(cluster));
+pub(super) fn prices(cluster: &CacheCluster) -> Vec<console::Price> {
     let dollars = |text: Option<&str>| text?.parse().ok();
     let prices = cluster.spec.prices.iter().map(|price| console::Price {
         uri: price.uri.clone(),
@@ -215,10 +214,15 @@ fn cluster(cluster: &CacheCluster, grant: &Grant) -> console::Cluster {
         million_lists: dollars(price.million_lists.as_deref()),
         egress_per_gib: dollars(price.egress_per_gib.as_deref()),
     });
+    prices.collect()
+}
+
+fn cluster(cluster: &CacheCluster, grant: &Grant) -> console::Cluster {
+    let is_whole = grant.clusters.contains(&Key::of(cluster));
     console::Cluster {
         name: Key::of(cluster).to_string(),
         is_whole,
-        prices: prices.collect(),
+        prices: prices(cluster),
         // Their messages may name other tenants.
         problems: problems(
             cluster

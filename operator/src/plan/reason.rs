@@ -28,14 +28,14 @@ macro_rules! reasons {
 reasons! {
     Accepted AccessDenied ApiServerFailed BackupFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
     ClusterNotFound Copying CopyFailed DeleteFailed SourceNotUsable
-    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed
+    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited
     Forbidden GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
-    MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
+    MasterDiskFilling MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
     MountFailed Mounting MoveFailing NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
-    Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded TierFailed
+    Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
     TokenNotIssued Unreadable UpgradePending UploadsFailing VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
     WebhookFailed WorkersDown WorkersStarting
 }

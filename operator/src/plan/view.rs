@@ -47,6 +47,8 @@ pub struct View {
     pub cluster: Option<(String, u32)>,
     /// What the masters have lost, until a person releases it.
     pub loss: Option<String>,
+    /// Which master is running out of disk space.
+    pub disk_warning: Option<String>,
     /// After a loss, nodes wait for the next access policy.
     pub awaits_policy: bool,
     /// While there is no leader: the disks of the masters that answer.
@@ -129,6 +131,8 @@ pub struct Tier {
     pub used: u64,
     /// Why the tier cannot be used, or holds next to nothing.
     pub fault: Option<String>,
+    /// What keeps it far below its quota.
+    pub bound: Option<String>,
 }
 
 /// A change of the mount table by a call.
@@ -183,6 +187,7 @@ impl View {
         self.usage = Arc::new(usage.collect());
         self.cluster = Some((report.cluster, report.level));
         self.loss = Some(report.loss).filter(|loss| !loss.is_empty());
+        self.disk_warning = Some(report.disk_warning).filter(|text| !text.is_empty());
         self.awaits_policy = report.awaits_policy;
         self.has_access_policy = report.has_access_policy;
         self.has_gateway_access = report.has_gateway_access;
@@ -292,6 +297,7 @@ impl View {
                 view.quorum.clone(),
                 view.leaderless_since,
                 view.drains.clone(),
+                view.disk_warning.clone(),
                 (view.cluster.clone(), view.loss.clone(), view.disks.clone()),
                 workers.collect::<Vec<_>>(),
             )
@@ -367,6 +373,7 @@ fn worker(report: v1::report_response::WorkerReport, dead_after: Duration) -> Wo
                 medium: tier.medium,
                 quota: tier.quota,
                 used: tier.used,
+                bound: Some(tier.bound).filter(|bound| !bound.is_empty()),
                 fault: Some(tier.fault).filter(|fault| !fault.is_empty()),
             })
             .collect(),

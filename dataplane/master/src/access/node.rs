@@ -1,6 +1,7 @@
 //! Decides what the tickets of a node permit.
 
 use super::Authorizer;
+use crate::disk::adds_name;
 use forebay_meta::{Meta, StoredPolicy};
 use forebay_namespace::{
     error::{Error, Result},
@@ -171,13 +172,8 @@ impl NodeAccess<'_> {
     fn check_file_limit(&self, call: &What, path: &[u8]) -> Result<()> {
         use v1::operation::Op::{Create, Link, Mkdir, Publish};
         let slack = match call {
-            What::OpenFile(asked)
-                if !asked.new_name.is_empty() && asked.new_name != Name::PROBE =>
-            {
-                0
-            }
+            _ if adds_name(call) => 0,
             What::Operation(operation) => match operation.op {
-                Some(Create(_) | Link(_) | Mkdir(_)) if !operation.repeated => 0,
                 Some(Create(_) | Link(_) | Mkdir(_) | Publish(_)) => FILE_SLACK,
                 _ => return Ok(()),
             },

@@ -3,6 +3,7 @@
 use super::{
     books::{Books, Reading, day_of},
     metrics::{Exporter, Figures},
+    spending::Spending,
 };
 use crate::{jobs::context::JobContext, leader::leadership::Leadership, raft::proposer::now_ns};
 use forebay_meta::{Command, DailyUsage};
@@ -36,6 +37,7 @@ pub(crate) struct Ledger {
     context: JobContext,
     mounts: Arc<Mounts>,
     books: Mutex<Books>,
+    pub(crate) spending: Mutex<Spending>,
     /// Exclusive while rows are neither in the books nor in the tables.
     committing: tokio::sync::RwLock<()>,
 }
@@ -47,6 +49,7 @@ impl Ledger {
             mounts,
             books: Mutex::new(Books::new(now_ns())),
             committing: tokio::sync::RwLock::default(),
+            spending: Mutex::new(Spending::new(Instant::now())),
         }
     }
 
@@ -59,6 +62,7 @@ impl Ledger {
         loop {
             sleep(READ_INTERVAL).await;
             self.export(&mut exporter);
+            self.spending.lock().advance(Instant::now());
             if committed.elapsed() >= COMMIT_INTERVAL {
                 committed = Instant::now();
                 if let Err(error) = self.commit().await {
@@ -73,6 +77,7 @@ impl Ledger {
         let (workers, rows) = (self.context.fleet.workers(), self.mounts.rows());
         let (mut traffic, usage) = (workers.take_traffic(), workers.usage(Instant::now()));
         self.mounts.requests.take(|mount, new| {
+            self.spending.lock().add(mount, [new.list, new.stat]);
             *traffic.entry(mount).or_default() += Traffic {
                 bytes_from_store: new.bytes,
                 gets: new.read,

@@ -7,3 +7,4 @@ pub(crate) mod explain;
 pub(crate) mod ledger;
 pub(crate) mod metrics;
 pub(crate) mod search;
+mod spending;

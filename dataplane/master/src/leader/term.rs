@@ -6,7 +6,7 @@
 
 use crate::{
     access::{announced::Announced, changes::for_workers},
-    chance,
+    chance, disk,
     insight::ledger::Ledger,
     jobs::{context::JobContext, pin, replicate, warmup::Warmups},
     locks::{Expiry, Renewals},
@@ -155,6 +155,7 @@ impl MasterContext {
         })?;
         workers.set_policy(for_workers(meta));
 
+        shutdown.spawn(disk::watch_others(proposer.clone(), self.peers.clone()));
         shutdown.spawn(membership::promote(proposer.raft().clone()));
         shutdown.spawn(publish_topology(
             workers.clone(),

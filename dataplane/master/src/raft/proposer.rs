@@ -1,6 +1,7 @@
 //! Proposes commands and waits until they are applied.
 
 use super::state_machine::{Machine, Outcomes};
+use crate::disk::Disk;
 use forebay_consensus::{ProposeError, Raft};
 use forebay_meta::{Command, Invalidated, Proposal, Reply};
 use forebay_namespace::{
@@ -25,11 +26,22 @@ pub(crate) fn now_ns() -> i64 {
 pub(crate) struct Proposer {
     raft: Raft<Outcomes>,
     machine: Arc<Machine>,
+    disk: Arc<Disk>,
+    memory: u64,
 }
 
 impl Proposer {
-    pub(crate) fn new(raft: Raft<Outcomes>, machine: Arc<Machine>) -> Proposer {
-        Proposer { raft, machine }
+    pub(crate) fn new(raft: Raft<Outcomes>, machine: Arc<Machine>, memory: u64) -> Proposer {
+        Proposer {
+            raft,
+            machine,
+            disk: Arc::default(),
+            memory,
+        }
+    }
+
+    pub(crate) fn disk(&self) -> &Arc<Disk> {
+        &self.disk
     }
 
     /// The feature level of the cluster, as far as it is applied here.
@@ -67,6 +79,11 @@ impl Proposer {
             );
             return Err(Error::new(Code::UpgradePending, text));
         }
+        let meta = self.machine.meta();
+        proposals
+            .iter()
+            .try_for_each(|proposal| self.disk.admit(&meta, &proposal.command))?;
+        drop(meta);
         let bytes = postcard::to_allocvec(&proposals)
             .map_err(|e| Error::new(Code::Internal, format!("cannot encode a command: {e}")))?;
         let outcomes = self.raft.propose(bytes.into()).await.map_err(refused)?;
@@ -102,6 +119,10 @@ impl Journal for Proposer {
     fn not_leader(&self) -> Error {
         let leader = Some(self.raft.status().leader).filter(|leader| *leader != 0);
         refused(ProposeError::NotLeader { leader })
+    }
+
+    fn memory(&self) -> u64 {
+        self.memory
     }
 
     fn observe(&self, observer: Weak<dyn Observer>) {

@@ -6,7 +6,10 @@ use bytes::Bytes;
 use forebay_consensus::{ChunkError, Transport};
 use forebay_proto::{
     convert::code_of,
-    v1::{HelloRequest, RaftMessages, RaftPeers, SnapshotChunkRequest, raft_client::RaftClient},
+    v1::{
+        HelloRequest, HelloResponse, RaftMessages, RaftPeers, SnapshotChunkRequest,
+        raft_client::RaftClient,
+    },
 };
 use forebay_rpc::Dialer;
 use forebay_service::data_dir::DataDir;
@@ -134,8 +137,13 @@ impl Peers {
         if node == self.own.0 {
             return Some(Level::HIGHEST);
         }
+        Some(Level(self.hello(node).await?.level))
+    }
+
+    /// What another member says about itself.
+    pub(crate) async fn hello(&self, node: u64) -> Option<HelloResponse> {
         let address = self.links.read().get(&node)?.link.address.clone();
-        Some(Level(hello(&self.dialer, &address).await?.level))
+        hello(&self.dialer, &address).await
     }
 }
 

@@ -185,7 +185,10 @@ impl Admin for AdminService {
                 .remove(id)
                 .unwrap_or_default()
                 .with_metadata(*id, listed);
+            let [lists_per_day, heads_per_day] = term.ledger.spending.lock().per_day(*id);
             v1::MountUsage {
+                lists_per_day,
+                heads_per_day,
                 stale_since_ns: term.namespace.sync().stale_since_ns(*id).unwrap_or(0),
                 renames: renames
                     .map(|(_, rename)| rename_to_wire(rename.clone()))
@@ -215,6 +218,11 @@ impl Admin for AdminService {
             level: meta.level().0,
             loss: report::unreleased(meta)?.unwrap_or_default(),
             awaits_policy: meta.awaits_policy(),
+            disk_warning: self
+                .proposer
+                .disk()
+                .warning(node_id::master_of(self.leadership.node()), meta)
+                .unwrap_or_default(),
         }))
     }
 

@@ -7,6 +7,7 @@
 use super::millis;
 use crate::{
     access::Authorizer,
+    disk::adds_name,
     leader::source::Source,
     metrics::Metrics,
     raft::{proposer::Proposer, watch::Hub},
@@ -25,7 +26,7 @@ use forebay_proto::{
     operation::operation_from_wire,
     v1::{self, answer::What as Response, call::What as Request},
 };
-use forebay_types::{Attr, Code, Ino, Name, Op, SessionId};
+use forebay_types::{Attr, Code, Ino, Name, Op, SessionId, Tag};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
     pin::Pin,
@@ -123,6 +124,12 @@ impl Calls {
                 answers.push(to_answer(call.id, Err(error)));
                 continue;
             };
+            if adds_name(&what)
+                && let Err(error) = self.proposer.disk().require_room()
+            {
+                answers.push(to_answer(call.id, Err(error)));
+                continue;
+            }
             let operation = match what {
                 Request::Operation(operation) => *operation,
                 read => {
@@ -437,17 +444,31 @@ fn looked_up(
     }))
 }
 
-pub(super) fn whole(directory: SmallDir) -> v1::ReadDirResponse {
+pub(super) fn with_files(entries: Vec<DirEntry>) -> v1::ReadDirResponse {
     let entry = |DirEntry { name, attr, file }| v1::DirEntry {
         name: name.into_bytes(),
         attr: Some(attr.into()),
+        tag: 0,
         file: file.map(Into::into),
     };
     v1::ReadDirResponse {
-        entries: directory.entries.into_iter().map(entry).collect(),
+        entries: entries.into_iter().map(entry).collect(),
+        ..v1::ReadDirResponse::default()
+    }
+}
+
+pub(super) fn whole(directory: SmallDir) -> v1::ReadDirResponse {
+    let mut whole = with_files(directory.entries);
+    for (entry, tag) in whole.entries.iter_mut().zip(directory.tags) {
+        entry.tag = Tag::number(tag);
+    }
+
+    v1::ReadDirResponse {
         lease_ms: millis(directory.lease),
         directory: Some(directory.attr.into()),
         parent: directory.parent.0,
+        settings: directory.settings,
+        ..whole
     }
 }
 

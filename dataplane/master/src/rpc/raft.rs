@@ -54,6 +54,7 @@ impl raft_server::Raft for RaftService {
             opened: Level(level) >= self.proposer.level()
                 && self.leadership.peers().opened(to, &token),
             level: Level::HIGHEST.0,
+            disk_percent: self.proposer.disk().percent(),
         }))
     }
 

@@ -262,6 +262,22 @@ fn was(observed: &Observed<'_>, reasons: &[Reason]) -> bool {
     ready.is_some_and(|c| c.status == "True" || reasons.iter().any(|reason| c.reason == *reason))
 }
 
+/// What the first few tiers have to say.
+fn about_tiers(
+    observed: &Observed<'_>,
+    text: fn(&view::Tier) -> Option<&String>,
+) -> Option<String> {
+    let workers = observed.view.workers.iter().filter(|worker| worker.alive);
+    let texts = workers.flat_map(|worker| {
+        worker
+            .tiers
+            .iter()
+            .filter_map(text)
+            .map(|text| format!("worker {}: {text}", worker.address))
+    });
+    Some(texts.take(NAMED).collect::<Vec<_>>().join("; ")).filter(|all| !all.is_empty())
+}
+
 fn degraded(
     facts: &Facts<'_>,
     groups: &[Group<'_>],
@@ -309,14 +325,15 @@ fn degraded(
         );
         found.push((reason, message));
     }
-    let workers = observed.view.workers.iter().filter(|w| w.alive);
-    let faults = workers.flat_map(|worker| {
-        let faults = worker.tiers.iter().filter_map(|tier| tier.fault.as_ref());
-        faults.map(|fault| format!("worker {}: {fault}", worker.address))
-    });
-    let faults: Vec<String> = faults.take(NAMED).collect();
-    if !faults.is_empty() {
-        found.push((Reason::TierFailed, faults.join("; ")));
+    found.extend(
+        about_tiers(observed, |tier| tier.fault.as_ref())
+            .map(|faults| (Reason::TierFailed, faults)),
+    );
+    if let Some(warning) = &observed.view.disk_warning {
+        found.push((
+            Reason::MasterDiskFilling,
+            format!("{warning}: raise spec.masters.storage.size, or delete a Dataset"),
+        ));
     }
     if let Some(why) = observed.not_grown {
         found.push((
@@ -339,7 +356,10 @@ fn degraded(
             .chain(recovery::loss(observed)),
     );
     match found.first() {
-        None => Finding::no(DEGRADED, Reason::Healthy, ""),
+        None => match about_tiers(observed, |tier| tier.bound.as_ref()) {
+            Some(bounds) => Finding::no(DEGRADED, Reason::FilesLimited, bounds),
+            None => Finding::no(DEGRADED, Reason::Healthy, ""),
+        },
         Some((reason, _)) => {
             let messages: Vec<&str> = found.iter().map(|(_, m)| m.as_str()).collect();
             Finding::yes(DEGRADED, *reason, messages.join("; "))

@@ -295,8 +295,17 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                 .or_else(|| events::trouble(observed, usage))
                 .or_else(|| cache::trouble(dataset, cluster))
                 .or_else(|| Some((Reason::InvalidMount, status::stray_blank(dataset, usage)?)));
-            if let (Some(healthy), Some((reason, message))) = (healthy, trouble) {
-                *healthy = Finding::yes(DEGRADED, reason, message);
+            let finding = trouble
+                .map(|(reason, message)| Finding::yes(DEGRADED, reason, message))
+                .or_else(|| {
+                    Some(Finding::no(
+                        DEGRADED,
+                        Reason::SyncCostly,
+                        status::costly_sync(dataset, cluster, usage)?,
+                    ))
+                });
+            if let Some((healthy, finding)) = healthy.zip(finding) {
+                *healthy = finding;
             }
             // Without workers the placement is unknown, and stays as it was.
             if let Some(held) = placement::held(dataset, usage).filter(|_| workers > 0) {

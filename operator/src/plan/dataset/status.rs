@@ -1,14 +1,17 @@
 //! The figures in the status of a Dataset, summed over its mounts.
 
 use crate::plan::{
+    console::prices,
     dataset::mount,
     name::{Key, cluster_of, root},
     view,
 };
+use forebay_console::Rates;
 use forebay_crds::{
-    CacheStatus, Dataset, DatasetStatus, DatasetSummary, DirtyStatus, OpensStatus, UnderStoreStatus,
+    CacheCluster, CacheStatus, Dataset, DatasetStatus, DatasetSummary, DirtyStatus, OpensStatus,
+    UnderStoreStatus,
 };
-use forebay_proto::v1::{DirtyFiles, MountUsage};
+use forebay_proto::v1::{DirtyFiles, MountUsage, Traffic};
 use forebay_ufs_spec::spelling::trailing_blank;
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
@@ -153,6 +156,29 @@ pub fn reached_limits(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -
             cluster_of(dataset)
         )
     })
+}
+
+/// A message if comparisons with the stores cost more than a dollar a day.
+pub fn costly_sync(
+    dataset: &Dataset,
+    cluster: &CacheCluster,
+    usage: &BTreeMap<String, MountUsage>,
+) -> Option<String> {
+    let (root, prices) = (root(&Key::of(dataset)), prices(cluster));
+    let dollars: f64 = dataset
+        .spec
+        .mounts
+        .iter()
+        .filter_map(|it| {
+            let usage = usage.get(&mount::path(&root, &it.path))?;
+            Some(Rates::of(&it.uri, &prices).spent(&Traffic {
+                lists: usage.lists_per_day,
+                heads: usage.heads_per_day,
+                ..Traffic::default()
+            }))
+        })
+        .sum();
+    (dollars > 1.0).then(|| format!("comparing names with the store costs about ${dollars:.0} a day: give its mounts the option syncRequests, use events, or set sync to never"))
 }
 
 /// A message about a mount without files whose URI ends in a blank.

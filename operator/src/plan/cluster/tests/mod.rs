@@ -104,6 +104,7 @@ impl Default for Case {
                 quota: 10 << 30,
                 used: 1 << 30,
                 fault: None,
+                bound: None,
             }],
         };
         Case {
@@ -272,6 +273,10 @@ fn conditions_say_what_is_the_matter() {
     );
     let broken = |c: &mut Case| c.view.workers[0].tiers[0].fault = Some("disk".into());
     assert_eq!(case(&broken), "Serving !Settled TierFailed");
+    let bound = |c: &mut Case| c.view.workers[0].tiers[0].bound = Some("memory".into());
+    assert_eq!(case(&bound), "Serving !Settled !FilesLimited");
+    let filling = |c: &mut Case| c.view.disk_warning = Some("71 %".into());
+    assert_eq!(case(&filling), "Serving !Settled MasterDiskFilling");
     let lost = |c: &mut Case| {
         c.view.following.remove(&3);
     };
