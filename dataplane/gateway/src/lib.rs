@@ -98,7 +98,7 @@ impl Gateway {
                 memory / 2,
                 Metrics::register(registry),
             );
-            let server = Arc::new(Server::new(front, certificates));
+            let server = Arc::new(Server::new(front, certificates, memory));
             shutdown.spawn(server.clone().run(listener, shutdown.clone()));
             Ok(Gateway {
                 address,

@@ -137,8 +137,15 @@ impl Api {
         } else {
             0
         };
-        // One piece is being sent while the next is read.
-        if let Err(refusal) = exchange.reserve(length.min(2 * BUFFER) as u32) {
+        // One piece is being sent while the next is read. The minimum limits the files that are open.
+        if let Err(refusal) = exchange
+            .reserve(if length == 0 {
+                0
+            } else {
+                length.clamp(BUFFER / 2, 2 * BUFFER) as u32
+            })
+            .await
+        {
             return Ok(Err(refusal));
         }
         let open = if length > 0 {

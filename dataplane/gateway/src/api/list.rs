@@ -94,7 +94,7 @@ impl Query {
         after: &str,
     ) -> S3Result<Page> {
         let bucket = api.bucket(exchange.key()?, bucket).await?;
-        exchange.reserve(self.limit as u32 * ENTRY_BYTES)?;
+        exchange.reserve(self.limit as u32 * ENTRY_BYTES).await?;
         let (mut entries, mut is_truncated) = (Vec::<KeyEntry>::new(), false);
         let windows: Vec<_> = bucket
             .windows(&self.prefix)

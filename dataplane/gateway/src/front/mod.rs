@@ -33,7 +33,7 @@ use s3s::{
 };
 use std::{
     sync::{Arc, OnceLock},
-    time::Instant,
+    time::{Duration, Instant},
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -42,6 +42,8 @@ use tokio::{
 
 /// Most bytes of a request that is not the content of an object.
 pub(crate) const MAX_DOCUMENT: usize = 2 << 20;
+/// How long a connection or a response waits for room. SDKs give up after 30 s or more, and repeat after `SlowDown`.
+pub(crate) const QUEUE_TIME: Duration = Duration::from_secs(25);
 /// The operations that metrics name.
 const OPERATIONS: [&str; 21] = [
     "GetObject",
@@ -119,12 +121,19 @@ impl Exchange {
         Ok(&self.caller.get().ok_or_else(unsigned)?.0)
     }
 
-    /// Takes bytes of the budget for buffers.
-    pub(crate) fn reserve(&self, bytes: u32) -> S3Result<()> {
-        let permit = self.front.buffers.clone().try_acquire_many_owned(bytes);
-        self.permits
-            .lock()
-            .push(permit.map_err(|_| inflow::crowded())?);
+    /// Takes bytes of the budget for buffers, in the order of arrival.
+    pub(crate) async fn reserve(&self, bytes: u32) -> S3Result<()> {
+        let permit = timeout(
+            QUEUE_TIME,
+            self.front.buffers.clone().acquire_many_owned(bytes),
+        )
+        .await;
+        self.permits.lock().push(
+            permit
+                .ok()
+                .and_then(Result::ok)
+                .ok_or_else(inflow::crowded)?,
+        );
         Ok(())
     }
 

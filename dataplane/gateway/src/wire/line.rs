@@ -70,11 +70,13 @@ impl Shared {
     }
 
     /// Returns when the connection has exceeded a time limit.
-    pub(super) async fn overdue(&self) {
+    pub(super) async fn overdue(&self, is_in_the_way: impl Fn() -> bool) {
         loop {
             sleep(TICK).await;
             let (phase, blocked) = *self.state.lock();
-            if phase.is_late(blocked, Instant::now()) {
+            let now = Instant::now();
+            if phase.is_late(blocked, now) || is_in_the_way() && phase.is_dispensable(blocked, now)
+            {
                 return;
             }
         }

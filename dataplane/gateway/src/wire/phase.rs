@@ -13,6 +13,8 @@ pub(crate) const STALL: Duration = Duration::from_secs(30);
 const BLOCKED: Duration = Duration::from_mins(30);
 /// How long a connection stays open between requests: longer than the SDKs keep theirs.
 const IDLE: Duration = Duration::from_secs(100);
+/// The same while others wait for its place.
+const IDLE_IN_CROWD: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -42,6 +44,11 @@ impl Phase {
             Phase::Head(since, read) => Phase::Head(since, read + bytes),
             phase => phase,
         }
+    }
+
+    /// Whether it should make room for connections that wait.
+    pub(super) fn is_dispensable(self, blocked: Option<Instant>, now: Instant) -> bool {
+        matches!((self, blocked), (Phase::Idle(since), None) if now >= since + IDLE_IN_CROWD)
     }
 
     /// `blocked`: since when the client has not taken what is written.

@@ -5,9 +5,9 @@ use super::{
     phase::{HEAD, MAX_HEAD, STALL},
     tls::Certificates,
 };
-use crate::front::Front;
+use crate::front::{Front, QUEUE_TIME};
 use forebay_rpc::accept;
-use forebay_service::Shutdown;
+use forebay_service::{Shutdown, limits::raise_open_files};
 use futures::{FutureExt as _, future::poll_fn};
 use hyper::{
     body::Body as _,
@@ -17,43 +17,63 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use rustix::net::sockopt::set_tcp_user_timeout;
-use std::{convert::Infallible, io, pin::Pin, sync::Arc};
+use std::{
+    convert::Infallible,
+    io,
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
 use tokio::{
     io::AsyncWriteExt as _,
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    sync::{Semaphore, SemaphorePermit},
     time::timeout,
 };
 use tokio_util::{either::Either, sync::CancellationToken, task::TaskTracker};
 
-/// Connections that are served, and further ones that get an error. Others wait in the backlog of the socket.
-const CONNECTIONS: usize = 4_096;
-const REFUSED: usize = 256;
+/// A connection is served for each this many bytes of the budget, but no fewer than these.
+const CONNECTION_BYTES: u64 = 32 << 10;
+const MIN_CONNECTIONS: u64 = 4_096;
+/// Further ones that wait for a place. Others wait in the backlog of the socket.
+const WAITING: usize = 1_024;
 /// Bytes that hyper buffers in each direction.
 const BUFFER: usize = 128 << 10;
 
 pub(crate) struct Server {
     front: Arc<Front>,
     certificates: Option<Certificates>,
+    connections: usize,
     served: Semaphore,
+
+    /// Those that wait.
+    crowd: AtomicUsize,
     draining: CancellationToken,
     /// Counts the connections that may still have a request to answer.
     active: TaskTracker,
 }
 
 impl Server {
-    pub(crate) fn new(front: Front, certificates: Option<Certificates>) -> Server {
+    pub(crate) fn new(front: Front, certificates: Option<Certificates>, memory: u64) -> Server {
+        // An eighth of the descriptors is for files.
+        let connections = (memory / CONNECTION_BYTES)
+            .min((raise_open_files() / 8 * 7).saturating_sub(WAITING as u64))
+            .max(MIN_CONNECTIONS) as usize;
         Server {
             front: Arc::new(front),
             certificates,
-            served: Semaphore::new(CONNECTIONS),
+            connections,
+            served: Semaphore::new(connections),
+            crowd: AtomicUsize::new(0),
             draining: CancellationToken::new(),
             active: TaskTracker::new(),
         }
     }
 
     pub(crate) async fn run(self: Arc<Self>, listener: TcpListener, shutdown: Shutdown) {
-        let open = Arc::new(Semaphore::new(CONNECTIONS + REFUSED));
+        let open = Arc::new(Semaphore::new(self.connections + WAITING));
         let accepting = async {
             while let Ok(permit) = open.clone().acquire_owned().await {
                 let (socket, _) = accept::next(|| listener.accept()).await;
@@ -89,24 +109,37 @@ impl Server {
                 Either::Right(Box::new(handshake??))
             }
         };
+        let place = self.place().await;
         let line = Line::new(stream, self.front.metrics.clone());
         let shared = line.shared.clone();
         tokio::select! {
             biased;
-            done = self.converse(line) => done,
-            () = shared.overdue() => Err(io::ErrorKind::TimedOut.into()),
+            done = self.converse(line, place.is_some()) => done,
+            () = shared.overdue(|| self.crowd.load(Relaxed) > 0) => Err(io::ErrorKind::TimedOut.into()),
         }
     }
 
-    async fn converse(&self, mut line: Line) -> io::Result<()> {
-        let permit = self.served.try_acquire();
-        let refusal = if permit.is_ok() {
+    async fn place(&self) -> Option<SemaphorePermit<'_>> {
+        if let Ok(permit) = self.served.try_acquire() {
+            return Some(permit);
+        }
+        self.crowd.fetch_add(1, Relaxed);
+        let permit = timeout(QUEUE_TIME, self.served.acquire()).await;
+        self.crowd.fetch_sub(1, Relaxed);
+        permit.ok()?.ok()
+    }
+
+    async fn converse(&self, mut line: Line, is_served: bool) -> io::Result<()> {
+        let refusal = if is_served {
             self.serve(&mut line).await?;
             let text = || format!("the headers of a request may have {MAX_HEAD} bytes");
             let is_full = line.shared.is_head_full();
             is_full.then(|| refusal("400 Bad Request", "RequestHeaderSectionTooLarge", &text()))
         } else {
-            let text = format!("the gateway serves at most {CONNECTIONS} connections");
+            let text = format!(
+                "the gateway serves at most {} connections",
+                self.connections
+            );
             Some(refusal("503 Service Unavailable", "SlowDown", &text))
         };
         line.start_closing();
@@ -125,10 +158,12 @@ impl Server {
             if may_keep_body && request.body().is_end_stream() {
                 shared.owe_continue();
             }
+            // Connections take turns while others wait.
+            let is_last = self.crowd.load(Relaxed) > 0;
             let (front, busy) = (self.front.clone(), shared.start_request());
             async move {
                 let mut response = front.answer(request, busy).await;
-                if may_keep_body && !response.status().is_success() {
+                if is_last || may_keep_body && !response.status().is_success() {
                     // Or the start of the next request would be taken for the body that the client has not sent.
                     response
                         .headers_mut()

@@ -184,7 +184,7 @@ fn clients_that_make_no_progress_are_disconnected() {
 }
 
 #[test]
-fn too_many_requests_or_connections_are_told_to_slow_down() {
+fn too_many_requests_are_told_to_slow_down_and_surplus_connections_wait() {
     let limit = getrlimit(Resource::Nofile);
     let current = limit.maximum;
     setrlimit(Resource::Nofile, Rlimit { current, ..limit }).unwrap();
@@ -195,16 +195,15 @@ fn too_many_requests_or_connections_are_told_to_slow_down() {
     drop(held);
     eventually("the requests have ended", PATIENCE, || outcome() == "200");
 
-    let gateway = Gateway::on_bucket(&[]);
-    let outcome = || gateway.get("box").outcome();
-    let mut idle: Vec<_> = (0..4_096).map(|_| gateway.connect()).collect();
-    eventually("all are accepted", PATIENCE, || {
-        // In place of one that came while an earlier connection was still open.
-        idle.push(gateway.connect());
-        outcome() == "503 SlowDown"
-    });
-    drop(idle);
-    eventually("they are closed", PATIENCE, || outcome() == "200");
+    let gateway = Gateway::on_bucket(&["--memory=128MiB"]);
+    let mut idle: Vec<_> = (0..4_200).map(|_| gateway.connect()).collect();
+    assert_eq!(gateway.get("box").outcome(), "200");
+    // It has got the place of an idle one.
+    assert!(
+        idle.iter_mut()
+            .map(|it| it.0.get_mut())
+            .any(|it| it.set_nonblocking(true).is_ok() && matches!(it.peek(&mut [0]), Ok(0)))
+    );
 }
 
 #[test]
