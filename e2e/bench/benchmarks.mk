@@ -57,7 +57,7 @@ SCALE ?= 1
 bench-sizes: build
 	PYTHONPATH=clients/tests:e2e/tests/benchmarks python3 -B -m sizes $(BIN)/forebay --rows="$(ROWS)" --scale=$(SCALE)
 
-# The metadata of very many files: make scale FILES=100000000 (a quarter to half an hour; wants 25 GB free, ends with 5).
+# The metadata of very many files: make scale FILES=100000000,1000000000 (75 bytes of disk each).
 FILES ?= 1000000
 scale: bench-build
 	$(BIN)/forebay-scale --files $(FILES)

@@ -22,6 +22,7 @@ use std::{
     },
 };
 
+pub mod bulk;
 mod error;
 mod tuning;
 

@@ -14,8 +14,8 @@ pub(crate) const CHANGED_AFTER_OPEN: &[(&str, &str)] = &[("memtable_max_range_de
 /// close to the one before.
 const INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=fixed:1";
 
-/// Open table files: the process shares its descriptors with the cache of file data.
-const OPEN_FILES: i32 = 512;
+/// Open table files: those of two billion inodes. Opening one for a lookup costs many times the lookup.
+const OPEN_FILES: i32 = 4_096;
 
 /// What `DB::open` gets.
 pub(crate) fn options(wanted: &Options) -> rocksdb::Options {
