@@ -19,6 +19,7 @@ mod intruders;
 mod limits;
 mod locality;
 mod locks;
+mod long_directory;
 mod masters;
 mod migration;
 mod namespace;
@@ -330,6 +331,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "written files take neither the memory of the FUSE host nor the reserve of a disk",
         shares: false,
         run: drafts::run,
+    },
+    Scenario {
+        name: "long-directory",
+        claim: "eight pods list 1.17 million names at once: the FUSE host survives, and another volume reads on",
+        shares: false,
+        run: long_directory::run,
     },
     Scenario {
         name: "disks",

@@ -30,6 +30,8 @@ pub struct Hardware {
     pub link: Option<u64>,
     /// Lines for the configuration of its worker.
     pub settings: String,
+    /// The same for its FUSE host.
+    pub host_settings: String,
     /// It has no FUSE host.
     pub is_headless: bool,
 }
@@ -80,7 +82,7 @@ pub struct CacheNodes {
     pub nodes: Vec<CacheNode>,
     /// The address of the master.
     pub master: String,
-    _playground: Playground,
+    playground: Playground,
     dir: PathBuf,
     credentials: Credentials,
     joined: usize,
@@ -104,7 +106,7 @@ impl CacheNodes {
         Ok(CacheNodes {
             nodes: Vec::new(),
             master: master.context("the playground has no master")?,
-            _playground: playground,
+            playground,
             dir: dir.to_owned(),
             credentials: credentials.clone(),
             joined: 0,
@@ -139,6 +141,22 @@ impl CacheNodes {
                 .context("a report without workers")?;
             Ok(workers.iter().all(|worker| worker["tiers"][0]["used"] != 0))
         })
+    }
+
+    /// Calls of a method that the master has answered.
+    pub fn calls(&self, method: &str) -> u64 {
+        let pages = self
+            .playground
+            .role("master")
+            .filter_map(|it| get(&it.http, "/metrics"));
+        pages
+            .map(|(_, text)| {
+                metric(
+                    &text,
+                    &format!("forebay_master_calls_total{{method=\"{method}\"}}"),
+                ) as u64
+            })
+            .sum()
     }
 
     /// `forebay SUBCOMMAND ARGS…` for this cluster.
@@ -183,9 +201,10 @@ impl CacheNodes {
         let mut worker = role("worker", &config)?.spawn()?;
         worker.line(PATIENCE)?;
         let config = format!(
-            "mount_point = {:?}\nmaster = \"{master}\"\nworker_socket = {:?}\nwritable = true\n",
+            "mount_point = {:?}\nmaster = \"{master}\"\nworker_socket = {:?}\nwritable = true\n{}",
             mount_point.display(),
-            socket.display()
+            socket.display(),
+            hardware.host_settings
         );
         let mount = (!hardware.is_headless)
             .then(|| Local::configured(role("fuse", &config)?, &mount_point));

@@ -8,6 +8,7 @@ mod media;
 mod pins;
 mod rules;
 mod scrub;
+mod sizes;
 
 use crate::world::{BUCKET, World, assert_same};
 use forebay_client::Master;
