@@ -6,7 +6,7 @@ use crate::{
     clock::now_s,
     crowd::Crowds,
     disk::Disk,
-    fill::{Access, FillHandle, Filler, OnStale},
+    fill::{Access, FillHandle, Filler, OnStale, prefetch::MAX_PIECE},
     leases::{LeasedFile, Leases},
     metrics::Metrics,
     pending::table::Table,
@@ -305,6 +305,12 @@ impl Engine {
             leased
                 .prefetch
                 .get_or_init(|| self.prefetch(file, &leased.file_ref, true));
+        }
+        // Who waits for all of a large file at once keeps it from the loss of its object, or is going to change it.
+        if let Some(file) = leased.file().filter(|file| {
+            range == (0..file.size()) && file.size() > MAX_PIECE && file.size() <= file.tier_size()
+        }) {
+            self.store.request(file);
         }
         match leased.fill(&self.filler) {
             Some(fill) => fill.ensure(range, Access::LOCAL).await,
