@@ -40,6 +40,9 @@ impl KeyService {
                 node.check_files(path, 0)?;
             }
         }
+        if adds {
+            term.context.proposer.disk().require_room()?;
+        }
         // Workers of version 0.2 take no objects.
         if need == Need::Write && term.upgrade.level() < Level::V0_3 {
             term.upgrade.raise(Level::V0_3).await?;
