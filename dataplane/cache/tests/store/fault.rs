@@ -162,7 +162,7 @@ struct SmallDisk<'a>(&'a Path);
 impl<'a> SmallDisk<'a> {
     fn mount(at: &'a Path, bytes: u64) -> SmallDisk<'a> {
         use rustix::mount::{MountFlags, mount};
-        let size = std::ffi::CString::new(format!("size={bytes}")).unwrap();
+        let size = std::ffi::CString::new(format!("size={bytes},nr_inodes=1000")).unwrap();
         mount("none", at, "tmpfs", MountFlags::empty(), size.as_c_str())
             .expect("this test needs root, to mount a tmpfs");
         SmallDisk(at)
@@ -222,4 +222,22 @@ fn an_unmounted_disk_leaves_an_empty_mount_point_that_is_not_filled() {
     store.maintain();
     assert_eq!(std::fs::read_dir(&at).unwrap().count(), 0);
     assert!(store.get(id(1)).is_none());
+}
+
+#[test]
+fn a_disk_that_is_full_of_inodes_evicts_and_says_so() {
+    let mut fixture = Fixture::new(&disk(), 16 * MIB);
+    let at = fixture.dir.path().join("small");
+    std::fs::create_dir(&at).unwrap();
+    let _small = SmallDisk::mount(&at, 16 * MIB);
+    fixture.config.tiers[0].dir = at.join("tier");
+    let store = fixture.open();
+    for ino in 0..2000 {
+        put(&store, id(ino), 100).unwrap();
+        if store.needs_maintenance() {
+            store.maintain();
+        }
+    }
+    assert!(store.tiers()[0].bound.as_ref().unwrap().contains("inodes"));
+    check(&store, &store.get(id(1999)).unwrap());
 }

@@ -94,3 +94,27 @@ async fn rates() {
     );
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listing_that_a_stop_cuts_short_ends_with_an_error() {
+    let store = MemStore::new();
+    for i in 0..60_000 {
+        store.put(format!("{i:0250}"), "x");
+    }
+    let cluster = Cluster::start(vec![("/", "never", Arc::new(store))]).await;
+    let request = v1::ReadDirRequest {
+        ino: 1,
+        ..v1::ReadDirRequest::default()
+    };
+    let mut messages = cluster
+        .metadata()
+        .read_dir(request)
+        .await
+        .unwrap()
+        .into_inner();
+    let reading = async {
+        while messages.message().await?.is_some() {}
+        Ok::<_, tonic::Status>(())
+    };
+    assert!(tokio::join!(cluster.stop(), reading).1.is_err());
+}

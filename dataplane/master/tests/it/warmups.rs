@@ -340,3 +340,38 @@ async fn the_next_leader_goes_on_from_the_recorded_position() {
     );
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follow_finds_new_files_in_and_below_directories_that_it_has_seen() {
+    let store = store(300);
+    store.put("d0/sub/old", "x");
+    let cluster = cluster(&store).await;
+    let worker = Worker::start(&cluster, 1, Script::default()).await;
+    start(
+        &cluster,
+        "w",
+        "1",
+        v1::WarmupSpec {
+            follow: true,
+            newer_than_s: 1 << 32,
+            ..spec("/", 1, false)
+        },
+    )
+    .await;
+    eventually("the first pass", || async { worker.loaded().len() >= 602 }).await;
+    for key in ["d1/new", "d0/sub/new"] {
+        store.put(key, "x");
+    }
+    cluster.sync("/").await.unwrap();
+    eventually("both are loaded", || async {
+        worker
+            .loaded()
+            .iter()
+            .filter(|key| key.ends_with("new"))
+            .collect::<std::collections::BTreeSet<_>>()
+            .len()
+            == 2
+    })
+    .await;
+    cluster.stop().await;
+}

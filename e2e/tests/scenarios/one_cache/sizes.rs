@@ -134,3 +134,39 @@ fn eight_readers_share_a_listing_that_is_too_long_for_the_memory() {
         1
     );
 }
+
+#[test]
+fn a_listing_that_fits_nowhere_fails_alone() {
+    let world = World::new();
+    let small = fill(&world, "small", 100, 10);
+    for n in 0..70_000 {
+        world.put_bytes(&format!("flat/{n:05}{}", "x".repeat(245)), b"");
+    }
+    let hardware = Hardware {
+        host_settings: "memory = \"16MiB\"".to_owned(),
+        ..Hardware::disk(64 * MIB)
+    };
+    // Its names must not reach a disk, and the node has no tier in memory.
+    let cluster = Cluster::with(world, 1, &hardware, &["sync=never", "cache_media=MEM"]);
+    assert_eq!(
+        fs::read_dir(cluster.at(0, "flat")).unwrap_err().kind(),
+        std::io::ErrorKind::StorageFull
+    );
+    assert_eq!(
+        fs::read_dir(cluster.at(0, "small")).unwrap().count(),
+        small.len()
+    );
+}
+
+#[test]
+fn a_large_file_that_is_removed_stays_readable_on_a_full_tier() {
+    let world = World::new();
+    fill(&world, "hot", 56, MIB);
+    world.put("large", 1, 32 * MIB);
+    let cluster = Cluster::start(world, 1, 64 * MIB, &["write=through"]);
+    cluster.fs(&["load", "/hot"]);
+    let mut file = File::open(cluster.at(0, "large")).unwrap();
+    file.read_exact(&mut vec![0; 9 << 20]).unwrap();
+    fs::remove_file(cluster.at(0, "large")).unwrap();
+    assert_eq!(file.read_to_end(&mut Vec::new()).unwrap(), 23 << 20);
+}
