@@ -7,8 +7,7 @@ use crate::{
 };
 use forebay_client::{Error, Master};
 use forebay_proto::v1::{
-    AddMasterRequest, QuorumRequest, QuorumResponse, RemoveMasterRequest, TransferRequest,
-    quorum_response::Member,
+    AddMasterRequest, QuorumRequest, QuorumResponse, TransferRequest, quorum_response::Member,
 };
 use forebay_rpc::Dialer;
 use forebay_types::Address;
@@ -28,11 +27,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &QuorumArgs) -> Result<(), Failur
         QuorumCommand::Add { address } => add(&master, address).await,
         QuorumCommand::Force => crate::recovery::force_quorum(&master, args.cluster.json).await,
         QuorumCommand::Remove { id } => {
-            let ask = || {
-                let (mut admin, id) = (master.admin(), *id);
-                async move { admin.remove_master(RemoveMasterRequest { id }).await }
-            };
-            master.retrying("remove", ask).await?;
+            master.remove_master(*id).await?;
             println!("removed master {id}; its data directory can be deleted");
             Ok(())
         }

@@ -22,6 +22,7 @@ pub mod master;
 mod mounts;
 pub mod object;
 pub mod placement;
+mod quorum;
 pub mod read;
 pub mod seqpacket;
 mod sequence;

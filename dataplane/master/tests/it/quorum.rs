@@ -359,11 +359,7 @@ async fn one_master_grows_to_three_and_shrinks_again_while_it_serves() {
     };
     client.retrying("transfer", transfer).await.unwrap();
     let mut remove = async |id| {
-        let ask = || {
-            let mut admin = client.admin();
-            async move { admin.remove_master(v1::RemoveMasterRequest { id }).await }
-        };
-        client.retrying("remove", ask).await.unwrap();
+        client.remove_master(id).await.unwrap();
         let after = open_session(&client).await;
         assert!(after.session > before.session);
         before = after;
