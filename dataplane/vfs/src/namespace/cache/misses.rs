@@ -46,8 +46,8 @@ const MIN_ROOM: usize = 4_096;
 const ENTRY_BYTES: usize = 32;
 /// Files whose references are fetched together. As many come with the first lookup in a small directory.
 pub(in crate::namespace) const BATCH: usize = 64;
-/// Names in a page of most stores.
-const PAGE: usize = 1_000;
+/// The pages of this many names are worth one hit: the leader lists as many for a few lookups.
+const NAMES_PER_HIT: usize = 4_000;
 
 impl MetaCache {
     /// Counts a lookup that missed.
@@ -100,8 +100,7 @@ impl MetaCache {
         }
     }
 
-    /// A listing of which no change was missed, whatever its lease, and whether it is in steady use: its lookups would cost
-    /// the store more than its pages. Each open is two hits.
+    /// A listing of which no change was missed, whatever its lease, and whether it is in steady use. Each open is two hits.
     pub(in crate::namespace) fn renewable(
         &self,
         dir: Ino,
@@ -114,7 +113,7 @@ impl MetaCache {
         // Many small directories that are read once in a while share their pages (decision 36).
         let is_in_use = hits
             > if names > BATCH {
-                names / PAGE
+                names / NAMES_PER_HIT
             } else {
                 4 * (names + 1)
             };

@@ -15,6 +15,8 @@ use std::{
 
 /// A listing is in use for this many seconds after it has answered.
 const IN_USE_S: u64 = 60;
+/// A use continues those of a lease that has ended at most this many seconds ago.
+const STEADY_S: u64 = 300;
 /// Without a file to spill to, listings may take twice their budget, or this many bytes.
 const MIN_CEILING: u64 = 16 << 20;
 
@@ -136,7 +138,7 @@ impl Listings {
         state
             .kept
             .get(&dir)
-            .filter(|kept| now.saturating_duration_since(kept.answer.until).as_secs() < IN_USE_S)
+            .filter(|kept| now.saturating_duration_since(kept.answer.until).as_secs() < STEADY_S)
             .map_or(0, |kept| kept.hits.load(Relaxed))
     }
 
