@@ -535,6 +535,12 @@ spec:
                             - files
                             - show
                             type: string
+                          syncRequests:
+                            description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour."
+                            format: int64
+                            maximum: 1000000.0
+                            minimum: 1.0
+                            type: integer
                           syncTimeout:
                             description: >-
                               Maximum time to compare cached metadata with the store; after that, cached
@@ -618,24 +624,24 @@ spec:
                         supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
                         requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse,
                         sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
-                        syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                        syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
                       rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of gs:// are endpoint, anonymous, listing, identityProvider,
                         tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode,
-                        uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
-                        listParallel, retries, retryBudget
+                        uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
+                        idleTimeout, connections, listParallel, retries, retryBudget
                       rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of az:// are endpoint, anonymous, listing, account, tenantId,
                         clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope,
-                        fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncTimeout, idleTimeout,
-                        connections, retries, retryBudget
+                        fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
+                        idleTimeout, connections, retries, retryBudget
                       rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
                     - message: >-
                         supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid,
-                        gid, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                        retries, retryBudget
+                        gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
+                        listParallel, retries, retryBudget
                       rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                     - message: auth is required for a bucket
                       rule: has(self.auth) || self.uri.startsWith('hdfs://')

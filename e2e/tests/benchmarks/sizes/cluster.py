@@ -48,7 +48,7 @@ class Command:
         if self.child.returncode == 0:
             return "succeeded"
         text = self.output()
-        text = text if len(text) < 600 else f"{text[:300]} … {text[-300:]}"
+        text = text if len(text) < 600 else f"… {text[-150:]}"
         return f'ended with status {self.child.returncode}: "{text}"'
 
     def check(self) -> str:
