@@ -48,6 +48,8 @@ const ENTRY_BYTES: usize = 32;
 pub(in crate::namespace) const BATCH: usize = 64;
 /// The pages of this many names are worth one hit: the leader lists as many for a few lookups.
 const NAMES_PER_HIT: usize = 4_000;
+/// Fewer hits in all directories together are a look at some files, not a job that reads on.
+const HITS_OF_A_JOB: usize = 64;
 
 impl MetaCache {
     /// Counts a lookup that missed.
@@ -109,14 +111,14 @@ impl MetaCache {
         let kept = self.listings.get(dir, None).filter(|kept| {
             kept.epoch == self.epoch.load(Ordering::Acquire) && kept.value.settings != 0
         })?;
-        let (names, hits) = (kept.value.names.len(), self.listings.recent_hits(dir, now));
+        let names = kept.value.names.len();
+        let (hits, all_hits) = self.listings.recent_hits(dir, now);
         // Many small directories that are read once in a while share their pages (decision 36).
-        let is_in_use = hits
-            > if names > BATCH {
-                names / NAMES_PER_HIT
-            } else {
-                4 * (names + 1)
-            };
+        let is_in_use = if names > BATCH {
+            hits > names / NAMES_PER_HIT && all_hits >= HITS_OF_A_JOB
+        } else {
+            hits > 4 * (names + 1)
+        };
         (names > BATCH || is_in_use).then_some((kept.value, is_in_use))
     }
 

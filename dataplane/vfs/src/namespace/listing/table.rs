@@ -26,6 +26,7 @@ pub(in crate::namespace) struct Listings {
     state: RwLock<State>,
     limit: AtomicU64,
     memory: Arc<AtomicU64>,
+    hits: AtomicUsize,
     start: Instant,
 }
 
@@ -44,6 +45,8 @@ struct Kept {
     answer: Answer,
     /// Under this lease.
     hits: AtomicUsize,
+    /// Those of all listings when it began.
+    hits_before: usize,
     /// Its last use, and the last one that the queue knows of.
     used_s: AtomicU64,
     queued_s: u64,
@@ -74,6 +77,7 @@ impl Listings {
             state: RwLock::default(),
             limit: limit.into(),
             memory: Arc::default(),
+            hits: 0.into(),
             start: Instant::now(),
         }
     }
@@ -98,6 +102,7 @@ impl Listings {
     fn hit(&self, kept: &Kept, now: Option<Instant>) -> Answer {
         if let Some(now) = now {
             kept.used_s.store(self.seconds(now), Relaxed);
+            self.hits.fetch_add(1, Relaxed);
             kept.hits
                 .fetch_add((now < kept.answer.until).into(), Relaxed);
         }
@@ -132,14 +137,19 @@ impl Listings {
         }
     }
 
-    /// How often a listing has answered under its lease, if that has just ended.
-    pub(in crate::namespace) fn recent_hits(&self, dir: Ino, now: Instant) -> usize {
+    /// How often a listing has answered under its lease, if that has just ended, and all listings since it began.
+    pub(in crate::namespace) fn recent_hits(&self, dir: Ino, now: Instant) -> (usize, usize) {
         let state = self.state.read();
         state
             .kept
             .get(&dir)
             .filter(|kept| now.saturating_duration_since(kept.answer.until).as_secs() < STEADY_S)
-            .map_or(0, |kept| kept.hits.load(Relaxed))
+            .map_or((0, 0), |kept| {
+                (
+                    kept.hits.load(Relaxed),
+                    self.hits.load(Relaxed) - kept.hits_before,
+                )
+            })
     }
 
     pub(in crate::namespace) fn insert(&self, answer: Answer, now: Instant) {
@@ -155,6 +165,7 @@ impl Listings {
             .filter(|kept| Arc::ptr_eq(&kept.answer.value, &answer.value))
         {
             (kept.answer, kept.hits) = (answer, 0.into());
+            kept.hits_before = self.hits.load(Relaxed);
             return;
         }
         state.remove(dir);
@@ -171,6 +182,7 @@ impl Listings {
                 hits: 0.into(),
                 used_s: now_s.into(),
                 queued_s: now_s,
+                hits_before: self.hits.load(Relaxed),
             },
         );
     }
