@@ -223,9 +223,13 @@ impl Collector for Tiers {
             }
         }
         let memory = ConstGauge::<i64>::new(self.0.memory() as i64);
-        memory.encode(encoder.encode_descriptor(
+        let (name, help) = (
             "file_memory",
             "Memory that the cached files take of the budget",
+        );
+        memory.encode(encoder.encode_descriptor(
+            name,
+            help,
             Some(&Unit::Bytes),
             memory.metric_type(),
         )?)?;
