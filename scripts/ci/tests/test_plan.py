@@ -15,7 +15,10 @@ def due(path, passed=()):
 
 class Plan(unittest.TestCase):
     def test_a_protocol_or_format_meets_the_last_release_first(self):
-        for path in "dataplane/proto/proto/forebay/v1/worker.proto", "dataplane/cache/src/index.rs":
+        for path in (
+            "dataplane/proto/proto/forebay/v1/worker.proto",
+            "dataplane/cache/src/index/mod.rs",
+        ):
             self.assertEqual(due(path, ["upgrade-processes"])[0], "upgrade-processes")
 
     def test_only_concerned_suites_are_due(self):

@@ -9,7 +9,7 @@ from interfaces.tree import Tree
 # The files whose constants of type u8 or &[u8] start the keys of a database or the messages of a
 # protocol.
 TAGS = {
-    "cache-index": "dataplane/cache/src/index.rs",
+    "cache-index": "dataplane/cache/src/index/mod.rs",
     "journal": "dataplane/consensus/src/log.rs",
     "keeper": "dataplane/fuse/src/keeper/protocol.rs",
     "metadata": "dataplane/meta/src/table/schema.rs",

@@ -18,7 +18,7 @@ from interfaces.tree import Tree
 
 # Every type in these files that serde reads is encoded with postcard, as are the types inside it.
 ROOTS = (
-    "dataplane/cache/src/index.rs",
+    "dataplane/cache/src/index/mod.rs",
     "dataplane/consensus/src/conf.rs",
     "dataplane/consensus/src/snapshot.rs",
     "dataplane/fuse/src/mounter/",
