@@ -245,6 +245,7 @@ impl Sync {
 
     /// How long an answer about a name may be cached; `None` if the under store must be asked first.
     pub(crate) fn name_now(&self, dir: Ino, name: &Name) -> Result<Option<Duration>> {
+        self.renewals.count_lookup(dir);
         let state = self.context.dir_state(dir)?;
         match self.freshness(dir, &state)? {
             Freshness::Fresh(lease) => Ok(Some(lease)),
@@ -517,11 +518,12 @@ impl Sync {
             if self.refresh_ahead.waited(dir, state, large.is_some())
                 && large.is_some_and(|it| it.pages as usize * PAGE <= QUICKLY_LISTED)
             {
-                return self
+                let changes = self
                     .listings
                     .list(dir, recent)
                     .result_within(patience)
-                    .await;
+                    .await?;
+                return self.keep_fresh(dir, false).map(|()| changes);
             }
         }
         if let Some(length) = turn.worth_listing()

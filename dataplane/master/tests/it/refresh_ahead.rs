@@ -139,3 +139,31 @@ async fn a_directory_in_use_is_listed_before_anybody_waits() {
     );
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lookups_alone_keep_a_directory_in_use() {
+    let store = MemStore::new();
+    store.put("a", "old");
+    let cluster = Cluster::start(vec![("/", "5s", Arc::new(store.clone()))]).await;
+    // A prefetch earns one listing.
+    let request = v1::ReadDirRequest {
+        ino: 1,
+        limit: 100,
+        is_in_use: true,
+        ..v1::ReadDirRequest::default()
+    };
+    cluster.metadata().read_dir(request).await.unwrap();
+    let mut watch = cluster.watch().await;
+    for name in ["b", "c"] {
+        for _ in 0..64 {
+            assert_eq!(size(&cluster, 1, "a").await, Some(3));
+        }
+        store.put(name, "new");
+        let reported =
+            async { while watch.message().await.unwrap().unwrap().entries.is_empty() {} };
+        tokio::time::timeout(crate::fixture::PATIENCE, reported)
+            .await
+            .unwrap();
+    }
+    cluster.stop().await;
+}
