@@ -63,6 +63,9 @@ pub(crate) fn options(wanted: &Options) -> rocksdb::Options {
     options.set_target_file_size_base(32 << 20);
     options.set_max_bytes_for_level_base(128 << 20);
     options.set_level_compaction_dynamic_level_bytes(true);
+    // No filters in the last level. At 2.5 bytes for a file they would outgrow the cache and displace the index, and to read
+    // a block of a filter costs as much as to read the row.
+    options.set_optimize_filters_for_hits(true);
     options.set_compression_type(DBCompressionType::Lz4);
     // Tables are compacted where queues (deleted from the front) leave many tombstones.
     options.add_compact_on_deletion_collector_factory(1024, 512, 0.5);

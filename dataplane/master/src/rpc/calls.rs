@@ -4,7 +4,7 @@
 //! not wait, and batches the answers that are ready. It is polled only while the client reads answers, which gives
 //! back-pressure.
 
-use super::millis;
+use super::reads::{at_once, attributes, later};
 use crate::{
     access::Authorizer,
     disk::adds_name,
@@ -13,12 +13,12 @@ use crate::{
     raft::{proposer::Proposer, watch::Hub},
 };
 use forebay_client::first_release;
-use forebay_meta::{Command, DirEntry, Reply};
+use forebay_meta::{Command, Reply};
 use forebay_namespace::{
     change::Origin,
     error::{Error, Result},
     ports::Journal as _,
-    tree::{Namespace, Resolved, SmallDir},
+    tree::Namespace,
 };
 use forebay_proto::{
     MAX_BATCH,
@@ -26,25 +26,35 @@ use forebay_proto::{
     operation::operation_from_wire,
     v1::{self, answer::What as Response, call::What as Request},
 };
-use forebay_types::{Attr, Code, Ino, Name, Op, SessionId, Tag};
+use forebay_types::{Code, Ino, Op, SessionId};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
     pin::Pin,
     sync::{Arc, Once},
     task::{Context, Poll},
-    time::Duration,
+    time::{Duration, Instant},
 };
-use tokio::time::sleep;
+use tokio::{
+    task::{JoinHandle, spawn_blocking},
+    time::sleep,
+};
 use tonic::{Status, Streaming};
 
 /// Most unanswered calls of a stream.
 const MAX_IN_FLIGHT: usize = 8_192;
+
+/// How long the reads of a message may take on the task of their stream. Only rows that are not in memory take longer, …
+const INLINE_TIME: Duration = Duration::from_micros(250);
+/// … and are then read by up to this many threads, which use all cores and the queue of the disk.
+const MAX_THREADS: usize = 16;
 
 /// Of callers of version 0.1. Its FUSE hosts do not log the answer, and call again and again.
 static WARNING: Once = Once::new();
 
 /// A read with the id of its call.
 type Read = (u32, Request);
+/// A read with the result of [`at_once`].
+type Attempt = (Read, Result<Option<Response>>);
 
 pub(super) struct Calls {
     /// `None` once the client has finished.
@@ -61,6 +71,8 @@ pub(super) struct Calls {
     delayed: FuturesUnordered<BoxFuture<'static, v1::Call>>,
     /// Reads that wait until everything that was acknowledged before them is applied here.
     early: FuturesUnordered<BoxFuture<'static, (Result<Namespace>, Vec<Read>)>>,
+    /// Reads on other threads.
+    spread: FuturesUnordered<JoinHandle<(Namespace, Vec<Attempt>)>>,
     /// Calls that wait for an under store.
     slow: FuturesUnordered<BoxFuture<'static, v1::Answer>>,
     /// Operations, those of a message together.
@@ -88,6 +100,7 @@ impl Calls {
             in_flight: 0,
             delayed: FuturesUnordered::new(),
             early: FuturesUnordered::new(),
+            spread: FuturesUnordered::new(),
             slow: FuturesUnordered::new(),
             operations: FuturesUnordered::new(),
         }
@@ -206,14 +219,26 @@ impl Calls {
         reads: Vec<Read>,
         answers: &mut Vec<v1::Answer>,
     ) {
+        let tree = match tree {
+            Ok(tree) => tree,
+            Err(error) => {
+                return answers.extend(
+                    reads
+                        .iter()
+                        .map(|(id, _)| to_answer(*id, Err(error.clone()))),
+                );
+            }
+        };
+        let (begun, count, mut rest) = (Instant::now(), reads.len(), Vec::new());
+        let threads = MAX_THREADS.saturating_sub(self.spread.len());
         for (id, what) in reads {
-            let tree = match tree {
-                Ok(tree) => tree,
-                Err(error) => {
-                    answers.push(to_answer(id, Err(error.clone())));
-                    continue;
-                }
-            };
+            if matches!(what, Request::Lookup(_) | Request::GetAttr(_))
+                && threads > 0
+                && begun.elapsed() > INLINE_TIME
+            {
+                rest.push((id, what));
+                continue;
+            }
             if let Request::CatchUp(asked) = &what {
                 let answer = v1::CatchUpResponse {
                     index: self.hub.catch_up(SessionId(asked.session)),
@@ -226,16 +251,42 @@ impl Calls {
                 Request::OpenFile(asked) => self.source.grant(asked),
                 _ => Ok(()),
             };
-            match granted.and_then(|()| at_once(tree, &what)) {
-                Ok(Some(what)) => answers.push(to_answer(id, Ok(what))),
-                Err(error) => answers.push(to_answer(id, Err(error))),
-                Ok(None) => {
-                    let tree = tree.clone();
-                    let mut answer = async move { to_answer(id, later(&tree, what).await) }.boxed();
-                    match (&mut answer).now_or_never() {
-                        Some(answer) => answers.push(answer),
-                        None => self.slow.push(answer),
-                    }
+            let result = granted.and_then(|()| at_once(tree, &what));
+            self.finish(tree, ((id, what), result), answers);
+        }
+        // Each thread gets at least as much work as was done here, so that waking it pays.
+        let share = (count - rest.len()).max(rest.len().div_ceil(threads.max(1)));
+        while !rest.is_empty() {
+            let (tree, reads) = (
+                tree.clone(),
+                rest.split_off(rest.len().saturating_sub(share)),
+            );
+            self.spread.push(spawn_blocking(move || {
+                let attempt = |read: Read| {
+                    let result = at_once(&tree, &read.1);
+                    (read, result)
+                };
+                let attempts = reads.into_iter().map(attempt).collect();
+                (tree, attempts)
+            }));
+        }
+    }
+
+    fn finish(
+        &mut self,
+        tree: &Namespace,
+        ((id, what), result): Attempt,
+        answers: &mut Vec<v1::Answer>,
+    ) {
+        match result {
+            Ok(Some(what)) => answers.push(to_answer(id, Ok(what))),
+            Err(error) => answers.push(to_answer(id, Err(error))),
+            Ok(None) => {
+                let tree = tree.clone();
+                let mut answer = async move { to_answer(id, later(&tree, what).await) }.boxed();
+                match (&mut answer).now_or_never() {
+                    Some(answer) => answers.push(answer),
+                    None => self.slow.push(answer),
                 }
             }
         }
@@ -283,6 +334,15 @@ impl Stream for Calls {
             }
             while let Poll::Ready(Some((tree, reads))) = this.early.poll_next_unpin(context) {
                 this.answer(&tree, reads, &mut answers);
+            }
+            while let Poll::Ready(Some(done)) = this.spread.poll_next_unpin(context) {
+                // Otherwise the master is stopping.
+                let Ok((tree, attempts)) = done else {
+                    return Poll::Ready(None);
+                };
+                for attempt in attempts {
+                    this.finish(&tree, attempt, &mut answers);
+                }
             }
             while let Poll::Ready(Some(answer)) = this.slow.poll_next_unpin(context) {
                 answers.push(answer);
@@ -364,117 +424,5 @@ fn method(what: &Request) -> &'static str {
         Request::Operation(_) => "Operation",
         Request::Renames(_) => "Renames",
         Request::CatchUp(_) => "CatchUp",
-    }
-}
-
-/// The answer to a read that need not wait.
-fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Response>> {
-    Ok(match what {
-        Request::Lookup(lookup) => {
-            let name = Name::new(lookup.name.clone())?;
-            match namespace.lookup_now(Ino(lookup.parent), &name)? {
-                Some(found) => Some(looked_up(namespace, lookup, found)?),
-                None => None,
-            }
-        }
-        Request::GetAttr(asked) => {
-            let found = namespace.attr_now(Ino(asked.ino))?;
-            found.map(attributes).map(Response::GetAttr)
-        }
-        Request::OpenFile(asked) => {
-            let ino = Ino(asked.ino);
-            let file = if asked.write {
-                namespace.file_to_write(ino)?
-            } else if asked.new_name.is_empty() {
-                namespace.file(ino, asked.open)?
-            } else {
-                namespace.new_file(ino, &Name::new(asked.new_name.clone())?)?
-            };
-            Some(Response::OpenFile(Box::new(file.into())))
-        }
-        Request::Renames(asked) => {
-            namespace.require_renamed(Ino(asked.ino))?;
-            Some(Response::Done(v1::Done {}))
-        }
-        _ => None,
-    })
-}
-
-/// The answer to a read that may have to wait for an under store.
-async fn later(namespace: &Namespace, what: Request) -> Result<Response> {
-    match what {
-        Request::Lookup(lookup) => {
-            let name = Name::new(lookup.name.clone())?;
-            let found = namespace.lookup(Ino(lookup.parent), &name).await?;
-            looked_up(namespace, &lookup, found)
-        }
-        Request::GetAttr(asked) => {
-            let found = namespace.attr(Ino(asked.ino)).await?;
-            Ok(Response::GetAttr(attributes(found)))
-        }
-        Request::Resolve(resolve) => {
-            let Resolved { attr, parent, name } = match resolve.ino {
-                0 => namespace.resolve(&resolve.path).await?,
-                ino => namespace.resolve_inode(Ino(ino))?,
-            };
-            Ok(Response::Resolve(Box::new(v1::ResolveResponse {
-                attr: Some(attr.into()),
-                parent: parent.0,
-                name: name.map(Name::into_bytes).unwrap_or_default(),
-            })))
-        }
-        _ => Err(Error::new(Code::Internal, "a read that never waits")),
-    }
-}
-
-fn looked_up(
-    namespace: &Namespace,
-    lookup: &v1::LookupRequest,
-    (attr, lease): (Option<Attr>, Duration),
-) -> Result<Response> {
-    let directory = if lookup.whole {
-        namespace.small_dir(Ino(lookup.parent))?
-    } else {
-        None
-    };
-    Ok(Response::Lookup(v1::LookupResponse {
-        attr: attr.map(Into::into),
-        lease_ms: millis(lease),
-        directory: directory.map(whole).map(Box::new),
-    }))
-}
-
-pub(super) fn with_files(entries: Vec<DirEntry>) -> v1::ReadDirResponse {
-    let entry = |DirEntry { name, attr, file }| v1::DirEntry {
-        name: name.into_bytes(),
-        attr: Some(attr.into()),
-        tag: 0,
-        file: file.map(Into::into),
-    };
-    v1::ReadDirResponse {
-        entries: entries.into_iter().map(entry).collect(),
-        ..v1::ReadDirResponse::default()
-    }
-}
-
-pub(super) fn whole(directory: SmallDir) -> v1::ReadDirResponse {
-    let mut whole = with_files(directory.entries);
-    for (entry, tag) in whole.entries.iter_mut().zip(directory.tags) {
-        entry.tag = Tag::number(tag);
-    }
-
-    v1::ReadDirResponse {
-        lease_ms: millis(directory.lease),
-        directory: Some(directory.attr.into()),
-        parent: directory.parent.0,
-        settings: directory.settings,
-        ..whole
-    }
-}
-
-fn attributes((attr, lease): (Attr, Duration)) -> v1::GetAttrResponse {
-    v1::GetAttrResponse {
-        attr: Some(attr.into()),
-        lease_ms: millis(lease),
     }
 }

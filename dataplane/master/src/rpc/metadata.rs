@@ -2,8 +2,9 @@
 
 use super::{
     Answer,
-    calls::{Calls, whole, with_files},
+    calls::Calls,
     listing::Listing,
+    reads::{whole, with_files},
 };
 use crate::{
     access::{

@@ -16,6 +16,7 @@ pub(crate) mod metadata;
 mod mount;
 mod problems;
 pub(crate) mod raft;
+mod reads;
 pub(crate) mod recovery;
 pub(crate) mod registry;
 mod scratch;
