@@ -112,26 +112,29 @@ class Testbed:
             **({"MINIO_KMS_SECRET_KEY": key} if kms else {}),
         ).found
 
-    def proxy(self, endpoint: str, delay_ms: int = 0) -> Proxy:
-        """Starts another endpoint of a store, which records and delays its requests."""
+    def proxy(self, endpoint: str, delay_ms: int = 0, rate: int = 0) -> Proxy:
+        """Starts another endpoint of a store, which records and delays its requests.
+
+        `rate` limits each connection, in bytes per second.
+        """
         log = self.directory("proxy") / "requests"
         sizes = log.with_name("sizes")
         log.touch()
         sizes.touch()
         command = [sys.executable, Path(__file__).with_name("store_proxy.py")]
-        command += [endpoint.rpartition(":")[2], str(delay_ms), log, sizes]
+        command += [endpoint.rpartition(":")[2], str(delay_ms), log, sizes, str(rate)]
         server = self.start(command, r"^\d+")
         return Proxy(f"http://127.0.0.1:{server.found}", log=log, sizes=sizes)
 
     def local(self, claim: str, store: str | Path, *options: str, cache: str = "1GiB") -> None:
         """Mounts a store with `forebay local`."""
-        self._local([self._mount_point(claim), store], options, cache)
+        self._local([self.mount_point(claim), store], options, cache)
 
     def gateway(
         self, buckets: dict[str, str | Path], *options: str, cache: str = "1GiB", claim: str = ""
     ) -> Gateway:
         """Serves stores as buckets with `forebay local`. With a claim, also mounts them there."""
-        point = [self._mount_point(claim)] if claim else []
+        point = [self.mount_point(claim)] if claim else []
         stores = [f"{bucket}={store}" for bucket, store in buckets.items()]
         server = self._local([*point, *stores, "--s3=127.0.0.1:0"], options, cache)
         endpoint = re.search(r"^AWS_ENDPOINT_URL_S3=(.*)", server.output, re.MULTILINE)[1]
@@ -141,7 +144,7 @@ class Testbed:
         """Mounts a store as node-0 and node-1 of one cluster. Returns the master's metrics URL."""
         master, nodes = self._cluster(store, options)
         for n, node in enumerate(nodes):
-            point = self._mount_point(f"node-{n}")
+            point = self.mount_point(f"node-{n}")
             self._role("fuse", **node, mount_point=str(point), writable=True)
         return f"http://{master['http']}/metrics"
 
@@ -176,6 +179,13 @@ class Testbed:
         """Returns a new directory."""
         return Path(tempfile.mkdtemp(prefix=f"{name}.", dir=self.work))
 
+    def mount_point(self, claim: str) -> Path:
+        point = self.claims / claim
+        point.mkdir(parents=True, exist_ok=True)
+        # Only a process that was killed leaves its mount behind.
+        self.cleanup.callback(subprocess.run, ["fusermount3", "-uzq", point])
+        return point
+
     def reserve_port(self) -> int:
         """Returns a port for a server that cannot choose one. Linux gives it to no other socket."""
         holder = self.cleanup.enter_context(socket.socket())
@@ -203,13 +213,6 @@ class Testbed:
         config = self.directory(role) / "config.toml"
         config.write_text("".join(f"{k} = {json.dumps(v)}\n" for k, v in settings.items()))
         return self.start([self._forebay, role, "--config", config], r"^ready\b.*")
-
-    def _mount_point(self, claim: str) -> Path:
-        point = self.claims / claim
-        point.mkdir(parents=True, exist_ok=True)
-        # Only a process that was killed leaves its mount behind.
-        self.cleanup.callback(subprocess.run, ["fusermount3", "-uzq", point])
-        return point
 
     def start(self, command: list[str | Path], ready: str, **variables: str) -> Server:
         """Starts a server, and waits for a line of its output that matches `ready`."""
