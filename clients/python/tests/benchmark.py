@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 import fsspec
+from results import header, median_min_max, row, verdict
 from servers import gateway, mount, serve_bucket
 
 from forebay import PrefetchSampler
@@ -64,13 +65,11 @@ def cached_rates(fs, point):
 
 
 def report(title, rates, target, is_subject):
-    print(f"\n{title:<26}{'files/s':>9}{'min':>9}{'max':>9}{'ratio':>8}  target")
+    header(title, "files/s", "Min", "Max", "Ratio", "Target")
     baseline = statistics.median(next(iter(rates.values())))
     for name, runs in rates.items():
-        median = statistics.median(runs)
-        ratio = median / baseline
-        verdict = f"  {target}: {'met' if ratio >= target else 'MISSED'}" * is_subject(name)
-        print(f"{name:<26}{median:>9.0f}{min(runs):>9.0f}{max(runs):>9.0f}{ratio:>8.2f}{verdict}")
+        ratio = statistics.median(runs) / baseline
+        row(name, *median_min_max(runs), f"{ratio:.2f}", verdict(ratio, target) * is_subject(name))
 
 
 def is_sampler(name):

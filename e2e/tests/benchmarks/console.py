@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 from urllib.request import ProxyHandler, build_opener
 
+from results import header, row
 from testbed import Testbed, testbed
 
 # Files of a directory, and entries of a page.
@@ -64,10 +65,6 @@ class Listings(BaseHTTPRequestHandler):
         pass
 
 
-def row(what: str, result: str) -> None:
-    print(f"{what:<56}{result}", flush=True)
-
-
 def spread(values: Sequence[float], unit: str) -> str:
     return f"{statistics.median(values):.2f} {unit} ({min(values):.2f} to {max(values):.2f})"
 
@@ -76,6 +73,7 @@ def measure_pages(bed: Testbed, datasets: int) -> None:
     store = bed.directory("store")
     mounts = [f"/team-{n % 50}/dataset-{n}={store}" for n in range(datasets)]
     url = bed.ui(bed.playground(*mounts, "--mounts=0")[0]["address"])
+    header("Test", "Measured")
     for page in "", "datasets", "files", "usage":
         seconds = []
         for _ in range(9):
@@ -127,7 +125,8 @@ def measure_search(bed: Testbed, files: int, masters: int) -> None:
 
     rounds = [(search(), lookups(), lookups_beside_searches()) for _ in range(ROUNDS)]
     seconds, quiet, busy = zip(*rounds, strict=True)
-    print(f"{files:,} files; median and range of {ROUNDS} rounds, and of 3 in the last two rows")
+    print(f"\n{files:,} files; median and range of {ROUNDS} rounds, and of 3 in the last two rows")
+    header("Test", "Measured")
     row("search by name", spread(seconds, "s"))
     row("p99 of lookups", spread(quiet, "ms"))
     rise = statistics.median(busy) / statistics.median(quiet) - 1

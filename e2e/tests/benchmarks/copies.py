@@ -6,6 +6,7 @@ import statistics
 import subprocess
 import time
 
+from results import header, row
 from testbed import Testbed, testbed
 
 # Number and size of the files.
@@ -56,7 +57,7 @@ def main() -> None:
                 f"RCLONE_CONFIG_{store.upper()}_{key}": value for key, value in remote.items()
             }
         master = bed.playground(*mounts, "--option=write=through")[0]["address"]
-        print(f"{'':24}{'fs cp':>9}{'rclone':>9}{'ratio':>7}{'with check':>12}{'ratio':>7}")
+        header("Files", "fs cp", "rclone", "Ratio", "rclone with check", "Ratio with check")
         for name in [arguments.only] if arguments.only else SETS:
             (count, size), files = SETS[name], bed.directory(name)
             for n in range(count):
@@ -67,9 +68,10 @@ def main() -> None:
                 statistics.median(it[step] for it in rounds)
                 for step in ("forebay", "rclone", "check")
             )
-            what = f"{count} of {size:,} bytes"
-            print(f"{what:24}{ours:7.1f} s{copy:7.1f} s{copy / ours:7.2f}", end="")
-            print(f"{copy + check:10.1f} s{(copy + check) / ours:7.2f}", flush=True)
+            cells = [f"{count} of {size:,} bytes", f"{ours:.1f} s"]
+            for theirs in copy, copy + check:
+                cells += [f"{theirs:.1f} s", f"{theirs / ours:.2f}"]
+            row(*cells)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import statistics
 import time
 from pathlib import Path
 
+from results import header, row
 from testbed import testbed
 
 SIZE = 4096
@@ -30,14 +31,13 @@ def epoch(root: Path, names: list[str]) -> tuple[float, float]:
 
 
 def measure(what: str, root: Path, names: list[str], rounds: int) -> None:
-    print(f"{what:<10}", end="", flush=True)
-    rates = []
+    cells, rates = [what], []
     for some in names[: len(names) // 10], names:
         warm = [epoch(root, some) for _ in range(1 + rounds)][1:]
         rate, disk = map(statistics.median, zip(*warm, strict=True))
-        print(f"{rate:>14,.0f}/s{disk:>11.1f} KiB", end="", flush=True)
+        cells += [f"{rate:,.0f}/s", f"{disk:.1f} KiB"]
         rates.append(rate)
-    print(f"{rates[1] / rates[0]:>7.2f}", flush=True)
+    row(*cells, f"{rates[1] / rates[0]:.2f}")
 
 
 def main() -> None:
@@ -46,10 +46,8 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     arguments = parser.parse_args()
     names = [f"{n // PER_DIRECTORY}/{n}" for n in range(arguments.files)]
-    columns = (
-        f"{count:>10,} files{'disk per file':>15}" for count in (len(names) // 10, len(names))
-    )
-    print(f"{'':10}{''.join(columns)}{'ratio':>7}", flush=True)
+    few, many = (f"{count:,} files" for count in (len(names) // 10, len(names)))
+    header("Directory", few, "Disk per file", many, "Disk per file", "Ratio")
     with testbed() as outer:
         store = outer.directory("store")
         for name in names:

@@ -2,7 +2,6 @@
 
 import argparse
 import getpass
-import http.client
 import os
 import re
 import statistics
@@ -14,11 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from urllib.parse import urlsplit
 
 import s3fs
 from forebay import ForebayFileSystem
 from lake import S3, client, isolate
+from presigned import connect, exchange, presign, puts_per_second, target_of, transfer
+from results import header, median_min_max, row, verdict
 from testbed import KEY, SECRET, Gateway, Service, Testbed, testbed
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -124,8 +124,9 @@ class Benchmark:
         memory.clear()
         runs = {"Forebay": partial(rate, gateway), "versitygw": partial(rate, self.versitygw)}
         self._compare(f"list {count:,} known keys", "keys/s", runs, {"versitygw": 2})
-        print(f"Forebay's first listing, which reads the directory: {first_rate:,.0f} keys/s")
-        print(f"Its memory afterwards, with the master: {min(memory)} to {max(memory)} MiB")
+        header("Forebay", "Measured")
+        row("first listing, which reads the directory", f"{first_rate:,.0f} keys/s")
+        row("memory afterwards, with the master", f"{min(memory)} to {max(memory)} MiB")
 
     def put(self) -> None:
         store = self.bed.proxy(self.minio.endpoint, STORE_DELAY_MS)
@@ -177,15 +178,13 @@ class Benchmark:
                 # No run pays for the writes of an earlier one.
                 os.sync()
                 rates[name].append(runs[name]())
-        print(f"\n{title:<42}{unit:>9}{'min':>9}{'max':>9}{'ratio':>7}  target")
+        header(title, unit, "Min", "Max", "Ratio", "Target")
         for name, values in rates.items():
-            median = statistics.median(values)
-            row = f"{name:<42}{median:>9,.0f}{min(values):>9,.0f}{max(values):>9,.0f}"
+            judged = "", ""
             if name in targets:
-                ratio = statistics.median(rates["Forebay"]) / median
-                verdict = "met" if ratio >= targets[name] else "MISSED"
-                row += f"{ratio:>7.2f}  {targets[name]}: {verdict}"
-            print(row, flush=True)
+                ratio = statistics.median(rates["Forebay"]) / statistics.median(values)
+                judged = f"{ratio:.2f}", verdict(ratio, targets[name])
+            row(name, *median_min_max(values), *judged)
 
     def _stream(self, urls: list[str]) -> float:
         """Not with wrk, whose buffer of 8 KiB would set the speed."""
@@ -238,56 +237,6 @@ class Benchmark:
         (home / "config").write_text(NGINX_CONFIG.format(**places))
         self.bed.start(["nginx", "-e", "stderr", "-c", home / "config"], "start worker process")
         return Service(f"http://{address}")
-
-
-def presign(s3: S3, operation: str, key: str, **parameters: object) -> str:
-    """URLs are signed before the clock starts, because boto3 is slower than the servers."""
-    return s3.generate_presigned_url(operation, {"Bucket": "lake", "Key": key, **parameters})
-
-
-def connect(url: str) -> http.client.HTTPConnection:
-    return http.client.HTTPConnection(urlsplit(url).netloc)
-
-
-def target_of(url: str) -> str:
-    return urlsplit(url)._replace(scheme="", netloc="").geturl()
-
-
-def exchange(
-    connection: http.client.HTTPConnection, method: str, url: str, body: bytes | None = None
-) -> http.client.HTTPMessage:
-    connection.request(method, target_of(url), body)
-    response = connection.getresponse()
-    assert response.status == 200, f"{method} {url}: {response.status} {response.read()}"
-    buffer = bytearray(min(response.length or 1, 256 * KIB))
-    while response.readinto(buffer):
-        pass
-    assert not response.length, f"{method} {url}: the response is short"
-    return response.headers
-
-
-def transfer(
-    method: str, urls: list[str], connections: int, body: bytes | None = None
-) -> list[str]:
-    """Sends one request for each URL, and returns the ETags."""
-    etags, waiting = {}, iter(urls)
-
-    def work(_: int) -> None:
-        with closing(connect(urls[0])) as connection:
-            for url in waiting:
-                etags[url] = exchange(connection, method, url, body)["etag"]
-
-    with ThreadPoolExecutor(connections) as threads:
-        list(threads.map(work, range(connections)))
-    return [etags[url] for url in urls]
-
-
-def puts_per_second(s3: S3, count: int, size: int, connections: int) -> float:
-    directory, body = uuid.uuid4().hex, os.urandom(size)
-    urls = [presign(s3, "put_object", f"{directory}/{n}") for n in range(count)]
-    start = time.perf_counter()
-    transfer("PUT", urls, connections, body)
-    return count / (time.perf_counter() - start)
 
 
 def put_small(count: int, connections: int, s3: S3) -> float:

@@ -5,6 +5,8 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import results
+
 
 def progress(text: str) -> None:
     print(time.strftime("%T"), text, file=sys.stderr, flush=True)
@@ -23,11 +25,10 @@ def percentiles(seconds: list[float]) -> str:
 class Table:
     def __init__(self) -> None:
         self.failed = False
-        print("| Test | Measured | Peak RssAnon and OOM kills |\n|---|---|---|", flush=True)
+        results.header("Test", "Measured", "Peak RssAnon and OOM kills")
 
     def add(self, test: str, figures: list[str], memory: str = "") -> None:
-        cells = (" ".join(cell.split()) for cell in (test, "; ".join(figures), memory))
-        print("|", " | ".join(cell.replace("|", r"\|") for cell in cells), "|", flush=True)
+        results.row(test, "; ".join(figures), memory)
 
     @contextmanager
     def attempt(self) -> Iterator[list[str]]:
