@@ -13,10 +13,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from testbed import Testbed
+from testbed import Proxy, Testbed
 
 from . import store
-from .machine import GIB, MIB
+from .certificates import Authority
+from .machine import GIB, MIB, Cgroup
 from .process import PATIENCE_SECONDS, Process, get, kill, until
 from .store import Bucket, is_content
 from .table import Table, progress
@@ -48,7 +49,7 @@ class Command:
         if self.child.returncode == 0:
             return "succeeded"
         text = self.output()
-        text = text if len(text) < 600 else f"… {text[-150:]}"
+        text = text if len(text) < 600 else f"{text[:200]} … {text[-150:]}"
         return f'ended with status {self.child.returncode}: "{text}"'
 
     def check(self) -> str:
@@ -84,18 +85,33 @@ class Host:
             list(pool.map(read_batch, range(0, len(keys), 100)))
 
 
+class ComputedStore:
+    """The process that serves every `Bucket`."""
+
+    def __init__(self, bed: Testbed) -> None:
+        server = bed.start([sys.executable, store.__file__, "127.0.0.1", "0"], r"^\d+")
+        self.address = f"127.0.0.1:{server.found}"
+
+    def counts(self) -> Counter[str]:
+        """Returns the totals of GET, HEAD, LIST and bytes."""
+        return Counter(json.loads(get(self.address, "/_counts")))
+
+    def delay(self, milliseconds: int) -> None:
+        get(self.address, f"/_delay?{milliseconds}")
+
+
 class Cluster:
-    """FUSE hosts and gateways are on the node of the first worker."""
+    """Nodes are numbered in the order of their workers. Gateways are on the first."""
 
     def __init__(
-        self, bed: Testbed, table: Table, masters: int = 1, disk: Path | None = None
+        self, bed: Testbed, masters: int = 1, disk: Path | None = None, tls: bool = False
     ) -> None:
-        self._bed, self._table = bed, table
+        self.store = ComputedStore(bed)
+        self.authority = Authority(bed) if tls else None
+        self.links: list[Proxy] = []
+        self._bed = bed
         self._processes: list[Process] = []
         self._sockets: list[Path] = []
-        self._reported_kills: Counter[Process] = Counter()
-        server = bed.start([sys.executable, store.__file__, "127.0.0.1", "0"], r"^\d+")
-        self._store = f"127.0.0.1:{server.found}"
         self.addresses = [self._new_address() for _ in range(masters)]
         peers = [{"id": n, "address": address} for n, address in enumerate(self.addresses, 1)]
         disk = disk or bed.directory("masters")
@@ -103,17 +119,22 @@ class Cluster:
             self._start("master", id=n, listen=address, peers=peers, data_dir=disk / str(n))
         for master in self.running("master"):
             master.await_ready()
-        done = threading.Event()
-        bed.cleanup.callback(done.set)
-        threading.Thread(target=self._sample_memory, args=[done]).start()
 
-    def add_worker(self, tier: Path | None = None, size: int = 2 * GIB) -> Process:
+    def add_worker(
+        self, tier: Path | None = None, size: int = 2 * GIB, link: int | None = None
+    ) -> Process:
+        """With `link`, others reach the worker through a proxy with that rate; 0 only counts."""
+        listen = advertise = self._new_address()
+        if link is not None:
+            self.links.append(self._bed.proxy(listen, rate=link))
+            advertise = self.links[-1].endpoint.removeprefix("http://")
         node = self._bed.directory("node")
         self._sockets.append(node / "socket")
         worker = self._start(
             "worker",
             master=self.addresses,
-            listen=self._new_address(),
+            listen=listen,
+            advertise=advertise,
             socket=self._sockets[-1],
             data_dir=node / "index",
             tiers=[{"medium": "SSD", "dir": tier or node / "tier", "size": size}],
@@ -126,19 +147,20 @@ class Cluster:
         )
         return worker
 
-    def add_host(self, writable: bool = False) -> Host:
+    def add_host(self, writable: bool = False, node: int | None = 0) -> Host:
+        """Without `node`, the host has no worker of its own."""
         root = self._bed.directory("mount")
         # Only a host that was killed leaves its mount behind.
         unmount = ["umount", "--no-canonicalize", "--lazy", str(root)]
         self._bed.cleanup.callback(subprocess.call, unmount, stderr=subprocess.DEVNULL)
-        process = self._start_client("fuse", mount_point=root, writable=writable)
+        process = self._start_client("fuse", node, mount_point=root, writable=writable)
         process.await_ready()
         return Host(process, root)
 
-    def add_gateway(self) -> int:
-        """Returns the port. The masters must have the keys already."""
+    def add_gateway(self, **settings: object) -> int:
+        """Returns the port. Without a `key_file`, the masters must have the keys already."""
         port = self._bed.reserve_port()
-        self._start_client("gateway", listen=f"127.0.0.1:{port}").await_ready()
+        self._start_client("gateway", 0, listen=f"127.0.0.1:{port}", **settings).await_ready()
         return port
 
     def running(self, role: str | None = None) -> list[Process]:
@@ -152,11 +174,18 @@ class Cluster:
         until("a leader is elected", leaders)
         return leaders()[0]
 
+    def await_feature_level(self) -> None:
+        """Waits until a new cluster has left level 0, if this version has levels."""
+        leader = self.leader()
+        until("the feature level rises", lambda: all(leader.series("feature_level").values()))
+
     def check(self) -> None:
         for process in self._processes:
             process.check()
 
     def spawn(self, *arguments: str) -> Command:
+        if self.authority:
+            arguments += (f"--certificates={self.authority.issue('master', 1)}",)
         return Command(self._bed, *arguments, f"--master={','.join(self.addresses)}")
 
     def run(self, *arguments: str) -> Command:
@@ -166,20 +195,23 @@ class Cluster:
 
     def mount(self, bucket: Bucket, *options: str, sync: str = "never") -> None:
         """Mounts a bucket under its label, or changes the options of its mount."""
-        options += (f"endpoint=http://{self._store}", "region=us-east-1", f"sync={sync}")
-        flags = [f"--option={option}" for option in options]
-        self.run("fs", "mount", f"/{bucket.label}", f"s3://{bucket.name}", *flags).check()
+        options += (f"endpoint=http://{self.store.address}",)
+        self.mount_uri(bucket.label, f"s3://{bucket.name}", *options, sync=sync).check()
+
+    def mount_uri(self, name: str, uri: str, *options: str, sync: str = "never") -> Command:
+        flags = [f"--option={option}" for option in (*options, "region=us-east-1", f"sync={sync}")]
+        return self.run("fs", "mount", f"/{name}", uri, *flags)
 
     def load(self, path: str, *flags: str) -> Command:
         """Runs `fs load` for as long as all processes live and the store gets requests."""
         progress(f"loading /{path}")
-        before = last = self.store_counts()
+        before = last = self.store.counts()
         active = time.monotonic()
         command = self.spawn("fs", "load", f"/{path}", *flags)
         try:
             while not command.ends_within(PROGRESS_SECONDS):
                 self.check()
-                if (counts := self.store_counts()) != last:
+                if (counts := self.store.counts()) != last:
                     last, active = counts, time.monotonic()
                 elif time.monotonic() - active > PATIENCE_SECONDS:
                     raise RuntimeError(f"the load of /{path} stalled for {PATIENCE_SECONDS} s")
@@ -187,13 +219,6 @@ class Cluster:
         finally:
             kill(command.child)
         return command
-
-    def store_counts(self) -> Counter[str]:
-        """Returns the store's totals of GET, HEAD, LIST and bytes."""
-        return Counter(json.loads(get(self._store, "/_counts")))
-
-    def delay_store(self, milliseconds: int) -> None:
-        get(self._store, f"/_delay?{milliseconds}")
 
     def master_calls(self) -> Counter[str]:
         """Returns the calls to all running masters by method, without heartbeats."""
@@ -203,6 +228,38 @@ class Cluster:
                 calls[labels.split('"')[1]] += round(count)
         del calls["Heartbeat"]
         return calls
+
+    def _new_address(self) -> str:
+        return f"127.0.0.1:{self._bed.reserve_port()}"
+
+    def _start_client(self, role: str, node: int | None, **settings: object) -> Process:
+        if node is not None:
+            settings["worker_socket"] = self._sockets[node]
+        return self._start(role, master=self.addresses, **settings)
+
+    def _start(self, role: str, **settings: object) -> Process:
+        if self.authority:
+            number = 1 + sum(each.role == role for each in self._processes)
+            settings["tls"] = {"dir": self.authority.issue(role, number)}
+        self._processes.append(Process(self._bed, role, settings, self._new_cgroup()))
+        return self._processes[-1]
+
+    def _new_cgroup(self) -> Cgroup | None:
+        return None
+
+
+class LimitedCluster(Cluster):
+    """Each process has a memory limit, and each row of the table reports their memory."""
+
+    def __init__(
+        self, bed: Testbed, table: Table, masters: int = 1, disk: Path | None = None
+    ) -> None:
+        super().__init__(bed, masters, disk)
+        self._table = table
+        self._reported_kills: Counter[Process] = Counter()
+        done = threading.Event()
+        bed.cleanup.callback(done.set)
+        threading.Thread(target=self._sample_memory, args=[done]).start()
 
     @contextmanager
     def row(self, test: str) -> Iterator[list[str]]:
@@ -232,12 +289,5 @@ class Cluster:
             for process in self._processes:
                 process.memory()
 
-    def _new_address(self) -> str:
-        return f"127.0.0.1:{self._bed.reserve_port()}"
-
-    def _start_client(self, role: str, **settings: object) -> Process:
-        return self._start(role, master=self.addresses, worker_socket=self._sockets[0], **settings)
-
-    def _start(self, role: str, **settings: object) -> Process:
-        self._processes.append(Process(self._bed, role, settings))
-        return self._processes[-1]
+    def _new_cgroup(self) -> Cgroup:
+        return Cgroup(self._bed)

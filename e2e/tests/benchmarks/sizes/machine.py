@@ -1,8 +1,10 @@
-"""Memory limits and throw-away file systems. Both need root."""
+"""Memory limits and throw-away file systems, which need root, and the page cache."""
 
+import os
 import shutil
 import subprocess
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from testbed import Testbed
@@ -64,6 +66,20 @@ def require_disk(bed: Testbed, size: int) -> None:
             f"needs {needed / 1e9:.1f} GB, but {bed.work.parent} has {free / 1e9:.1f} GB free; "
             "set TMPDIR to another disk"
         )
+
+
+def drop_pages(*paths: Path) -> None:
+    """Drops the clean pages of files, and of all files below directories, from the page cache."""
+    for path in paths:
+        for file in path.rglob("*") if path.is_dir() else [path]:
+            # A cache may evict a file at any time.
+            with suppress(FileNotFoundError, IsADirectoryError), file.open("rb", 0) as opened:
+                os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def cpu_seconds(pid: int) -> float:
+    user, system = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def file_system(bed: Testbed, size: int, inodes: int) -> Path:

@@ -1,4 +1,4 @@
-"""Runs one Forebay process under a memory limit, and observes it."""
+"""Runs one Forebay process, optionally under a memory limit, and observes it."""
 
 import json
 import os
@@ -12,7 +12,7 @@ from pathlib import Path
 
 from testbed import Testbed
 
-from .machine import Cgroup
+from .machine import Cgroup, cpu_seconds
 
 MEMORY_BUDGET = "512MiB"
 PATIENCE_SECONDS = 600
@@ -54,10 +54,12 @@ def kill(child: subprocess.Popen[bytes]) -> None:
 
 
 class Process:
-    def __init__(self, bed: Testbed, role: str, settings: dict[str, object]) -> None:
+    def __init__(
+        self, bed: Testbed, role: str, settings: dict[str, object], cgroup: Cgroup | None
+    ) -> None:
         self.role = role
         self.peak_memory = 0
-        self.cgroup = Cgroup(bed)
+        self.cgroup = cgroup
         self._bed = bed
         self._http = f"127.0.0.1:{bed.reserve_port()}"
         self._config = bed.directory(role) / "config.toml"
@@ -68,9 +70,10 @@ class Process:
         bed.cleanup.callback(self.kill)
 
     def start(self) -> None:
+        command = [os.environ["FOREBAY_BIN"], self.role, "--config", self._config]
         with self._log.open("a") as log:
             self._child = subprocess.Popen(
-                self.cgroup.wrap(os.environ["FOREBAY_BIN"], self.role, "--config", self._config),
+                self.cgroup.wrap(*command) if self.cgroup else command,
                 env=self._bed.environment,
                 stdout=log,
                 stderr=log,
@@ -121,8 +124,11 @@ class Process:
 
     def cpu_seconds(self) -> float:
         self.check()
-        user, system = self._proc("stat").rsplit(")", 1)[1].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        return cpu_seconds(self._child.pid)
+
+    def written_bytes(self) -> int:
+        """Returns what it has written to files, even if they were deleted before the writeback."""
+        return int(self._proc("io").split("\nwrite_bytes:")[1].split()[0])
 
     def _proc(self, file: str) -> str:
         return Path(f"/proc/{self._child.pid}/{file}").read_text()

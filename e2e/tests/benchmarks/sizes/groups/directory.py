@@ -8,7 +8,7 @@ import time
 from testbed import Testbed
 
 from .. import lister
-from ..cluster import Cluster
+from ..cluster import LimitedCluster
 from ..machine import Cgroup, require_disk
 from ..process import kill
 from ..scale import Scale
@@ -21,14 +21,14 @@ PROGRAMS = 8
 def run(bed: Testbed, table: Table, scale: Scale) -> None:
     bucket = Bucket("flat", 1, scale.count(10_000_000))
     require_disk(bed, len(bucket) * 250)
-    cluster = Cluster(bed, table)
+    cluster = LimitedCluster(bed, table)
     cluster.add_worker()
     cluster.mount(bucket)
     with cluster.row(f"the master loads one directory of {len(bucket):,} names") as figures:
         start = time.monotonic()
         cluster.load(bucket.label, "--metadata-only").check()
         figures.append(f"{time.monotonic() - start:,.1f} s")
-        figures.append(f"{cluster.store_counts()['LIST']:,} LISTs")
+        figures.append(f"{cluster.store.counts()['LIST']:,} LISTs")
 
     with cluster.row(f"{PROGRAMS} programs list that directory") as figures:
         path = (cluster.add_host().root / bucket.label / bucket[0]).parent

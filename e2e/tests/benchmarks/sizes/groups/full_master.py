@@ -6,7 +6,7 @@ from pathlib import Path
 
 from testbed import Testbed
 
-from ..cluster import Cluster
+from ..cluster import LimitedCluster
 from ..machine import MIB, file_system
 from ..process import kill
 from ..scale import Scale
@@ -24,7 +24,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
     size = max(scale.count(384), 32) * MIB
     disk = file_system(bed, size, inodes=4096)
     known, huge = Bucket("known", 1, 10), Bucket("huge", size // BYTES_PER_NAME // 1_000, 1_000)
-    cluster = Cluster(bed, table, disk=disk)
+    cluster = LimitedCluster(bed, table, disk=disk)
     cluster.add_worker()
     cluster.mount(known)
     cluster.load(known.label).check()
@@ -46,7 +46,7 @@ def percent_used(disk: Path) -> float:
     return 100 * usage.used / (usage.used + usage.free)
 
 
-def walk(cluster: Cluster, bucket: Bucket, disk: Path, figures: list[str]) -> None:
+def walk(cluster: LimitedCluster, bucket: Bucket, disk: Path, figures: list[str]) -> None:
     master, load = (
         cluster.leader(),
         cluster.spawn("fs", "load", "--metadata-only", f"/{bucket.label}"),

@@ -2,7 +2,7 @@
 
 from testbed import Testbed, testbed
 
-from ..cluster import Cluster
+from ..cluster import LimitedCluster
 from ..machine import GIB, MIB, require_disk
 from ..scale import Scale
 from ..store import Bucket
@@ -25,11 +25,11 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
         buckets = [Bucket(f"tenant{n}", 1, files, size) for n in range(tenants)]
         test = f"gateway with {connections:,} connections to {tenants} buckets, {objects}"
         with testbed() as own_bed:
-            cluster = Cluster(own_bed, table)
+            cluster = LimitedCluster(own_bed, table)
             with cluster.row(test) as figures:
                 port, targets = serve(cluster, buckets)
                 targets = [targets[n % len(targets)] for n in range(connections)]
-                before = cluster.store_counts()
+                before = cluster.store.counts()
                 tally = Traffic(port, seconds, slow).run(targets)
                 errors = ", ".join(f"{kind} ({count:,})" for kind, count in tally.errors.items())
                 rate = len(tally.response_seconds) / tally.seconds
@@ -40,11 +40,11 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
                     f"{rate:,.0f} requests/s",
                     f"header {percentiles(tally.header_seconds)}",
                     f"whole response {percentiles(tally.response_seconds)}",
-                    f"{(cluster.store_counts() - before)['GET']:,} GETs of the store",
+                    f"{(cluster.store.counts() - before)['GET']:,} GETs of the store",
                 ]
 
 
-def serve(cluster: Cluster, buckets: list[Bucket]) -> tuple[int, list[Target]]:
+def serve(cluster: LimitedCluster, buckets: list[Bucket]) -> tuple[int, list[Target]]:
     """Caches the buckets and starts a gateway. Returns its port, and a request for each object."""
     cluster.add_worker(size=GIB + 2 * sum(len(bucket) * bucket.size for bucket in buckets))
     for bucket in buckets:

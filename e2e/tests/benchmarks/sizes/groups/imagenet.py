@@ -5,7 +5,7 @@ import time
 
 from testbed import Testbed
 
-from ..cluster import Cluster, Host
+from ..cluster import Host, LimitedCluster
 from ..machine import small_file_tier
 from ..scale import Scale
 from ..store import Bucket
@@ -19,7 +19,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
     small = Bucket("small", scale.count(78), 1_281)
     files = len(large) + len(small)
     tier = small_file_tier(bed, files, names=3 * files)
-    cluster = Cluster(bed, table, masters=3)
+    cluster = LimitedCluster(bed, table, masters=3)
     cluster.add_worker(*tier)
 
     # The small set comes first, while no process holds anything of the large one.
@@ -45,11 +45,13 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
         figures += measure_calls(cluster, host, large, keys[1::2])
 
 
-def measure_calls(cluster: Cluster, host: Host, bucket: Bucket, keys: list[str]) -> list[str]:
-    calls, requests, start = cluster.master_calls(), cluster.store_counts(), time.monotonic()
+def measure_calls(
+    cluster: LimitedCluster, host: Host, bucket: Bucket, keys: list[str]
+) -> list[str]:
+    calls, requests, start = cluster.master_calls(), cluster.store.counts(), time.monotonic()
     host.read_all(bucket, keys)
     seconds = time.monotonic() - start
-    calls, requests = cluster.master_calls() - calls, cluster.store_counts() - requests
+    calls, requests = cluster.master_calls() - calls, cluster.store.counts() - requests
     methods = ", ".join(f"{count:,} {method}" for method, count in calls.most_common(4))
     return [
         f"{calls.total() / len(keys):.3f} calls to masters per open ({methods or 'none'})",
@@ -59,11 +61,11 @@ def measure_calls(cluster: Cluster, host: Host, bucket: Bucket, keys: list[str])
 
 
 def measure_cpu(
-    cluster: Cluster, bucket: Bucket, count: int, mode: str, figures: list[str]
+    cluster: LimitedCluster, bucket: Bucket, count: int, mode: str, figures: list[str]
 ) -> list[float]:
     """Returns the CPU seconds of all processes for a file's first and second open on a new host."""
     cluster.mount(bucket, f"write={MODES[mode]}")
-    host, before = cluster.add_host(writable=mode == "writable"), cluster.store_counts()
+    host, before = cluster.add_host(writable=mode == "writable"), cluster.store.counts()
     sample, costs = bucket.sample(count), []
     # An epoch spreads the cost of a directory over all its files, which a sample cannot.
     warm_up, keys = sample[: count // 5], sample[count // 5 :]
@@ -79,5 +81,5 @@ def measure_cpu(
             figures.append(f"{costs[-1] * 1e6:,.0f} µs for the {which} open")
     finally:
         host.process.stop()
-    figures.append(f"{len(keys):,} files, {(cluster.store_counts() - before)['GET']:,} GETs")
+    figures.append(f"{len(keys):,} files, {(cluster.store.counts() - before)['GET']:,} GETs")
     return costs

@@ -4,7 +4,7 @@ import time
 
 from testbed import Testbed
 
-from ..cluster import Cluster
+from ..cluster import LimitedCluster
 from ..machine import GIB, require_disk
 from ..scale import Scale
 from ..store import Bucket, is_content
@@ -19,7 +19,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
     # An extent has one home, so even a scaled tier must hold one.
     tier = max(bucket.size // 2, GIB * 5 // 4)
     require_disk(bed, bucket.size)
-    cluster = Cluster(bed, table)
+    cluster = LimitedCluster(bed, table)
     workers = [cluster.add_worker(size=tier) for _ in range(WORKERS)]
     cluster.mount(bucket)
     path = f"{bucket.label}/{bucket[0]}"
@@ -28,7 +28,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
         start = time.monotonic()
         outcome = cluster.load(path).outcome()
         figures.append(f"`fs load` ({time.monotonic() - start:,.0f} s) {outcome}")
-        loaded = cluster.store_counts()
+        loaded = cluster.store.counts()
         figures.append(f"fetched {loaded['bytes'] / bucket.size:.3f} times its size")
         held = ", ".join(f"{worker.metric('tier_used_bytes') / GIB:.2f}" for worker in workers)
         figures.append(f"the workers hold {held} GiB")
@@ -40,5 +40,5 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
                 data = file.read(4096)
                 if not data or not is_content(data, bucket.seed(bucket[0]), offset):
                     raise RuntimeError(f"wrong bytes at offset {offset}")
-        gets = (cluster.store_counts() - loaded)["GET"]
+        gets = (cluster.store.counts() - loaded)["GET"]
         figures.append(f"{gets} GETs for {SAMPLES} verified reads across the file")

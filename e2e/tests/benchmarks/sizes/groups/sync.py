@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from testbed import Testbed
 
-from ..cluster import Cluster
+from ..cluster import LimitedCluster
 from ..machine import GIB, require_disk
 from ..scale import Scale
 from ..store import Bucket
@@ -32,7 +32,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
         test = f"{OPENS_PER_SECOND} opens/s among {len(bucket):,} files"
         test = ", ".join([test, f"store at {STORE_DELAY_MS} ms", *options])
         with table.attempt() as failure:
-            reader = Reader(Cluster(bed, table), bucket, options, scale.seconds(60))
+            reader = Reader(LimitedCluster(bed, table), bucket, options, scale.seconds(60))
             readers.append((reader, test, skipped))
         if failure:
             table.add(test, failure)
@@ -47,7 +47,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
 
 class Reader:
     def __init__(
-        self, cluster: Cluster, bucket: Bucket, options: list[str], interval: float
+        self, cluster: LimitedCluster, bucket: Bucket, options: list[str], interval: float
     ) -> None:
         self.cancelled = threading.Event()
         self._cluster, self._bucket, self._interval = cluster, bucket, interval
@@ -63,16 +63,16 @@ class Reader:
             # Another host caches the files, so that they are new to the measured one.
             self._loader.read_all(self._bucket, keys)
             self._loader.process.stop()
-            cluster.delay_store(STORE_DELAY_MS)
+            cluster.store.delay(STORE_DELAY_MS)
             master = cluster.leader()
             waits, latencies = [master.metric("sync_waits_total")], list[float]()
             for interval in range(INTERVALS):
                 if interval == skipped:
-                    before, start = cluster.store_counts(), time.monotonic()
+                    before, start = cluster.store.counts(), time.monotonic()
                     latencies.clear()
                 latencies += self._read_paced(keys[interval::INTERVALS])
                 waits.append(master.metric("sync_waits_total"))
-            requests, seconds = cluster.store_counts() - before, time.monotonic() - start
+            requests, seconds = cluster.store.counts() - before, time.monotonic() - start
 
             figures.append(
                 f"{len(latencies):,} opens in {seconds:.0f} s, "

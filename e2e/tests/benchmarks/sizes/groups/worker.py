@@ -4,7 +4,7 @@ import time
 
 from testbed import Testbed
 
-from ..cluster import Cluster, Host
+from ..cluster import Host, LimitedCluster
 from ..machine import MIB, small_file_tier
 from ..process import Process, until
 from ..scale import Scale
@@ -25,7 +25,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
     ruled = Bucket("ruled", 1, 100)
     files = len(first) + len(rest)
     tier = small_file_tier(bed, files + len(ruled), names=files + len(surplus))
-    cluster = Cluster(bed, table)
+    cluster = LimitedCluster(bed, table)
     worker = cluster.add_worker(*tier)
 
     def load(bucket: Bucket, figures: list[str]) -> tuple[int, int]:
@@ -63,13 +63,13 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
 
 
 def restart(
-    cluster: Cluster, worker: Process, host: Host, bucket: Bucket, figures: list[str]
+    cluster: LimitedCluster, worker: Process, host: Host, bucket: Bucket, figures: list[str]
 ) -> None:
     # No file is read twice, so neither the kernel nor the host can answer for the worker.
     earlier, probe, *others = bucket.sample(202)
     files = worker.metric("tier_files")
     host.read(bucket, earlier)
-    before = cluster.store_counts()
+    before = cluster.store.counts()
     worker.stop()
     start = time.monotonic()
     worker.start()
@@ -82,7 +82,7 @@ def restart(
     until("a cached file is read", reads, interval=0.01)
     figures.append(f"first cached read after {time.monotonic() - start:.2f} s")
     host.read_all(bucket, others)
-    gets = (cluster.store_counts() - before)["GET"]
+    gets = (cluster.store.counts() - before)["GET"]
     figures.append(f"{gets} GETs for the first {len(others) + 1} files")
     until(f"the worker counts {files:,} files", lambda: worker.metric("tier_files") >= files)
     figures.append(f"all {files:,} files counted after {time.monotonic() - start:.1f} s")
