@@ -1,0 +1,1 @@
+"""Simulated accelerators that read with the parameters of MLPerf Storage."""

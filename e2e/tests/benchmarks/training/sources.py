@@ -1,0 +1,96 @@
+"""The places from which accelerators read. Each has the whole dataset before the clock starts."""
+
+import os
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from sizes.cluster import ComputedStore
+from sizes.machine import MIB, cpu_seconds
+from sizes.pair import SMALL_TIER, Pair
+from sizes.process import until
+from sizes.store import PERIOD, VIEW, Bucket
+from testbed import Testbed
+
+from .accelerator import READERS
+
+# It caches files on the disk, and names and attributes for longer than the benchmark runs.
+RCLONE_FLAGS = [
+    "--vfs-cache-mode=full",
+    "--vfs-cache-max-age=24h",
+    "--dir-cache-time=24h",
+    "--attr-timeout=24h",
+    "--use-server-modtime",
+    "--read-only",
+    "--s3-provider=Other",
+    "--s3-list-version=2",
+    "--s3-env-auth",
+    "--config=",
+    "--verbose",
+]
+
+
+@dataclass
+class Source:
+    # A directory, or the URL of a bucket.
+    location: Path | str
+    store: ComputedStore | None = None
+    # The directory on the local disk that holds the data.
+    disk: Path | None = None
+    # Of the processes between the readers and the store.
+    cpu_seconds: Callable[[], float] = lambda: 0
+
+
+def local(bed: Testbed, bucket: Bucket) -> Source:
+    root = bed.directory("local")
+    (root / bucket[0]).parent.mkdir()
+    for n in range(len(bucket)):
+        period = VIEW[bucket.seed(bucket[n]) % PERIOD :][:PERIOD]
+        with open(root / bucket[n], "wb") as file:
+            file.writelines(period[:left] for left in range(bucket.size, 0, -PERIOD))
+    return Source(root, disk=root)
+
+
+def direct(bed: Testbed, bucket: Bucket) -> Source:
+    store = ComputedStore(bed)
+    return Source(f"http://{store.address}/{bucket.name}", store)
+
+
+def rclone(bed: Testbed, bucket: Bucket) -> Source:
+    store, root, cache = ComputedStore(bed), bed.mount_point("rclone"), bed.directory("cache")
+    command = ["rclone", "mount", f":s3:{bucket.name}", root, f"--cache-dir={cache}"]
+    command += [f"--s3-endpoint=http://{store.address}", *RCLONE_FLAGS]
+    process = bed.start(command, "vfs cache").process
+    until("rclone has mounted", lambda: root.is_mount() or process.poll() is not None)
+
+    def load(n: int) -> None:
+        with open(root / bucket[n], "rb", buffering=0) as file:
+            while file.read(MIB):
+                pass
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    with ThreadPoolExecutor(READERS) as pool:
+        list(pool.map(load, range(len(bucket))))
+    return Source(root, store, cache, lambda: cpu_seconds(process.pid))
+
+
+def own_node(bed: Testbed, bucket: Bucket) -> Source:
+    return loaded(Pair(bed, far=SMALL_TIER), bucket)
+
+
+def other_node(bed: Testbed, bucket: Bucket) -> Source:
+    pair = Pair(bed, near=SMALL_TIER)
+    pair.fill_near_cache()
+    return loaded(pair, bucket)
+
+
+def loaded(pair: Pair, bucket: Bucket) -> Source:
+    def cpu() -> float:
+        pair.check()
+        return sum(process.cpu_seconds() for process in pair.running())
+
+    pair.mount(bucket, sync="24h")
+    pair.load(bucket.label).check()
+    pair.await_mount(bucket.label)
+    return Source(pair.host.root / bucket.label, pair.store, pair.tiers, cpu)
