@@ -2,6 +2,7 @@
 # make test            the Rust tests, with formats and lints
 # make t CRATE=master  the tests of one crate; TEST=name selects some of them
 # make test-all        every suite; docs/internals/contributing.md lists them
+# make bench           measure; WHAT=list names the benchmarks
 # make build           the optimized programs; make package and make image pack them
 # Nothing here needs preparation: missing system packages are installed first (scripts/install-deps).
 
@@ -134,7 +135,7 @@ include clients/s3/s3.mk
 ## Checks
 
 checks:
-	@MAKE="$(MAKE)" scripts/steps --keep-going links lint-scripts check-build deny test-ci references interfaces manifests
+	@MAKE="$(MAKE)" scripts/steps --keep-going links lint-scripts check-build deny test-ci test-against references interfaces manifests
 
 # How CI chooses its suites.
 test-ci:

@@ -1,6 +1,6 @@
 # The Python package (docs/clients/python.md). Part of the Makefile.
 
-.PHONY: python-env test-python test-python-training bench-python
+.PHONY: python-env test-python test-python-training
 
 PYTHON_ENV := $(TOOLS)/python-client
 TRAINING_ENV := $(TOOLS)/python-training
@@ -33,7 +33,3 @@ test-python-training: test-build
 	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_pytorch.py
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_tensorflow.py
-
-# The sampler against no hints, and fsspec against `open`. About three minutes.
-bench-python: build python-env
-	PYTHONPATH=clients/tests FOREBAY_BIN=$(BIN)/forebay $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py

@@ -1,11 +1,11 @@
-# Real clients of the S3 gateway (docs/clients/engines.md), and its benchmarks. Part of the Makefile.
+# Real clients of the S3 gateway (docs/clients/engines.md). Part of the Makefile.
 
-.PHONY: s3-clients s3a test-s3 test-s3-spark test-s3-trino bench-gateway bench-tpch
+.PHONY: s3-clients s3a test-s3 test-s3-spark test-s3-trino
 
 S3_SPARK := $(TOOLS)/spark-4.0.1
 # Spark's directory comes first, because its jobs need the Python that has PySpark.
 S3_PYTHON = PATH="$(S3_SPARK)/bin:$(TOOLS)/s3-clients/bin:$$PATH:/usr/sbin" \
-	PYTHONPATH=clients/tests:clients/s3/tests:clients/python/src \
+	PYTHONPATH=clients/tests:clients/s3/tests:clients/python/src:e2e/tests/benchmarks \
 	S3A=$(TOOLS)/s3a/jars TABLE_FORMATS=$(S3_SPARK)/formats TRINO_HOME=$(TOOLS)/trino $(TOOLS)/s3-clients/bin/python
 S3_PYTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(S3_PYTHON) $(PYTEST)
 
@@ -31,16 +31,3 @@ test-s3-trino: test-build s3-clients
 	@scripts/install-deps hadoop
 	@clients/s3/install $(TOOLS) trino
 	$(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_trino.py
-
-# GET, listing and PUT beside MinIO, versitygw and nginx: make bench-gateway GATEWAY="--only get --seconds 1".
-bench: bench-gateway
-bench-gateway: build s3-clients
-	@clients/s3/install $(TOOLS) peers
-	FOREBAY_BIN=$(BIN)/forebay $(S3_PYTHON) -B clients/s3/tests/benchmarks/gateway.py $(GATEWAY)
-
-# TPC-H from a store that answers after 20 ms. A scale of 1 is about 300 MB of Parquet; 0 leaves the engine out.
-DUCKDB_SCALE ?= 1
-SPARK_SCALE ?= 0.1
-bench-tpch: build s3-clients s3a hadoop-jar
-	FOREBAY_BIN=$(BIN)/forebay FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B clients/s3/tests/benchmarks/tpch.py \
-		--duckdb $(DUCKDB_SCALE) --spark $(SPARK_SCALE)

@@ -1,86 +1,166 @@
-# Measurements, always with the optimized programs (docs/reference/benchmark.md). Part of the Makefile.
+# Measurements and long runs (e2e/bench/README.md). Part of the Makefile.
+# A line `#: NAME  TEXT` declares the benchmark WHAT=NAME, whose target is bench-NAME.
 
-.PHONY: bench-build bench bench-quick bench-pods rclone policies compare-masters scale chaos fleet operator-scale
+LIST_BENCHMARKS := sed -n 's/^\#: /  /p' e2e/bench/benchmarks.mk
+BENCHMARKS := $(shell $(LIST_BENCHMARKS) | awk '{print $$1}')
+UNKNOWN_BENCHMARKS := $(filter-out list $(BENCHMARKS),$(WHAT))
+
+.PHONY: bench bench-list bench-build bench-program bench-other bench-this-tree rclone $(BENCHMARKS:%=bench-%) \
+	policies compare-masters scale chaos fleet operator-scale test-against
+
+bench: $(addprefix bench-,$(if $(UNKNOWN_BENCHMARKS),list,$(or $(WHAT),gateway local)))
+policies scale chaos fleet operator-scale: %: bench-%
+compare-masters: bench-masters
+
+bench-list:
+	@echo 'make bench WHAT=NAME [AGAINST=$(LAST_RELEASE)] [PROGRAM=/path/to/forebay] [BENCH="ARGUMENTS"]'
+	@$(LIST_BENCHMARKS)
+	@echo 'Without WHAT, it runs gateway and local. See e2e/bench/README.md.'
+	@$(if $(UNKNOWN_BENCHMARKS),echo "there is no benchmark '$(UNKNOWN_BENCHMARKS)': choose one of the above" >&2; exit 2)
+
+## The programs
+
+MEASURED := $(abspath $(or $(PROGRAM),$(BIN)/forebay))
+# AGAINST is a release, or the path of a program.
+AGAINST_PATH := $(findstring /,$(AGAINST))
+AGAINST_PROGRAM := $(if $(AGAINST_PATH),$(abspath $(AGAINST)),$(AGAINST:%=$(RELEASES)/optimized/forebay-%))
+TURNS ?= 3
+# Runs the command that follows it, which may start with variables.
+MEASURE = FOREBAY_BIN=$(MEASURED) PYTHONPATH=clients/tests:e2e/tests/benchmarks \
+	$(if $(AGAINST),python3 -B -m against --turns=$(TURNS) $(if $(AGAINST_PATH),other,$(AGAINST)) $(AGAINST_PROGRAM) env)
+
+bench-other: $(AGAINST_PROGRAM)
+bench-program: bench-other $(if $(PROGRAM),$(MEASURED),build)
 
 bench-build: deps
 	$(CARGO) build $(PROFILE) --workspace --bins
 
-# Against a native directory on the same disk; DIR must be on it (default: beside the target directory).
-# Cached reads are compared with rclone, if it or micromamba is installed. Arguments: make bench BENCH="--only small".
-RCLONE = $$(command -v rclone | sed 's/^/--rclone=/')
-bench: bench-build rclone
-	$(BIN)/forebay-bench $(RCLONE) $(BENCH)
+$(RELEASES)/optimized/forebay-%:
+	$(if $(COMMIT_$*),,$(error there is no release '$*': use 0.1 to $(LAST_RELEASE), or the path of a program))
+	@$(MAKE) --no-print-directory deps
+	scripts/build-optimized $(COMMIT_$*) $@
 
-bench-quick: bench-build rclone
-	$(BIN)/forebay-bench $(RCLONE) --quick
+bench-this-tree:
+	$(if $(AGAINST)$(PROGRAM),$(error this benchmark measures only the working tree: remove AGAINST and PROGRAM))
 
-# In a pod of a throw-away cluster, against its emptyDir (e2e/bench/README.md). Needs root.
-# Arguments: make bench-pods BENCH="--only create,large".
-bench-pods: deps
-	scripts/install-kubernetes
-	$(CARGO) build $(PROFILE) --workspace $(TARGETS) --bin forebay-bench-pods
-	$(BIN)/forebay-bench-pods $(BENCH)
+test-against:
+	PYTHONPATH=clients/tests:e2e/tests/benchmarks python3 -B -m unittest --quiet test_against
 
 rclone:
 	@if command -v micromamba >/dev/null; then scripts/install-tool rclone 1.73.3 $(TOOLS); \
 	else command -v rclone >/dev/null || echo "not measured: rclone (install it, or micromamba)"; fi
 
-# Hit ratios of the eviction policies beside the optimum, as a table and a plot. With traces: make policies TRACES="FILE…".
-policies: bench-build
-	$(BIN)/forebay-policies $(TRACES)
+## Data
 
-# Metadata operations of this build against another one: make compare-masters OTHER=/path/to/forebay. Needs Python.
-compare-masters: build
-	scripts/compare-masters $(OTHER) $(BIN)/forebay
+#: local           a mount against a native directory and rclone; BENCH="--only small"
+RCLONE = $$(command -v rclone | sed 's/^/--rclone=/')
+bench-local: bench-other bench-build rclone
+	$(MEASURE) $(BIN)/forebay-bench $(RCLONE) $(BENCH)
 
-# From an event, and from a write in one of 30 clusters, until the change shows in mounts. Needs Python.
-.PHONY: bench-events
-bench-events: build
-	e2e/bench/events.py $(BIN)/forebay $(BENCH)
+#: quick           a small sample of local, which only shows that it works
+bench-quick: bench-other bench-build rclone
+	$(MEASURE) $(BIN)/forebay-bench $(RCLONE) --quick
 
-# fs cp beside rclone copy, between two MinIO servers: make bench-copy BENCH=--delay-ms=20. Needs micromamba.
-.PHONY: bench-copy bench-console bench-many
-bench-copy: build s3-clients rclone
-	FOREBAY_BIN=$(BIN)/forebay $(S3_PYTHON) -B e2e/tests/benchmarks/copies.py $(BENCH)
-
-# Pages with 5,000 Datasets, and a search in 10 million files. Needs Python.
-bench-console: build
-	FOREBAY_BIN=$(BIN)/forebay PYTHONPATH=clients/tests python3 -B e2e/tests/benchmarks/console.py $(BENCH)
-
-# Warm reads of 200,000 small files against 20,000, on one machine. Needs Python.
-bench-many: build
-	FOREBAY_BIN=$(BIN)/forebay PYTHONPATH=clients/tests python3 -B e2e/tests/benchmarks/many_files.py $(BENCH)
-
-# Real sizes under memory limits (e2e/bench/README.md): make bench-sizes ROWS=worker,large SCALE=0.1. Needs root and Python.
-.PHONY: bench-sizes
+#: nodes           reads and writes between nodes, beside their floors; ROWS, SCALE
 SCALE ?= 1
-bench-sizes: build
-	PYTHONPATH=clients/tests:e2e/tests/benchmarks python3 -B -m sizes $(BIN)/forebay --rows="$(ROWS)" --scale=$(SCALE)
+SELECTION = --rows="$(ROWS)" --scale=$(SCALE) $(BENCH)
+bench-nodes: bench-program s3-clients
+	$(MEASURE) $(S3_PYTHON) -B -m nodes $(SELECTION)
 
-# The metadata of very many files: make scale FILES=100000000,1000000000 (75 bytes of disk each).
+#: training        how busy simulated accelerators stay; ROWS, SCALE, BENCH=--gigabytes=4
+bench-training: bench-program rclone
+	$(MEASURE) python3 -B -m training $(SELECTION)
+
+#: sizes           real sizes under the default memory limits; ROWS, SCALE
+bench-sizes: bench-program
+	$(MEASURE) python3 -B -m sizes $(SELECTION)
+
+#: many            warm reads of 200,000 small files against 20,000
+bench-many: bench-program
+	$(MEASURE) python3 -B -m many_files $(BENCH)
+
+#: pods            a Dataset against an emptyDir, in a pod; BENCH="--only create,large"
+bench-pods: bench-this-tree deps
+	scripts/install-kubernetes
+	$(CARGO) build $(PROFILE) --workspace $(TARGETS) --bin forebay-bench-pods
+	$(BIN)/forebay-bench-pods $(BENCH)
+
+#: policies        hit ratios of the eviction policies beside the optimum; TRACES
+bench-policies: bench-this-tree bench-build
+	$(BIN)/forebay-policies $(TRACES) $(BENCH)
+
+#: copy            fs cp beside rclone copy, between two stores; BENCH=--delay-ms=20
+bench-copy: bench-program s3-clients rclone
+	$(MEASURE) $(S3_PYTHON) -B -m copies $(BENCH)
+
+## Clients
+
+#: gateway         the gateway beside MinIO, versitygw and nginx; GATEWAY="--only get"
+# Without WHAT, BENCH belongs to local.
+bench-gateway: bench-program s3-clients
+	@clients/s3/install $(TOOLS) peers
+	$(MEASURE) $(S3_PYTHON) -B clients/s3/tests/benchmarks/gateway.py $(GATEWAY) $(if $(WHAT),$(BENCH))
+
+#: tpch            TPC-H with DuckDB and Spark; DUCKDB_SCALE, SPARK_SCALE (0 leaves one out)
+DUCKDB_SCALE ?= 1
+SPARK_SCALE ?= 0.1
+TPC = $(S3_PYTHON) -B clients/s3/tests/benchmarks/tpc.py --duckdb $(DUCKDB_SCALE)
+bench-tpch: bench-program s3-clients $(if $(filter 0,$(SPARK_SCALE)),,s3a hadoop-jar)
+	$(MEASURE) FOREBAY_JAR=$(HADOOP_JAR) $(TPC) --spark $(SPARK_SCALE) $(BENCH)
+
+#: tpcds           TPC-DS with DuckDB; DUCKDB_SCALE
+bench-tpcds: bench-program s3-clients
+	@clients/s3/install $(TOOLS) tpcds
+	$(MEASURE) TPCDS_GENERATOR=$(TOOLS)/tpcds $(TPC) --suite TPC-DS --warm-passes 1 $(BENCH)
+
+#: python          the sampler against no hints, and fsspec against open
+bench-python: bench-program python-env
+	$(MEASURE) $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
+
+## Metadata
+
+#: masters         metadata operations against another program; needs AGAINST or OTHER
+bench-masters: bench-program
+	$(if $(OTHER)$(AGAINST),,$(error name the other program, such as: AGAINST=$(LAST_RELEASE)))
+	scripts/compare-masters $(or $(OTHER),$(AGAINST_PROGRAM)) $(MEASURED) $(BENCH)
+
+#: events          the time from an event, or a write in another cluster, until mounts show it
+bench-events: bench-program
+	$(MEASURE) python3 -B -m events $(BENCH)
+
+#: console         pages with 5,000 Datasets, and a search in 10 million files
+bench-console: bench-program
+	$(MEASURE) python3 -B -m console $(BENCH)
+
+#: scale           a master with very many files; FILES=100000000,1000000000
 FILES ?= 1000000
-scale: bench-build
-	$(BIN)/forebay-scale --files $(FILES)
+bench-scale: bench-this-tree bench-build
+	$(BIN)/forebay-scale --files $(FILES) $(BENCH)
 
-# Three masters as processes, killed and stopped under clients: make chaos ROUNDS=10.
+## Stress
+
+#: chaos           three masters, killed and stopped under clients; ROUNDS
 ROUNDS ?= 100
-chaos: bench-build
-	$(BIN)/forebay-chaos --rounds $(ROUNDS)
+bench-chaos: bench-other bench-build
+	$(MEASURE) $(BIN)/forebay-chaos --rounds $(ROUNDS) $(BENCH)
 
-# Simulated workers and clients against real masters: make fleet WORKERS=5000 CLIENTS=5000 (wants 12 GB of memory and
-# 16,000 open files).
+#: soak            readers and writers during faults, built as for tests; SECONDS
+bench-soak: bench-this-tree soak
+
+#: fleet           simulated workers and clients on real masters; WORKERS, CLIENTS, MASTERS
+# WORKERS=5000 CLIENTS=5000 needs 12 GB of memory and 16,000 open files.
 WORKERS ?= 500
 CLIENTS ?= 500
 MASTERS ?= 1
-fleet: bench-build
-	$(BIN)/forebay-fleet --workers $(WORKERS) --clients $(CLIENTS) --masters $(MASTERS)
+bench-fleet: bench-other bench-build
+	$(MEASURE) $(BIN)/forebay-fleet --workers $(WORKERS) --clients $(CLIENTS) --masters $(MASTERS) $(BENCH)
 
-# The operator under very many nodes, all but one fake (kwok), and very many Datasets, on a throw-away cluster as of make e2e:
-# make operator-scale NODES=1000 DATASETS=2000 (a quarter of an hour), or NODES=20 DATASETS=50 REST=30 for a try.
-operator-scale: NODES = 1000
+#: operator-scale  the operator with many fake nodes and Datasets; NODES, DATASETS, REST
+# It takes a quarter of an hour. For a try: NODES=20 DATASETS=50 REST=30.
+bench-operator-scale: NODES = 1000
 DATASETS ?= 2000
 REST ?= 300
-operator-scale: bench-build
+bench-operator-scale: bench-this-tree bench-build
 	scripts/install-kubernetes
 	scripts/install-kwok $(CACHE)/kubernetes
-	$(BIN)/forebay-operator-scale --nodes $(NODES) --datasets $(DATASETS) --rest $(REST)
+	$(BIN)/forebay-operator-scale --nodes $(NODES) --datasets $(DATASETS) --rest $(REST) $(BENCH)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how soon changes show in mounts, and what events cost (docs/reference/benchmark.md).
 
 Each cluster is a `forebay local` of a directory, so the latency of a store is not included.
@@ -9,10 +8,8 @@ import json
 import math
 import os
 import secrets
-import socket
 import statistics
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +17,9 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from pathlib import Path
+
+from results import header, row
+from testbed import Testbed, stop, testbed
 
 RATE = 1_000
 EVENTS_PER_POST = 10
@@ -31,21 +31,12 @@ TIMEOUT_SECONDS = 45
 TOKEN = secrets.token_hex(16)
 
 
-def row(what: str, result: str) -> None:
-    print(f"{what:<68}{result}", flush=True)
-
-
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
 @dataclass
 class Cluster:
     store: Path
     mount: Path
-    http: str = field(default_factory=free_address)
-    webhook: str = field(default_factory=free_address)
+    http: str
+    webhook: str
 
     def listings(self) -> int:
         with closing(HTTPConnection(self.http)) as connection:
@@ -69,36 +60,29 @@ class Cluster:
 @dataclass
 class Stage:
     forebay: str
-    root: Path
+    bed: Testbed
 
     def store(self, directories: int) -> Path:
-        store = Path(tempfile.mkdtemp(dir=self.root))
+        store = self.bed.directory("store").resolve()
         for number in range(directories):
             (store / str(number)).mkdir()
         return store
 
     @contextmanager
     def cluster(self, store: Path, *options: str) -> Iterator[Cluster]:
-        cluster = Cluster(store, Path(tempfile.mkdtemp(dir=self.root)))
+        http, webhook = (f"127.0.0.1:{self.bed.reserve_port()}" for _ in range(2))
+        cluster = Cluster(store, self.bed.mount_point(secrets.token_hex(8)), http, webhook)
         command = [self.forebay, "local", str(cluster.mount), str(store), "--memory=128MiB"]
         command += [f"--data-dir={cluster.mount}.data", f"--http={cluster.http}"]
         command += [f"--option={option}" for option in options]
         if "events=webhook" in options:
             command.append(f"--webhook-listen={cluster.webhook}")
-        env, log = os.environ | {"FOREBAY_WEBHOOK_TOKEN": TOKEN}, Path(f"{cluster.mount}.log")
-        with (
-            log.open("w") as errors,
-            subprocess.Popen(command, env=env, stdout=subprocess.PIPE, stderr=errors) as process,
-        ):
-            try:
-                if not (process.stdout and process.stdout.readline().startswith(b"ready")):
-                    raise SystemExit(f"forebay does not start: {log.read_text()}")
-                if "events=webhook" in options:
-                    cluster.post([])
-                cluster.use_directories()
-                yield cluster
-            finally:
-                process.terminate()
+        server = self.bed.start(command, r"^ready\b", FOREBAY_WEBHOOK_TOKEN=TOKEN)
+        if "events=webhook" in options:
+            cluster.post([])
+        cluster.use_directories()
+        yield cluster
+        stop(server.process)
 
 
 @dataclass
@@ -150,7 +134,7 @@ def measure_delay(stage: Stage, source: str, seconds: int = 10) -> None:
             if source == "webhook":
                 cluster.post(names)
             delays.poll()
-        row(f"event to visible, {source}, {events // seconds} files/s", delays.finish())
+        row(f"event to visible, {source}", f"{delays.finish()}, at {events // seconds} files/s")
 
 
 def look_up(stage: Stage, cluster: Cluster, has_events: bool) -> tuple[float, float]:
@@ -173,8 +157,8 @@ def measure_lookups(stage: Stage, pairs: int = 7) -> None:
         runs = [look_up(stage, cluster, run % 2 == 1) for run in range(2 * pairs)]
     quiet, _ = map(statistics.median, zip(*runs[::2], strict=True))
     busy, events = map(statistics.median, zip(*runs[1::2], strict=True))
-    result = f"{quiet:.0f}, {busy:.0f} ({busy / quiet - 1:+.1%})"
-    row(f"other lookups/s without and with {events:.0f} events/s, median of {pairs}", result)
+    result = f"{quiet:.0f}, {busy:.0f} ({busy / quiet - 1:+.1%}), at {events:.0f} events/s"
+    row(f"other lookups/s without and with events, median of {pairs}", result)
 
 
 def measure_feed(stage: Stage, others: int, seconds: int = 20) -> None:
@@ -201,11 +185,11 @@ def count_listings(clusters: list[Cluster]) -> list[int]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("forebay", help="path of the program")
     parser.add_argument("--clusters", type=int, default=30, help="readers of the feed")
     arguments = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="forebay-events-") as root:
-        stage = Stage(arguments.forebay, Path(root).resolve())
+    header("Test", "Measured")
+    with testbed() as bed:
+        stage = Stage(os.environ["FOREBAY_BIN"], bed)
         store = stage.store(IDLE_DIRECTORIES)
         with (
             ThreadPoolExecutor() as pool,

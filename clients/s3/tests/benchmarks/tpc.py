@@ -1,28 +1,31 @@
-"""Prints the times of TPC-H with DuckDB and Spark, from a slow store and through Forebay."""
+"""Prints the times of TPC-H and TPC-DS, from a slow store and through Forebay."""
 
 import argparse
 import json
 import math
 import os
 import statistics
+import subprocess
+import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TypeVar
 
+import results
 import spark
 from lake import MAGIC_COMMITTER, client, duckdb_on, duckdb_with, isolate, s3a
 from spark import Job, Rows, Settings
 from testbed import Proxy, Service, Testbed, testbed
+from tpc_tables import generate
 
 T = TypeVar("T")
 
 STORE_DELAY_MS = 20
-TABLES = "customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"
 LOCAL, STORE, MINIO = "local directory", f"store at {STORE_DELAY_MS} ms", "MinIO without delay"
 GATEWAY, MOUNT = "Forebay's gateway", "Forebay's mount"
 COLD, WARM = "first pass, Forebay's cache is empty", "later passes"
-DUCKDB_WARM_PASSES = 2
 OUTPUT = "SELECT id, id % 8 AS day FROM range(0, 200000, 1, 2)"
 OUTPUT_ROUNDS = 3
 
@@ -52,35 +55,49 @@ class Step:
         return self.end - self.start
 
 
-class Tpch:
+def generate_tpch(bed: Testbed, directory: Path, scale: float) -> list[str]:
+    with duckdb_with("tpch") as generator:
+        return generate(generator, "tpch", scale, directory, bed.work)
+
+
+def generate_tpcds(bed: Testbed, directory: Path, scale: float) -> list[str]:
+    """In a process of its own, because TPCDS_GENERATOR holds another version of DuckDB."""
+    command = [sys.executable, Path(__file__).with_name("tpc_tables.py")]
+    command += ["tpcds", str(scale), directory, bed.work]
+    environment = bed.environment | {"PYTHONPATH": os.environ["TPCDS_GENERATOR"]}
+    queries = json.loads(subprocess.check_output(command, env=environment))
+    # An alias of query 90 is a keyword in the DuckDB that runs it.
+    return [query.replace(") AT,", ') "at",') for query in queries]
+
+
+GENERATORS = {"TPC-H": generate_tpch, "TPC-DS": generate_tpcds}
+
+
+class Suite:
     """The tables at one scale, in a directory and in MinIO."""
 
-    def __init__(self, bed: Testbed, scale: float) -> None:
+    def __init__(self, bed: Testbed, name: str, scale: float) -> None:
         self.bed = bed
         self.minio = Service(bed.minio())
         self._slow_store = bed.proxy(self.minio.endpoint, STORE_DELAY_MS)
         directory = bed.directory("tables")
-        with duckdb_with("tpch") as generator:
-            generator.execute(f"SET temp_directory = '{bed.work}'; CALL dbgen(sf = {scale})")
-            self.queries = [
-                row[0] for row in generator.sql("SELECT query FROM tpch_queries()").fetchall()
-            ]
-            for table in TABLES:
-                options = "FORMAT parquet, FILE_SIZE_BYTES '32MB'"
-                generator.sql(f"COPY {table} TO '{directory}/{table}' ({options})")
+        self.queries = GENERATORS[name](bed, directory, scale)
+        self.tables = sorted(table.name for table in directory.iterdir())
         files = list(directory.glob("*/*"))
         size = sum(file.stat().st_size for file in files)
-        self.description = f"scale {scale:g}: {size / 1e6:.0f} MB of Parquet in {len(files)} files"
+        self.description = (
+            f"{name} at scale {scale:g}: {size / 1e6:.0f} MB of Parquet in {len(files)} files"
+        )
         # S3A takes its endpoint from the name of the bucket, so MinIO needs two.
         s3 = client(self.minio)
         s3.create_bucket(Bucket="near")
         for bucket in "lake", "near":
             for file in files:
-                s3.upload_file(file, bucket, f"tpch/{file.relative_to(directory)}")
+                s3.upload_file(file, bucket, f"tables/{file.relative_to(directory)}")
         self.sources = {
             LOCAL: Source(str(directory)),
-            MINIO: Source("s3://near/tpch", self.minio),
-            **self.through_slow_store("tpch", cache=f"{max(4 * size, 1 << 30)}B"),
+            MINIO: Source("s3://near/tables", self.minio),
+            **self.through_slow_store("tables", cache=f"{max(4 * size, 1 << 30)}B"),
         }
         os.sync()
 
@@ -109,47 +126,47 @@ def in_turns(items: Iterable[T], sources: Sequence[str]) -> Iterator[tuple[T, st
             yield item, sources[(number + turn) % len(sources)]
 
 
-def run_duckdb(tpch: Tpch) -> None:
+def run_duckdb(suite: Suite, warm_passes: int) -> None:
     sources = LOCAL, STORE, GATEWAY, MOUNT
-    steps = tpch.one_pass(COLD, *sources)
-    for _ in range(DUCKDB_WARM_PASSES):
-        steps += tpch.one_pass(WARM, *sources)
+    steps = suite.one_pass(COLD, *sources)
+    for _ in range(warm_passes):
+        steps += suite.one_pass(WARM, *sources)
     for step in steps:
-        source = tpch.sources[step.source]
+        source = suite.sources[step.source]
         # Unlike views, these touch only the tables that the query uses.
         table = "{1} AS NOT MATERIALIZED (FROM '{0}/{1}/*.parquet')"
-        tables = ", ".join(table.format(source.url, name) for name in TABLES)
+        tables = ", ".join(table.format(source.url, name) for name in suite.tables)
         sql = f"WITH {tables} FROM ({step.sql.rstrip().rstrip(';')})"
         # A new database for each query, so that DuckDB's own cache of remote files is empty.
-        with duckdb_on(source.service or tpch.minio) as connection:
+        with duckdb_on(source.service or suite.minio) as connection:
             step.start = time.time()
             step.rows = connection.sql(sql).fetchall()
             step.end = time.time()
-    report_queries(f"DuckDB, {tpch.description}", tpch, steps, {})
+    report_queries(f"DuckDB, {suite.description}", suite, steps, {})
 
 
-def run_spark(tpch: Tpch) -> None:
-    output = tpch.through_slow_store("out", "write=through", cache="1GiB")
+def run_spark(suite: Suite) -> None:
+    output = suite.through_slow_store("out", "write=through", cache="1GiB")
     settings = spark.FOREBAY | {
         "spark.jars": f"{os.environ['FOREBAY_JAR']},{spark.jars('S3A')}",
         "spark.driver.memory": "4g",
-        "spark.hadoop.fs.forebay.root": str(tpch.bed.claims),
+        "spark.hadoop.fs.forebay.root": str(suite.bed.claims),
         "spark.hadoop.fs.s3a.committer.name": "magic",
         # Enough for all queries, so that no source pays for compiling them.
         "spark.sql.codegen.cache.maxEntries": "10000",
     }
-    for source in *tpch.sources.values(), output[GATEWAY]:
+    for source in *suite.sources.values(), output[GATEWAY]:
         if source.service:
             settings |= s3a(source.service, source.url.split("/")[2])
 
     def url(source: Source) -> str:
-        return source.url.replace("s3:", "s3a:").replace(f"{tpch.bed.claims}/", "forebay://")
+        return source.url.replace("s3:", "s3a:").replace(f"{suite.bed.claims}/", "forebay://")
 
     def views(table: str | None, *names: str) -> list[Step]:
         view = "CREATE OR REPLACE TEMPORARY VIEW {1} USING parquet OPTIONS (path '{0}/{1}')"
         return [
-            Step(name, view.format(url(tpch.sources[name]), one), table)
-            for one, name in in_turns(TABLES, names)
+            Step(name, view.format(url(suite.sources[name]), one), table)
+            for one, name in in_turns(suite.tables, names)
         ]
 
     # The pass that does not count is for Java's compiler.
@@ -159,7 +176,7 @@ def run_spark(tpch: Tpch) -> None:
         (COLD, [LOCAL, STORE, GATEWAY, MOUNT]),
         (WARM, [LOCAL, MINIO, GATEWAY, MOUNT]),
     ]:
-        steps += views(table, *sources) + tpch.one_pass(table, *sources)
+        steps += views(table, *sources) + suite.one_pass(table, *sources)
 
     writes = []
     for committer, names in ("default", [STORE, GATEWAY, MOUNT]), ("magic", [STORE, GATEWAY]):
@@ -173,9 +190,9 @@ def run_spark(tpch: Tpch) -> None:
             check = Step(name, f"SELECT count(*), sum(id * day) FROM {table}", is_query=True)
             writes += [Step(name, create, f"{committer} committer"), check]
 
-    submit(tpch.bed, settings, steps + writes)
+    submit(suite.bed, settings, steps + writes)
     targets = {MOUNT: (LOCAL, 0.95), GATEWAY: (MINIO, 1.0)}
-    report_queries(f"Spark, {tpch.description}; the mount is forebay://", tpch, steps, targets)
+    report_queries(f"Spark, {suite.description}; the mount is forebay://", suite, steps, targets)
     assert len({str(step.rows) for step in writes if step.is_query}) == 1, "the outputs differ"
     report_writes(output, writes)
 
@@ -206,40 +223,44 @@ def requests(source: Source, steps: list[Step], runs: float) -> str:
 
 
 def verdict(ratio: float, target: float, baseline: str) -> str:
-    return f"  {ratio:.2f} x {baseline}, target {target}: {'met' if ratio >= target else 'MISSED'}"
+    return f"{ratio:.2f} x {baseline}, target {results.verdict(ratio, target)}"
 
 
 def report_queries(
-    title: str, tpch: Tpch, steps: list[Step], targets: dict[str, tuple[str, float]]
+    title: str, suite: Suite, steps: list[Step], targets: dict[str, tuple[str, float]]
 ) -> None:
-    for number, query in enumerate(tpch.queries, 1):
-        results = {canonical(step.rows) for step in steps if step.sql == query}
-        assert len(results) == 1, f"the results of query {number} differ"
-    print(f"\n{title}\nSeconds and requests to the store are those of one pass over all 22 queries")
+    print(f"\n{title}")
+    print(f"Seconds and requests to the store are for one pass over {len(suite.queries)} queries")
     for table, rows in tables_of(steps).items():
-        print(f"\n{table:<38}{'seconds':>8}{'p50 ms':>8}{'p99 ms':>8}{'requests':>9}{'speed':>7}")
+        results.header(table, "Seconds", "p50, ms", "p99, ms", "Requests", "Speed", "Target")
         totals = {name: sum(step.seconds for step in own) for name, own in rows.items()}
         for name, own in rows.items():
             times = sorted(1000 * step.seconds for step in own if step.is_query)
-            passes = len(times) / len(tpch.queries)
+            passes = len(times) / len(suite.queries)
             p50, p99 = (times[math.ceil(share * len(times)) - 1] for share in (0.5, 0.99))
-            row = f"{name:<38}{totals[name] / passes:>8.1f}{p50:>8,.0f}{p99:>8,.0f}"
-            row += f"{requests(tpch.sources[name], own, passes):>9}"
-            row += f"{totals[LOCAL] / totals[name]:>7.2f}"
+            cells = [name, f"{totals[name] / passes:.1f}", f"{p50:,.0f}", f"{p99:,.0f}"]
+            cells.append(requests(suite.sources[name], own, passes))
+            judged = ""
             if table == WARM and name in targets:
                 baseline, target = targets[name]
-                row += verdict(totals[baseline] / totals[name], target, baseline)
-            print(row, flush=True)
+                judged = verdict(totals[baseline] / totals[name], target, baseline)
+            results.row(*cells, f"{totals[LOCAL] / totals[name]:.2f}", judged)
+    differing = [
+        number
+        for number, query in enumerate(suite.queries, 1)
+        if len({canonical(step.rows) for step in steps if step.sql == query}) > 1
+    ]
+    assert not differing, f"the results of the queries {differing} differ"
 
 
 def report_writes(sources: dict[str, Source], steps: list[Step]) -> None:
     print(f"\nSpark writes 16 files in 8 partitions; medians of {OUTPUT_ROUNDS} alternating runs")
     for table, rows in tables_of(steps).items():
-        print(f"\n{table:<38}{'seconds':>8}{'requests':>9}")
+        results.header(table, "Seconds", "Requests", "Target")
         times = {name: statistics.median(one.seconds for one in own) for name, own in rows.items()}
         for name, own in rows.items():
-            row = f"{name:<38}{times[name]:>8.1f}{requests(sources[name], own, len(own)):>9}"
-            print(row if name == STORE else row + verdict(times[STORE] / times[name], 1.0, STORE))
+            judged = "" if name == STORE else verdict(times[STORE] / times[name], 1.0, STORE)
+            results.row(name, f"{times[name]:.1f}", requests(sources[name], own, len(own)), judged)
 
 
 def canonical(rows: Rows) -> str:
@@ -249,16 +270,21 @@ def canonical(rows: Rows) -> str:
 
 
 def main() -> None:
-    engines: dict[str, Callable[[Tpch], None]] = {"duckdb": run_duckdb, "spark": run_spark}
     parser = argparse.ArgumentParser(description=__doc__)
-    for name in engines:
+    parser.add_argument("--suite", choices=GENERATORS, default="TPC-H")
+    for name in "duckdb", "spark":
         parser.add_argument(f"--{name}", type=float, metavar="SCALE", help="0 leaves it out")
-    scales = vars(parser.parse_args())
+    parser.add_argument("--warm-passes", type=int, default=2, help="of DuckDB [default: 2]")
+    options = parser.parse_args()
+    if options.spark and options.suite != "TPC-H":
+        parser.error("Spark runs only TPC-H")
     isolate()
-    for name, run in engines.items():
-        if scales[name]:
-            with testbed() as bed:
-                run(Tpch(bed, scales[name]))
+    if options.duckdb:
+        with testbed() as bed:
+            run_duckdb(Suite(bed, options.suite, options.duckdb), options.warm_passes)
+    if options.spark:
+        with testbed() as bed:
+            run_spark(Suite(bed, options.suite, options.spark))
 
 
 if __name__ == "__main__":
