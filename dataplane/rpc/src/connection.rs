@@ -1,6 +1,6 @@
 //! A byte stream between two processes, and who is at its other end.
 
-use crate::{identity::Identity, per_address::Place};
+use crate::{identity::Identity, per_address::Place, read_buffer::ReadBuffer};
 use forebay_types::Principal;
 use std::{
     io::{self, IoSlice},
@@ -12,7 +12,7 @@ use std::{
     task::{Context, Poll},
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite, BufReader, ReadBuf},
+    io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpStream, UnixStream},
 };
 use tokio_rustls::TlsStream;
@@ -69,7 +69,7 @@ pub(crate) fn refused() -> io::Error {
 #[derive(Debug)]
 enum Stream {
     Tcp(TcpStream),
-    Tls(Box<TlsStream<BufReader<TcpStream>>>),
+    Tls(Box<TlsStream<ReadBuffer>>),
     Unix(UnixStream),
 }
 
@@ -125,7 +125,7 @@ impl Connection {
         }
     }
 
-    pub(crate) fn tls(stream: TlsStream<BufReader<TcpStream>>, peer: Peer) -> Connection {
+    pub(crate) fn tls(stream: TlsStream<ReadBuffer>, peer: Peer) -> Connection {
         Connection {
             stream: Stream::Tls(Box::new(stream)),
             peer,

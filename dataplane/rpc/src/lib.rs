@@ -10,9 +10,11 @@
 pub mod accept;
 mod connection;
 mod dialer;
+pub mod frames;
 mod guard;
 mod identity;
 mod per_address;
+mod read_buffer;
 mod server;
 mod transport;
 pub mod unix;

@@ -4,6 +4,7 @@ use crate::{
     connection::{Connection, Peer, Refusal, refused},
     identity::{Identity, Refused, Shown, principal},
     per_address::PerAddress,
+    read_buffer::ReadBuffer,
 };
 use forebay_types::Principal;
 use prometheus_client::registry::Registry;
@@ -15,7 +16,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     time::timeout,
 };
@@ -23,10 +24,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 /// How long a client may take to show its certificate.
 const HANDSHAKE: Duration = Duration::from_secs(5);
-
-/// Read buffer of a client, in bytes: the TLS library reads only 4 KiB at a time. A process may have a thousand
-/// connections to workers.
-const READ_BUFFER: usize = 32 << 10;
 
 /// The first byte of a client that speaks TLS: the type of a handshake record (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 22;
@@ -110,7 +107,7 @@ impl Transport {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let connector = TlsConnector::from(Arc::clone(&shown.client));
-        let stream = BufReader::with_capacity(READ_BUFFER, open(address).await?);
+        let stream = ReadBuffer::new(open(address).await?);
         match connector.connect(name, stream).await {
             Ok(stream) => {
                 let server = peer(stream.get_ref().1.peer_certificates())?;
@@ -175,8 +172,7 @@ async fn shake_hands(
         Admission::Anybody => &servers.open,
     };
     let acceptor = TlsAcceptor::from(Arc::clone(config));
-    // Requests are short: servers need no buffer, and have thousands of connections.
-    let stream = BufReader::with_capacity(1, stream);
+    let stream = ReadBuffer::new(stream);
     let stream = match acceptor.accept(stream).into_fallible().await {
         Ok(stream) => stream,
         Err((error, stream)) => {
@@ -198,7 +194,7 @@ fn peer(certificates: Option<&[CertificateDer<'_>]>) -> io::Result<Peer> {
 }
 
 /// Waits until the client has read why it is refused: closing a connection with unread bytes discards what was sent.
-async fn dismiss(mut stream: BufReader<TcpStream>) {
+async fn dismiss(mut stream: ReadBuffer) {
     let mut rest = [0; 1024];
     // He is gone, or about to be.
     let _ = stream.shutdown().await;
