@@ -224,6 +224,17 @@ pub trait StoreWriter: Send + Sync {
         Err(Error::new(Code::Unsupported, "the store cannot copy parts"))
     }
 
+    /// Has the store fill a part from the version of the object that the upload is going to replace.
+    async fn reuse_part(
+        &self,
+        _upload: &Upload,
+        _number: u32,
+        _version: &Fingerprint,
+        _range: Range<u64>,
+    ) -> Result<Part> {
+        Err(Error::new(Code::Unsupported, "the store cannot copy parts"))
+    }
+
     /// Completes the upload: the object consists of all parts, in their order. [`Code::NotFound`]: the store has dropped
     /// the upload, and a new one may succeed.
     async fn complete_upload(

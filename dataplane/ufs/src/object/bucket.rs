@@ -53,6 +53,7 @@ pub(crate) struct Bucket {
     rejects_conditions: AtomicBool,
     /// It has shown directories as objects whose keys do not end in `/`.
     pub(super) has_folders: AtomicBool,
+    pub(super) checksums: Mutex<super::checksum::Checksums>,
     pub(super) archived: Mutex<super::archive::Archived>,
 }
 
@@ -70,6 +71,7 @@ impl Bucket {
             rejects_conditions: AtomicBool::new(false),
             has_folders: AtomicBool::new(false),
             archived: Mutex::default(),
+            checksums: Mutex::default(),
         }
     }
 

@@ -192,6 +192,11 @@ pub(crate) trait WriteProtocol: Send + Sync {
         false
     }
 
+    /// Whether the store may know `x-amz-checksum-crc32c`.
+    fn may_verify_crc(&self) -> bool {
+        false
+    }
+
     fn limits(&self) -> Limits;
 
     /// What to change in an absolute key that the service would refuse or rewrite, with the code of that.

@@ -82,8 +82,23 @@ impl ObjectStore {
         version: &Fingerprint,
         range: &Range<u64>,
     ) -> Result<Receipt> {
+        let from = &upload
+            .original
+            .as_ref()
+            .ok_or_else(|| unable("copy parts"))?
+            .key;
+        self.copy_range_of((from, version), range, upload, number)
+            .await
+    }
+
+    pub(super) async fn copy_range_of(
+        &self,
+        (from, version): (&[u8], &Fingerprint),
+        range: &Range<u64>,
+        upload: &Upload,
+        number: u32,
+    ) -> Result<Receipt> {
         let (key, unable) = (self.bucket.absolute(&upload.key), || unable("copy parts"));
-        let from = &upload.original.as_ref().ok_or_else(unable)?.key;
         let written = self
             .bucket
             .write(

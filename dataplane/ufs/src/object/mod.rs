@@ -5,6 +5,7 @@ mod api;
 mod archive;
 pub(crate) mod bucket;
 pub(crate) mod change;
+pub(crate) mod checksum;
 mod conditional;
 pub(crate) mod conditions;
 mod copy;

@@ -162,18 +162,19 @@ impl Draft {
         self.signs_body.then(|| self.body.clone())
     }
 
-    /// Adds a body that will arrive at `pieces`, and its checksum.
-    pub(crate) async fn with_stream(
-        mut self,
-        content: &dyn LargePart,
-        pieces: mpsc::Receiver<Bytes>,
-    ) -> Result<Draft> {
+    /// Adds `Content-MD5` for a body that is not in memory.
+    pub(crate) async fn with_checksum_of(self, content: &dyn LargePart) -> Result<Draft> {
         let add = |digest: Md5, piece: Bytes| apart(move || digest.chain_update(piece));
         let digest = content.pieces().try_fold(Md5::new(), add).await?.finalize();
-        self.patience = 1 + (content.length() >> 20) as u32;
-        self.headers.insert(CONTENT_LENGTH, content.length().into());
-        self.stream = Some(pieces);
         self.with_header(CONTENT_MD5, &STANDARD.encode(digest))
+    }
+
+    /// Adds a body of `length` bytes that will arrive at `pieces`.
+    pub(crate) fn with_stream(mut self, length: u64, pieces: mpsc::Receiver<Bytes>) -> Draft {
+        self.patience = 1 + (length >> 20) as u32;
+        self.headers.insert(CONTENT_LENGTH, length.into());
+        self.stream = Some(pieces);
+        self
     }
 
     /// Adds a header.

@@ -3,6 +3,7 @@
 use super::{
     bucket::{Bucket, MAX_ERROR_DOCUMENT},
     change::Change,
+    checksum::{Checksum, Chunks, with_crc},
     refusal::Operation,
     request::Draft,
     xml::{self, change_document},
@@ -114,6 +115,16 @@ impl Bucket {
         key: &Bytes,
         change: &Change<'_>,
     ) -> Result<Option<Written>, Failure> {
+        self.send_change(key, change, self.checksum_for(change).await)
+            .await
+    }
+
+    pub(super) async fn send_change(
+        &self,
+        key: &Bytes,
+        change: &Change<'_>,
+        checksum: Checksum,
+    ) -> Result<Option<Written>, Failure> {
         let route = self.route();
         let writes = route.writes();
         let client = writes.client_for(change).unwrap_or(&route.client);
@@ -142,12 +153,18 @@ impl Bucket {
         };
         let response = match change {
             Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
-                stream(request, *content, send).await?
+                stream(request, *content, checksum, send).await?
             }
             Change::UploadPart {
                 has_checksum: false,
                 ..
             } => send(request.unchecked()).await?,
+            Change::Put { content, .. } | Change::UploadPart { content, .. }
+                if checksum != Checksum::Md5 =>
+            {
+                send(with_crc(request, crc32c::crc32c(content)).map_err(Failure::permanent)?)
+                    .await?
+            }
             // Object Lock demands a checksum even of no bytes.
             Change::Put { .. }
             | Change::UploadPart { .. }
@@ -160,6 +177,15 @@ impl Bucket {
         let status = response.head.status;
         if !status.is_success() {
             let mut failure = self.refused(&route, Operation::Write, key, response).await;
+            if checksum != Checksum::Md5
+                && [StatusCode::BAD_REQUEST, StatusCode::NOT_IMPLEMENTED].contains(&status)
+            {
+                // It may demand MD5 for this object.
+                self.checksums
+                    .lock()
+                    .set(Checksum::Md5, std::time::Instant::now());
+                failure.retry = Retry::Backoff;
+            }
             if status == StatusCode::CONFLICT
                 && failure.error.code.is_transient()
                 && writes.ends_upload(change)
@@ -221,20 +247,44 @@ fn flaw(change: &Change<'_>, written: &Written) -> Option<String> {
     (!is_complete).then(|| "a malformed response".to_owned())
 }
 
-/// Sends a request whose body is read piece by piece: once for the checksum, and once while it is sent.
+/// Sends a request whose body is read piece by piece: while it is sent, and before that for a checksum in a header.
 async fn stream<F: Future<Output = Result<Response, Failure>>>(
     request: Draft,
     content: &dyn LargePart,
+    checksum: Checksum,
     send: impl FnOnce(Draft) -> F,
 ) -> Result<Response, Failure> {
     let (mut pieces, body) = mpsc::channel(0);
-    let request = request.with_stream(content, body).await;
-    let request = request.map_err(Failure::permanent)?;
+    let mut chunks = (checksum == Checksum::Trailer).then(|| Chunks::new(content.length()));
+    let request = match &chunks {
+        Some(chunks) => chunks.announce(request),
+        None if checksum == Checksum::Md5 => request.with_checksum_of(content).await,
+        None => content
+            .pieces()
+            .try_fold(0, |crc, piece| {
+                std::future::ready(Ok(crc32c::crc32c_append(crc, &piece)))
+            })
+            .await
+            .and_then(|crc| with_crc(request, crc)),
+    };
+    let request = request.map_err(Failure::permanent)?.with_stream(
+        chunks
+            .as_ref()
+            .map_or(content.length(), Chunks::framed_length),
+        body,
+    );
     let feed = async {
-        let mut source = content.pieces();
-        while let Some(piece) = source.try_next().await.map_err(Failure::permanent)? {
-            if pieces.send(piece).await.is_err() {
-                break;
+        let (mut source, mut has_ended) = (content.pieces(), false);
+        while !has_ended {
+            let piece = source.try_next().await.map_err(Failure::permanent)?;
+            has_ended = piece.is_none();
+            let frames = match (&mut chunks, piece) {
+                (Some(chunks), Some(piece)) => chunks.frame(piece),
+                (Some(chunks), None) => vec![chunks.end()],
+                (None, piece) => Vec::from_iter(piece),
+            };
+            for frame in frames {
+                has_ended |= pieces.send(frame).await.is_err();
             }
         }
         pieces.close_channel();

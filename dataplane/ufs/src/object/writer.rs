@@ -382,6 +382,30 @@ impl StoreWriter for ObjectStore {
         Ok(Part { number, id })
     }
 
+    async fn reuse_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        version: &Fingerprint,
+        range: Range<u64>,
+    ) -> Result<Part> {
+        if self.max_copy() == u64::MAX {
+            return Err(Error::new(Code::Unsupported, "the store cannot copy parts"));
+        }
+        let copied = self
+            .copy_range_of(
+                (&self.bucket.absolute(&upload.key), version),
+                &range,
+                upload,
+                number,
+            )
+            .await?;
+        Ok(Part {
+            number,
+            id: copied.content.etag,
+        })
+    }
+
     async fn complete_upload(
         &self,
         upload: &Upload,

@@ -65,6 +65,10 @@ impl WriteProtocol for S3 {
         true
     }
 
+    fn may_verify_crc(&self) -> bool {
+        true
+    }
+
     fn limits(&self) -> Limits {
         let parts = 10_000;
         Limits {

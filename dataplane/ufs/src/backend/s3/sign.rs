@@ -5,7 +5,7 @@
 //! no formatting of dates within the same second, and a body another hash. Only Host, Content-MD5, Content-Type and the
 //! `x-amz-` headers are signed. A body with Content-MD5 is not hashed again, because the signature covers that checksum.
 
-use crate::object::request::CONTENT_MD5;
+use crate::object::{checksum::TRAILER, request::CONTENT_MD5};
 use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION};
 use jiff::{Timestamp, tz::TimeZone};
 use parking_lot::Mutex;
@@ -86,6 +86,9 @@ impl Signer {
     ) -> Result<(), BadCredential> {
         let derived = self.derived(credential, now)?;
         let hash = match body.filter(|_| !headers.contains_key(CONTENT_MD5)) {
+            _ if headers.contains_key(TRAILER) => {
+                HeaderValue::from_static("STREAMING-UNSIGNED-PAYLOAD-TRAILER")
+            }
             None => UNSIGNED,
             Some([]) => EMPTY_HASH,
             Some(body) => {

@@ -1,0 +1,297 @@
+//! Protects the body of an upload: by CRC32C where the store has shown that it verifies that, else by MD5 (decision 74).
+
+use super::{
+    bucket::Bucket,
+    change::{Change, Expected},
+    request::Draft,
+    writer::new_mark,
+    xml::change_document,
+};
+use crate::{Result, Upload, writer::PROBE_PREFIX};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, StatusCode};
+use std::time::{Duration, Instant};
+
+pub(crate) const CRC32C: HeaderName = HeaderName::from_static("x-amz-checksum-crc32c");
+pub(crate) const TRAILER: HeaderName = HeaderName::from_static("x-amz-trailer");
+const DECODED_LENGTH: HeaderName = HeaderName::from_static("x-amz-decoded-content-length");
+
+/// Bytes of a body whose MD5 is not worth saving.
+const SMALL: u64 = 1 << 20;
+/// Bytes that are uploaded before a probe pays off.
+const PROBE_AFTER: u64 = 128 << 20;
+/// How long a probe counts. Another service may take over the address.
+const TRUSTED: Duration = Duration::from_hours(1);
+/// Bytes of a chunk of a body with a trailer.
+const CHUNK: u64 = 256 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Checksum {
+    Md5,
+    /// CRC32C in a header.
+    Header,
+    /// Also in a trailer, so that a stream is read once.
+    Trailer,
+}
+
+/// What is known of a store. Pure.
+#[derive(Debug, Default)]
+pub(super) struct Checksums {
+    found: Option<(Checksum, Instant)>,
+    uploaded: u64,
+}
+
+impl Checksums {
+    /// `None`: the caller has to probe. Others use MD5 meanwhile.
+    fn choose(&mut self, bytes: u64, now: Instant) -> Option<Checksum> {
+        if let Some((found, _)) = self
+            .found
+            .filter(|(_, at)| now.saturating_duration_since(*at) < TRUSTED)
+        {
+            return Some(found);
+        }
+        self.uploaded += bytes;
+        if self.uploaded < PROBE_AFTER {
+            return Some(Checksum::Md5);
+        }
+        self.set(Checksum::Md5, now);
+        None
+    }
+
+    pub(super) fn set(&mut self, found: Checksum, now: Instant) {
+        *self = Checksums {
+            found: Some((found, now)),
+            uploaded: 0,
+        };
+    }
+}
+
+pub(super) fn with_crc(request: Draft, crc: u32) -> Result<Draft> {
+    request
+        .unchecked()
+        .with_header(CRC32C, &STANDARD.encode(crc.to_be_bytes()))
+}
+
+/// Frames a body as `aws-chunked`, with its CRC32C at the end. Pure.
+pub(super) struct Chunks {
+    length: u64,
+    sent: u64,
+    crc: u32,
+}
+
+impl Chunks {
+    pub(super) fn new(length: u64) -> Chunks {
+        Chunks {
+            length,
+            sent: 0,
+            crc: 0,
+        }
+    }
+
+    /// Without `Content-Encoding`, which some stores would keep with the object.
+    pub(super) fn announce(&self, request: Draft) -> Result<Draft> {
+        request
+            .with_header(TRAILER, CRC32C.as_str())?
+            .with_header(DECODED_LENGTH, &self.length.to_string())
+    }
+
+    pub(super) fn framed_length(&self) -> u64 {
+        self.length
+            + ((0..self.length)
+                .step_by(CHUNK as usize)
+                .map(|at| self.head(at).len())
+                .sum::<usize>()
+                + self.end().len()) as u64
+    }
+
+    fn head(&self, at: u64) -> Bytes {
+        format!(
+            "{}{:x}\r\n",
+            if at == 0 { "" } else { "\r\n" },
+            CHUNK.min(self.length - at)
+        )
+        .into()
+    }
+
+    pub(super) fn frame(&mut self, mut piece: Bytes) -> Vec<Bytes> {
+        self.crc = crc32c::crc32c_append(self.crc, &piece);
+        let mut frames = Vec::new();
+        while !piece.is_empty() {
+            frames.extend(
+                self.sent
+                    .is_multiple_of(CHUNK)
+                    .then(|| self.head(self.sent)),
+            );
+            let length = piece.len().min((CHUNK - self.sent % CHUNK) as usize);
+            self.sent += length as u64;
+            frames.push(piece.split_to(length));
+        }
+        frames
+    }
+
+    pub(super) fn end(&self) -> Bytes {
+        format!(
+            "\r\n0\r\n{CRC32C}:{}\r\n\r\n",
+            STANDARD.encode(self.crc.to_be_bytes())
+        )
+        .into()
+    }
+}
+
+impl Bucket {
+    pub(super) async fn checksum_for(&self, change: &Change<'_>) -> Checksum {
+        let bytes = match change {
+            Change::Put { content, .. }
+            | Change::UploadPart {
+                content,
+                has_checksum: true,
+                ..
+            } => content.len() as u64,
+            Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
+                content.length()
+            }
+            _ => 0,
+        };
+        if bytes <= SMALL || !self.route().writes().may_verify_crc() {
+            return Checksum::Md5;
+        }
+        if let Some(known) = self.checksums.lock().choose(bytes, Instant::now()) {
+            return known;
+        }
+        let found = Box::pin(self.probe_checksums())
+            .await
+            .unwrap_or(Checksum::Md5);
+        self.checksums.lock().set(found, Instant::now());
+        found
+    }
+
+    /// Uses an upload that is never completed, so that no object appears.
+    async fn probe_checksums(&self) -> Option<Checksum> {
+        let (mark, properties, content) = (
+            &new_mark(),
+            &HeaderMap::new(),
+            &Bytes::from_static(b"probe"),
+        );
+        let key = &self.absolute(format!("{PROBE_PREFIX}{mark}").as_bytes());
+        let started = self
+            .send_change(
+                key,
+                &Change::CreateUpload { mark, properties },
+                Checksum::Md5,
+            )
+            .await
+            .ok()??;
+        let upload = &Upload {
+            key: key.clone(),
+            id: change_document(&started.document).ok()?.upload?,
+            mark: mark.clone(),
+            original: None,
+        };
+        let (part, put) = (
+            Change::UploadPart {
+                upload,
+                number: 0,
+                content,
+                has_checksum: true,
+            },
+            Change::Put {
+                content,
+                mark,
+                replaces: &Expected::Checked(None),
+                properties,
+            },
+        );
+        let (mut found, mut cleanup) = (Checksum::Md5, vec![Change::AbortUpload { upload }]);
+        for way in [Checksum::Header, Checksum::Trailer] {
+            if self.status(key, &part, way, true).await != Some(StatusCode::BAD_REQUEST)
+                || self.status(key, &part, way, false).await != Some(StatusCode::OK)
+            {
+                break;
+            }
+            if self.status(key, &put, way, true).await != Some(StatusCode::BAD_REQUEST) {
+                cleanup.push(Change::Delete { version: None });
+                break;
+            }
+            found = way;
+        }
+        for change in cleanup {
+            if let Err(failure) = self.send_change(key, &change, Checksum::Md5).await {
+                tracing::warn!(error = %failure.error, "cannot remove the probe for checksums");
+            }
+        }
+        Some(found)
+    }
+
+    async fn status(
+        &self,
+        key: &[u8],
+        change: &Change<'_>,
+        way: Checksum,
+        is_wrong: bool,
+    ) -> Option<StatusCode> {
+        let route = self.route();
+        let request = route
+            .writes()
+            .request(route.client.endpoint(), key, change)
+            .ok()??;
+        let mut chunks = Chunks::new(request.body.len() as u64);
+        let mut frames = chunks.frame(request.body.clone());
+        chunks.crc ^= u32::from(is_wrong);
+        frames.push(chunks.end());
+        let request = match way {
+            Checksum::Trailer => chunks.announce(request.with_body(frames.concat().into())),
+            _ => with_crc(request, chunks.crc),
+        };
+        self.counter.write();
+        Some(
+            self.send_by(&*route.protocol, &route.client, request.ok()?)
+                .await
+                .ok()?
+                .head
+                .status,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_have_the_announced_length_however_the_pieces_are_cut() {
+        let framed = |body: &[u8], cut| {
+            let mut chunks = Chunks::new(body.len() as u64);
+            let length = chunks.framed_length();
+            let mut all: Vec<u8> = body
+                .chunks(cut)
+                .flat_map(|piece| chunks.frame(piece.to_vec().into()))
+                .flatten()
+                .collect();
+            all.extend(chunks.end());
+            assert_eq!(all.len() as u64, length);
+            all
+        };
+        assert_eq!(
+            framed(b"123456789", 2),
+            b"9\r\n123456789\r\n0\r\nx-amz-checksum-crc32c:4waSgw==\r\n\r\n"
+        );
+        for body in [2 * CHUNK, 2 * CHUNK + 1].map(|size| vec![7; size as usize]) {
+            assert!(framed(&body, 100_000) == framed(&body, 1 << 20));
+        }
+    }
+
+    #[test]
+    fn one_upload_probes_and_the_result_expires() {
+        let (mut known, now) = (Checksums::default(), Instant::now());
+        assert_eq!(
+            [(); 3].map(|()| known.choose(PROBE_AFTER / 2, now)),
+            [Some(Checksum::Md5), None, Some(Checksum::Md5)]
+        );
+        known.set(Checksum::Trailer, now);
+        assert_eq!(
+            [now, now + TRUSTED].map(|at| known.choose(PROBE_AFTER, at)),
+            [Some(Checksum::Trailer), None]
+        );
+    }
+}
