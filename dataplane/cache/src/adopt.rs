@@ -13,15 +13,16 @@ use std::{
     fs::File,
     io,
     os::unix::fs::{FileExt as _, MetadataExt as _},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 
 impl Store {
-    /// Creates a file without a name, for content that is being written, on the tier with the most free space that its mount
-    /// may use. The space
+    /// Creates a file without a name, for content that is being written, on a tier that its mount may use. The space
     /// is free again when the file is closed, unless it is adopted.
     pub fn create_draft(&self, mount: MountId) -> Result<File, Error> {
-        let tier = self.roomiest(mount).ok_or(Error::NoTier)?;
+        let tier = self
+            .draft_tier(mount, self.drafts.fetch_add(1, Relaxed))
+            .ok_or(Error::NoTier)?;
         let created = tier.device().create_unnamed();
         created.map_err(|error| tier.fail(error, 0))
     }
@@ -29,17 +30,24 @@ impl Store {
     /// Creates the file of the next [`Store::create_draft`] in advance. That takes 20 µs, but ten times as long on ext4
     /// without a journal, which skips recently deleted inodes one by one. [`Store::maintain`] closes it again.
     pub fn prepare_draft(&self, mount: MountId) {
-        if let Some(tier) = self.roomiest(mount) {
+        if let Some(tier) = self.draft_tier(mount, self.drafts.load(Relaxed)) {
             tier.device().prepare_unnamed();
         }
     }
 
-    fn roomiest(&self, mount: MountId) -> Option<&Arc<Tier>> {
-        self.usable(mount).max_by_key(|tier| tier.capacity().free)
+    /// The tier with the most free space takes turns with those of its medium that have at least half as much.
+    fn draft_tier(&self, mount: MountId, turn: usize) -> Option<&Arc<Tier>> {
+        let mut tiers: Vec<_> = self
+            .usable(mount)
+            .map(|tier| (tier, tier.capacity().free))
+            .collect();
+        let (best, most) = *tiers.iter().max_by_key(|(_, free)| *free)?;
+        tiers.retain(|(tier, free)| tier.medium == best.medium && *free >= most / 2);
+        Some(tiers[turn % tiers.len()].0)
     }
 
     /// The tiers in service that a mount may use.
-    fn usable(&self, mount: MountId) -> impl Iterator<Item = &Arc<Tier>> {
+    pub(crate) fn usable(&self, mount: MountId) -> impl Iterator<Item = &Arc<Tier>> {
         let (tiers, media) = (self.tiers.iter(), self.media(mount));
         tiers.filter(move |tier| !tier.is_faulty() && media.contains(tier.medium))
     }

@@ -4,11 +4,14 @@ use crate::{
     CachedFile, Error, Store, TierStatus,
     file::Cause,
     maintenance::evict::Need,
-    policy::order::Order,
-    rules::Rank,
-    tier::{Tier, admission::SHARE},
+    policy::order::{Class, Order},
+    rules::{Description, Rank},
+    tier::{
+        Tier,
+        admission::{self, SHARE},
+    },
 };
-use forebay_types::{ByteSize, FileId, caching::Prefetch};
+use forebay_types::{ByteSize, FileId, FileRef, MountId, caching::Prefetch};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -83,6 +86,50 @@ impl Store {
                 .tenants_of(file.mount())
                 .iter()
                 .all(|tenant| fits(tenant.taken(&self.accounts), tenant.limit(), &tenant.order))
+    }
+
+    /// Whether to copy a file of another worker for a reader: if there is room, a rule wants it, or the policy would keep it.
+    /// Otherwise this counts the use.
+    pub fn admit_copy(&self, reference: &FileRef) -> bool {
+        let (id, size) = (reference.id, reference.size());
+        let Some(tier) = admission::choose(&self.capacities(self.media(reference.mount)), size)
+            .map(|at| &self.tiers[at])
+        else {
+            return true;
+        };
+        let (usage, tenants) = (tier.usage(), self.tenants_of(reference.mount));
+
+        let order = match tenants
+            .iter()
+            .find(|tenant| !self.is_spare(size, tenant.taken(&self.accounts), tenant.limit()))
+        {
+            Some(tenant) => &tenant.order,
+            None if !self.has_spare_room(reference.mount, size) => &tier.order,
+            None => return true,
+        };
+        let Description {
+            treatment, rank, ..
+        } = self.assess(reference);
+        self.contains(id)
+            || rank == Rank::Replica
+            || !treatment.is_admitted
+            || treatment.prefetch != Prefetch::Auto && size <= usage.limit / 2
+            || rank == Rank::Optional
+                && order
+                    .lock()
+                    .admit_copy(id, Class::Kept(treatment.priority), size)
+    }
+
+    /// Whether a tier can take a file, or the share of a large one, and stay below its low watermark.
+    pub fn has_spare_room(&self, mount: MountId, size: u64) -> bool {
+        self.usable(mount)
+            .map(|tier| tier.usage())
+            .any(|it| self.is_spare(size, it.taken, it.limit))
+    }
+
+    fn is_spare(&self, size: u64, taken: u64, limit: u64) -> bool {
+        self.watermarks
+            .is_low(taken.saturating_add(size.min(limit / SHARE)), limit)
     }
 
     /// The tiers, fastest first.

@@ -2,7 +2,12 @@
 
 use crate::{Error, Store, tier::Tier};
 use forebay_types::{ContentId, Medium};
-use std::{fs::File, io, os::unix::fs::MetadataExt as _, sync::Arc};
+use std::{
+    fs::File,
+    io,
+    os::unix::fs::MetadataExt as _,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 /// Content of [`Store::keep_pending`].
 #[derive(Debug)]
@@ -13,6 +18,24 @@ pub struct Pending {
 }
 
 impl Store {
+    /// Appends records to a log from now on, which version 0.3 does not read.
+    pub fn use_dirty_log(&self) {
+        self.has_dirty_log.store(true, Relaxed);
+    }
+
+    pub fn has_dirty_log(&self) -> bool {
+        self.has_dirty_log.load(Relaxed)
+    }
+
+    /// Bytes of the largest tier, of which pending content may take half.
+    pub fn largest_tier(&self) -> u64 {
+        self.tiers
+            .iter()
+            .map(|tier| tier.usage().limit)
+            .max()
+            .unwrap_or(0)
+    }
+
     /// Opens pending content anew, so that it shares no locks with other descriptors. `None`: it is gone.
     pub fn open_pending(&self, id: ContentId) -> io::Result<Option<File>> {
         for tier in &self.tiers {
@@ -45,7 +68,10 @@ impl Store {
         if forgets || !tier.count_pending(metadata.ino(), metadata.len()) {
             return Ok(false);
         }
-        match tier.device().keep_pending(content, record, is_durable) {
+        match tier
+            .device()
+            .keep_pending(content, record, (is_durable, self.has_dirty_log()))
+        {
             Ok(()) => Ok(true),
             Err(error) => {
                 tier.uncount_pending(metadata.ino());

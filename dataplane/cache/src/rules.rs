@@ -104,7 +104,11 @@ impl Description {
             return true;
         }
         let before = (self.treatment, self.is_in_memory);
-        self.assess(file, origin.map(|origin| origin.key.as_slice()), rules);
+        self.assess(
+            (file.id(), file.mount(), file.size()),
+            origin.map(|origin| origin.key.as_slice()),
+            rules,
+        );
         let is_done = self.treatment.is_admitted && self.is_in_memory == before.1;
         if !is_done {
             (self.treatment, self.is_in_memory) = before;
@@ -112,22 +116,27 @@ impl Description {
         is_done
     }
 
-    fn assess(&mut self, file: &CachedFile, key: Option<&[u8]>, rules: &Rules) {
-        let (default, known) = (CacheSettings::default(), rules.mounts.get(&file.mount()));
+    fn assess(
+        &mut self,
+        (id, mount, size): (FileId, MountId, u64),
+        key: Option<&[u8]>,
+        rules: &Rules,
+    ) {
+        let (default, known) = (CacheSettings::default(), rules.mounts.get(&mount));
         let settings = known.map_or(&default, |it| it);
         // Without the key, it cannot be told which rule matches first.
         self.treatment = key
-            .map(|key| settings.treatment(key, file.size()))
+            .map(|key| settings.treatment(key, size))
             .unwrap_or_default();
         self.is_in_memory = known.map_or(self.is_in_memory, |it| it.media == Media::MEMORY);
         self.rank = Rank::Optional;
         if settings.is_isolated {
             self.rank = Rank::Replica;
         } else if settings.has_replicas() {
-            let extents = 0..file.size().div_ceil(EXTENT_SIZE).max(1);
+            let extents = 0..size.div_ceil(EXTENT_SIZE).max(1);
             let mut best = usize::MAX;
             for extent in extents {
-                best = best.min((rules.rank)(file.id(), extent * EXTENT_SIZE));
+                best = best.min((rules.rank)(id, extent * EXTENT_SIZE));
                 if best == 0 {
                     break;
                 }
@@ -171,13 +180,28 @@ impl Store {
             fingerprint: reference.fingerprint.clone(),
             cached_s: description.cached_s,
         }));
-        description.assess(file, Some(&reference.key), &rules);
+        description.assess(
+            (file.id(), file.mount(), file.size()),
+            Some(&reference.key),
+            &rules,
+        );
         let is_recorded = state.recorded;
         drop((state, rules));
         if is_recorded {
             self.redescribed.lock().push(file.id());
             self.enlist(file);
         }
+    }
+
+    /// What the rules say about a file that is not cached.
+    pub(crate) fn assess(&self, file: &FileRef) -> Description {
+        let mut description = Description::default();
+        description.assess(
+            (file.id, file.mount, file.size()),
+            Some(&file.key),
+            &self.rules.read(),
+        );
+        description
     }
 
     /// Writes the keys of files that had their rows before.
@@ -249,7 +273,7 @@ impl Store {
         // An open in between may have told a newer key.
         let origin = description.origin.as_deref().cloned().or(origin);
         let key = origin.as_ref().map(|origin| origin.key.as_slice());
-        description.assess(file, key, &rules);
+        description.assess((file.id(), file.mount(), file.size()), key, &rules);
         let is_refused = was_admitted && !description.treatment.is_admitted;
         let has_moved = description.is_in_memory != was_in_memory;
         if has_moved {

@@ -28,7 +28,10 @@ use forebay_types::{FileId, Media, Medium, MountId, PAGE_SIZE, PageIndex};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize},
+    },
 };
 
 /// Candidates for promotion that are queued for maintenance at most.
@@ -69,6 +72,9 @@ pub struct Store {
     /// Files whose key the index lacks.
     pub(crate) redescribed: Mutex<Vec<FileId>>,
     pub(crate) trust: Trust,
+    pub(crate) has_dirty_log: AtomicBool,
+    /// Counts drafts, which take turns on the disks.
+    pub(crate) drafts: AtomicUsize,
     pub(crate) policies: Factory,
     pub(crate) homes: RwLock<HomeRule>,
     pub(crate) signal: Arc<Signal>,
@@ -137,6 +143,8 @@ impl Store {
             rules: RwLock::default(),
             redescribed: Mutex::default(),
             trust: Trust::default(),
+            has_dirty_log: AtomicBool::new(false),
+            drafts: AtomicUsize::new(0),
             policies,
             homes: RwLock::new(Arc::new(|_, _| false)),
             signal,

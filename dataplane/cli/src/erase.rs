@@ -36,8 +36,12 @@ fn erase(dir: &Path, all: bool) -> Result<(), Failure> {
             )));
         }
     }
-    let pending = dir.join("cache/pending");
-    if fs::read_dir(&pending).is_ok_and(|mut files| files.next().is_some()) {
+    let mut dirty = ["cache/dirty", "cache/pending"]
+        .map(|it| dir.join(it))
+        .into_iter();
+    if let Some(pending) =
+        dirty.find(|it| fs::read_dir(it).is_ok_and(|mut files| files.next().is_some()))
+    {
         return Err(Failure::run(format!(
             "{} contains files that their under store does not have; nothing was deleted. Let the worker store them, or delete them",
             pending.display()

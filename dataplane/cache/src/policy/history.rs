@@ -62,6 +62,15 @@ pub(super) struct History {
 }
 
 impl History {
+    pub(super) fn get(&self, id: FileId) -> Uses {
+        let hash = map::hash(id);
+        self.recent
+            .get(&hash)
+            .or_else(|| self.older.get(&hash))
+            .copied()
+            .unwrap_or_default()
+    }
+
     pub(super) fn take(&mut self, id: FileId) -> Uses {
         let hash = map::hash(id);
         let uses = self.recent.remove(&hash);

@@ -80,6 +80,12 @@ pub trait Policy: Send {
         true
     }
 
+    /// Whether a full tier should copy a file that a reader opens, and that has its home elsewhere. If not, the file is read
+    /// from there, and this call is all that the policy learns of the use.
+    fn admit_copy(&mut self, _id: FileId, _weight: u64) -> bool {
+        true
+    }
+
     /// The bytes of memory that it takes, which limit the files of a worker. The default suits two maps by id.
     fn memory(&self) -> u64 {
         self.len() as u64 * 160

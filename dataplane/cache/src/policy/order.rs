@@ -70,6 +70,16 @@ impl Order {
             || self.policies[class.index()].may_displace(id)
     }
 
+    /// See [`Policy::admit_copy`].
+    pub(crate) fn admit_copy(&mut self, id: FileId, class: Class, weight: u64) -> bool {
+        let is_admitted = self.policies[..class.index()]
+            .iter()
+            .any(|lower| !lower.is_empty())
+            || self.policies[class.index()].admit_copy(id, weight);
+        self.charge();
+        is_admitted
+    }
+
     fn charge(&mut self) {
         self.memory
             .set(self.policies.iter().map(|policy| policy.memory()).sum());

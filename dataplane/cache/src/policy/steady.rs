@@ -53,7 +53,7 @@ pub(super) struct Steady {
     history: History,
     /// Counts uses.
     clock: u64,
-    /// Bytes that were ever added.
+    /// Bytes that were ever added, or offered.
     filled: u64,
     mounts: BTreeMap<MountId, Activity>,
     /// Bytes on trial that were open when a resident had to go. Residents leave that much free, or they would come and
@@ -142,7 +142,7 @@ impl Steady {
         self.homes.bytes + self.copies.bytes
     }
 
-    fn beats(&self, challenger: u32, resident: u32) -> bool {
+    fn beats(&self, challenger: Uses, resident: u32) -> bool {
         let resident = self.mark(resident);
         let used = self
             .mounts
@@ -152,7 +152,7 @@ impl Steady {
         let held = self.resident_bytes() + self.trial.bytes;
         let is_idle =
             self.filled - used.filled > held / IDLE_SHARE && self.clock - used.clock >= IDLE_USES;
-        self.mark(challenger).uses.since(resident.uses.last()) >= PROOF - usize::from(is_idle)
+        challenger.since(resident.uses.last()) >= PROOF - usize::from(is_idle)
     }
 
     /// The oldest copy, unless it is hot: it could replace the oldest home.
@@ -170,7 +170,7 @@ impl Steady {
     /// The resident that a file on trial replaces.
     fn loser(&self, challenger: u32) -> Option<u32> {
         let is_home = self.mark(challenger).role == Role::Home;
-        let beaten = |resident: &u32| self.beats(challenger, *resident);
+        let beaten = |resident: &u32| self.beats(self.mark(challenger).uses, *resident);
         match self.cold_copy() {
             Some(copy) if is_home || beaten(&copy) => Some(copy),
             _ => self.oldest_resident().filter(beaten),
@@ -308,6 +308,31 @@ impl Policy for Steady {
             .uses
             .since(oldest.map_or(0, |oldest| self.mark(oldest).uses.last()))
             >= PROOF
+    }
+
+    fn admit_copy(&mut self, id: FileId, weight: u64) -> bool {
+        let mut uses = self.history.get(id);
+        uses.add(self.clock + 1);
+        let is_admitted = match self.oldest_resident() {
+            Some(oldest) => self
+                .cold_copy()
+                .into_iter()
+                .chain([oldest])
+                .any(|resident| self.beats(uses, resident)),
+            // Until the first eviction, all files are on trial.
+            None => {
+                uses.since(
+                    self.trial
+                        .back()
+                        .map_or(0, |oldest| self.mark(oldest).uses.last()),
+                ) >= PROOF
+            }
+        };
+        if !is_admitted {
+            self.filled += weight;
+            self.touch(id);
+        }
+        is_admitted
     }
 
     fn memory(&self) -> u64 {

@@ -37,8 +37,6 @@ const MAX_FREE_INODES_PERCENT: u8 = 10;
 /// Deleted files that are watched until their last reader closes them. Each occupies a descriptor;
 /// the bytes of further ones only appear as missing disk space.
 const MAX_REMOVED: usize = 16_384;
-/// Files that wait for their under store at most: each occupies a descriptor of the process that wrote it.
-const MAX_PENDING: usize = 1024;
 
 pub(crate) struct Tier {
     /// Its position among the tiers of the store.
@@ -293,12 +291,12 @@ impl Tier {
     }
 
     /// Counts a file that its under store does not have yet, or its new size. Returns `false` if such files would take
-    /// more than half of the tier, or are too many.
+    /// more than half of the tier.
     pub(crate) fn count_pending(&self, file: u64, bytes: u64) -> bool {
         let mut pending = self.pending.lock();
         let before = pending.get(&file).copied();
         let total = self.pending_bytes.load(Relaxed) - before.unwrap_or(0) + bytes;
-        let is_too_much = pending.len() >= MAX_PENDING || total > self.limit.load(Relaxed) / 2;
+        let is_too_much = total > self.limit.load(Relaxed) / 2;
         // An empty file may be a marker, which must not be stored before its data.
         if before.is_none() && is_too_much && bytes > 0 {
             return false;

@@ -5,6 +5,7 @@
 //! `pending/<number>` and `pending/<number>.record` for what an under store does not have yet,
 //! `unsent/` for what no under store would take, and `scratch/` for the contents of scratch files.
 
+mod dirty_log;
 mod pending;
 
 use crate::tier::exclusive::{Exclusive, UnlinkedFile};
@@ -43,6 +44,7 @@ pub(crate) struct Device {
     lock: File,
     /// What [`Device::create_unnamed`] returns next. Locked while it is created.
     spare: Mutex<Option<File>>,
+    log: dirty_log::DirtyLog,
 }
 
 /// The cause of an I/O error.
@@ -164,6 +166,7 @@ impl Device {
             place: (meta.dev(), meta.ino()),
             lock,
             spare: Mutex::default(),
+            log: dirty_log::DirtyLog::open(dir)?,
         })
     }
 

@@ -1,4 +1,5 @@
-//! The directory `pending` of a tier: content that its under store does not have yet, each with a record.
+//! The directory `pending` of a tier: content that its under store does not have yet, each with a record file.
+//! From feature level 2 on, new content goes to the [log](super::dirty_log) instead.
 
 use super::{Device, PENDING, RECORD, give_name};
 use crate::{pending::Pending, tier::renumber::renumber};
@@ -17,9 +18,15 @@ impl Device {
         &self,
         file: &File,
         record: &[u8],
-        is_durable: bool,
+        (is_durable, has_log): (bool, bool),
     ) -> io::Result<()> {
-        let path = self.pending_path(file.metadata()?.ino());
+        let metadata = file.metadata()?;
+        let path = self.pending_path(metadata.ino());
+        if self.log.path(metadata.ino()).is_some()
+            || has_log && (metadata.nlink() == 0 || !path.exists())
+        {
+            return self.log.keep(file, metadata.ino(), record, is_durable);
+        }
         let is_new = match give_name(file, fs::CWD, &path) {
             Ok(()) => true,
             Err(Errno::EXIST) => false,
@@ -55,6 +62,9 @@ impl Device {
 
     /// Takes its name, too.
     pub(crate) fn remove_pending(&self, number: u64) -> io::Result<()> {
+        if self.log.remove(number)? {
+            return Ok(());
+        }
         self.remove_record(number)?;
         remove_if_present(&self.pending_path(number))
     }
@@ -78,18 +88,26 @@ impl Device {
                 std::fs::remove_file(path)?;
             }
         }
-        let mut all = Vec::new();
+        let mut all = self.log.all()?;
         while let Some(path) = paths.pop() {
             let path = renumber(&path, &mut paths)?;
             let record = std::fs::read(path.with_extension(RECORD))?;
-            let content = File::options().read(true).write(true).open(&path)?;
-            all.push(Pending { content, record });
+            all.push((path, record));
         }
-        Ok(all)
+        all.into_iter()
+            .map(|(path, record)| {
+                Ok(Pending {
+                    content: File::options().read(true).write(true).open(path)?,
+                    record,
+                })
+            })
+            .collect()
     }
 
     pub(crate) fn pending_path(&self, number: u64) -> PathBuf {
-        self.dir.join(PENDING).join(number.to_string())
+        self.log
+            .path(number)
+            .unwrap_or_else(|| self.dir.join(PENDING).join(number.to_string()))
     }
 }
 
