@@ -2,7 +2,8 @@
 
 use crate::{Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity};
 use forebay_ufs_spec::{
-    COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, WRITE, WRITE_BACK, WRITE_THROUGH,
+    COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, READERS, READERS_SNAPSHOT, WRITE,
+    WRITE_BACK, WRITE_THROUGH,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -116,6 +117,7 @@ pub struct DatasetSpec {
     /// Lets pods change files, whatever user they run as, unless the options of a mount say otherwise. Defaults to a
     /// read-only Dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = Rule::new("!(has(self.readers) && self.readers == 'snapshot' && has(self.locks) && self.locks == 'cluster')").message("readers: snapshot cannot be used with locks: cluster, because a lock must show the latest version"))]
     pub write: Option<Write>,
     /// Quota, replicas, media and rules for the cached files. Defaults to none, which suits training and model serving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -144,6 +146,10 @@ pub struct Write {
     /// that enforces conditional uploads. Defaults to `local`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locks: Option<LockScope>,
+    /// What a reader sees of later writes on its node. `current`: all of them. `snapshot`: none, and it reads at the speed of
+    /// the disk, which suits checkpoints and tables. Defaults to `current`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub readers: Option<Readers>,
     /// Glob patterns of logs, relative to each mount, such as `**/*.log`: at most 16. In either mode, these files are
     /// uploaded every 15 s while they change, open or not, and readers on other nodes follow their appends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -180,6 +186,17 @@ pub enum LockScope {
     Cluster,
 }
 
+/// What a reader sees of later writes on its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub enum Readers {
+    /// All of them.
+    Current,
+    /// None.
+    Snapshot,
+}
+
 impl Write {
     /// Options of the mounts, unless they are set. Whoever may mount the Dataset may write: nothing is known of the users of
     /// pods.
@@ -196,11 +213,14 @@ impl Write {
         // The default is left out, because the option needs a higher feature level.
         let locks = (self.locks == Some(LockScope::Cluster))
             .then(|| (LOCKS.key.to_owned(), LOCKS_CLUSTER.to_owned()));
+        let readers = (self.readers == Some(Readers::Snapshot))
+            .then(|| (READERS.key.to_owned(), READERS_SNAPSHOT.to_owned()));
         let live = (!self.live.is_empty()).then(|| (LIVE.key.to_owned(), self.live.join(";")));
         options
             .into_iter()
             .chain(copies)
             .chain(locks)
+            .chain(readers)
             .chain(live)
             .collect()
     }

@@ -14,7 +14,7 @@ impl Level {
     pub const BASE: Level = Level(0);
     /// Feature levels themselves, and the options that version 0.3 adds.
     pub const V0_3: Level = Level(1);
-    /// Eras: a new cluster starts with ids that no earlier one has used.
+    /// Eras: a new cluster starts with ids that no earlier one has used. Workers log the records of dirty files.
     pub const V0_4: Level = Level(2);
     /// The highest level that this version knows.
     pub const HIGHEST: Level = Level::V0_4;

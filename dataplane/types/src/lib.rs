@@ -29,6 +29,7 @@ pub mod policy;
 pub mod principal;
 pub mod proof;
 pub mod quota;
+mod ranges;
 pub mod scratch;
 pub mod size;
 pub mod text;
@@ -57,6 +58,7 @@ pub use policy::{AccessPolicy, Limits, NodePolicy, SigningKey, TenantLimits, Tic
 pub use principal::Principal;
 pub use proof::{Proof, Tag};
 pub use quota::Quotas;
+pub use ranges::Ranges;
 pub use scratch::{SCRATCH_PREFIX, ScratchContent};
 pub use size::ByteSize;
 pub use tier::{Media, Medium};

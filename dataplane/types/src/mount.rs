@@ -4,7 +4,8 @@ use crate::{
     Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
         CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LINKS, LINKS_COPY, LIVE, LOCKS,
-        LOCKS_CLUSTER, QUOTA, SECONDARY, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+        LOCKS_CLUSTER, QUOTA, READERS, READERS_SNAPSHOT, SECONDARY, UID, WRITE, WRITE_BACK,
+        WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -116,6 +117,13 @@ impl<C: PartialEq> MountSpec<C> {
         self.options
             .get(LINKS)
             .is_some_and(|value| value == LINKS_COPY)
+    }
+
+    /// Whether readers keep the version that they have opened.
+    pub fn has_snapshots(&self) -> bool {
+        self.options
+            .get(READERS)
+            .is_some_and(|value| value == READERS_SNAPSHOT)
     }
 
     /// With `write=back`, the number of workers that keep a file until the under store has it.

@@ -21,6 +21,8 @@ pub const LIVE: &str = "live";
 
 /// Requests per minute with which `sync: auto` compares unchanged directories.
 pub const SYNC_REQUESTS: &str = "sync_requests";
+/// Whether open files show later writes of the same volume.
+pub const READERS: &str = "readers";
 /// What `link` does.
 pub const LINKS: &str = "links";
 /// How read-only mounts list symbolic links.
@@ -82,6 +84,9 @@ pub const LOCKS_LOCAL: &str = "local";
 /// The value of [`LOCKS`] with which a lock counts on all nodes.
 pub const LOCKS_CLUSTER: &str = "cluster";
 
+/// The value of [`READERS`] with which a reader keeps the version that it has opened.
+pub const READERS_SNAPSHOT: &str = "snapshot";
+
 /// The value of [`LINKS`] with which `link` copies a file.
 pub const LINKS_COPY: &str = "copy";
 
@@ -99,6 +104,7 @@ pub fn is_of_whole_mount(key: &str) -> bool {
         LOCKS,
         LIVE,
         LINKS,
+        READERS,
         SYMLINKS,
         QUOTA,
         ISOLATED,

@@ -6,7 +6,7 @@ use crate::{
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
         FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LISTING, LIVE, LOCKS, NETWORKS, QUOTA,
-        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS, SYNC_REQUESTS,
+        READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS, SYNC_REQUESTS,
         SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint,
         identity, of_new_objects,
     },
@@ -46,6 +46,7 @@ pub static STORE: StoreSpec = StoreSpec {
         LOCKS,
         LIVE,
         LINKS,
+        READERS,
         SYMLINKS,
         QUOTA,
         STORAGE_CLASS,

@@ -5,8 +5,9 @@ use crate::{
     moving,
     option::{
         CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS,
-        LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE, cache,
+        LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT, RETRIES,
+        RETRY_BUDGET, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
+        cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -33,6 +34,7 @@ pub static STORE: StoreSpec = StoreSpec {
         LOCKS,
         LIVE,
         LINKS,
+        READERS,
         SYMLINKS,
         QUOTA.since(Level::V0_3),
         FILE_MODE,

@@ -19,11 +19,11 @@ pub mod spelling;
 
 pub use events::{EVENTS, EventSource};
 pub use forebay_types::mount_option::{
-    LOCKS_CLUSTER, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
+    LOCKS_CLUSTER, READERS_SNAPSHOT, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
 };
 pub use option::{
     ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, LIVE, LOCKS, NETWORKS,
-    QUOTA, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
+    QUOTA, READERS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
 };
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
 

@@ -4,7 +4,8 @@ use crate::{
     events::EVENTS,
     moving,
     option::{
-        COPIES, DIR_MODE, FILE_MODE, GID, LINKS, LIVE, LOCKS, QUOTA, SYMLINKS, UID, WRITE, cache,
+        COPIES, DIR_MODE, FILE_MODE, GID, LINKS, LIVE, LOCKS, QUOTA, READERS, SYMLINKS, UID, WRITE,
+        cache,
     },
     store::{Capabilities, StoreSpec},
 };
@@ -21,6 +22,7 @@ pub static STORE: StoreSpec = StoreSpec {
         LOCKS,
         LIVE,
         LINKS,
+        READERS,
         SYMLINKS,
         QUOTA,
         FILE_MODE,

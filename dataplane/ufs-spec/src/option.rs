@@ -258,6 +258,10 @@ pub const LOCKS: StoreOption = StoreOption::new(
 .not_in_datasets()
 .since(Level::V0_3);
 
+/// What readers see of later writes. Masters read it.
+pub const READERS: StoreOption = StoreOption::new(mount_option::READERS, ValueType::OneOf(&["current", mount_option::READERS_SNAPSHOT]), DefaultValue::Value("current"),
+"With `snapshot`, a reader in a writable mount keeps the version that it has opened, and reads at the speed of the disk. Not with `locks=cluster`").not_in_datasets().since(Level::V0_4);
+
 /// Logs. Masters and workers read it.
 pub const LIVE: StoreOption = StoreOption::new(
     mount_option::LIVE,

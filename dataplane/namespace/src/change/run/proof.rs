@@ -29,6 +29,10 @@ pub(crate) async fn probe(
 ) -> forebay_ufs::Result<()> {
     MovePolicy::check_filters(spec)
         .map_err(|why| forebay_ufs::Error::new(Code::InvalidArgument, why))?;
+    if spec.has_snapshots() && spec.has_cluster_locks() {
+        let text = "readers=snapshot cannot be used with locks=cluster, because a lock must show the latest version: remove one of them";
+        return Err(forebay_ufs::Error::new(Code::InvalidArgument, text));
+    }
     store.probe().await?;
     if checks_locks
         && MovePolicy::of(spec).is_ok_and(|policy| policy.is_some_and(|it| it.to == Side::Primary))

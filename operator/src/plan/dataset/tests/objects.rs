@@ -344,6 +344,7 @@ fn a_dataset_that_pods_may_change_gets_another_volume() {
     let mut case = Case::default();
     case.dataset.spec.write = Some(Write {
         live: Vec::new(),
+        readers: None,
         mode: WriteMode::Through,
         copies: None,
         locks: Some(LockScope::Cluster),

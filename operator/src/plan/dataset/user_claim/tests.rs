@@ -97,6 +97,7 @@ fn claims_of_a_writable_dataset_choose_whether_they_write() {
     let mut dataset = dataset("team", &[]);
     dataset.spec.write = Some(Write {
         live: Vec::new(),
+        readers: None,
         mode: WriteMode::Through,
         copies: None,
         locks: None,
@@ -221,6 +222,7 @@ fn a_storage_class_gives_each_claim_a_directory_that_it_can_change() {
     assert_eq!(reason(&refused), Some(Reason::ModeNotSupported));
     dataset.spec.write = Some(Write {
         live: Vec::new(),
+        readers: None,
         mode: WriteMode::Through,
         copies: None,
         locks: None,
