@@ -4,7 +4,7 @@
 //! The stream is opened by the first call, and reopened by the first call after it broke. Calls in
 //! flight then fail with `Unavailable`, and the caller may repeat them.
 
-use crate::first_release;
+use crate::compat;
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, status, to_any_voter},
@@ -48,8 +48,8 @@ impl Route {
         let mut client =
             MetadataClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE);
         let answers = client.calls(request).await?;
-        if !first_release::has_level(&answers) {
-            first_release::refuse_master(channel).await?;
+        if !compat::has_level(&answers) {
+            compat::refuse_master(channel).await?;
         }
         Ok(answers.into_inner())
     }

@@ -11,9 +11,10 @@
 pub mod call;
 pub mod calls;
 pub mod commit;
+pub mod compat;
 pub mod draft;
 pub mod error;
-pub mod first_release;
+mod lanes;
 mod liveness;
 pub mod local;
 mod local_wire;
@@ -37,12 +38,12 @@ pub use calls::Calls;
 pub use draft::DraftRecord;
 pub use error::{Error, Result};
 pub use local::{
-    Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker, OwnedFile,
-    Reservation, StreamEvent, Upload, is_in_memory,
+    Changes, Due, Ensured, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    Opened, OwnedFile, Reservation, StreamEvent, Upload, is_in_memory,
 };
-pub use locks::{Held, LockSession, has_cluster_locks};
+pub use locks::{Held, LockSession, has_cluster_locks, sharing};
 pub use master::Master;
-pub use read::{Kept, ReadAhead, RemoteReader};
+pub use read::{HomeReader, Kept, ReadAhead, RemoteReader};
 pub use session::Session;
 pub use socket::SocketWorker;
 pub use topology::{Topology, TopologyCache, WorkerInfo};

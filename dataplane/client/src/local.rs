@@ -3,8 +3,11 @@
 use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_proto::v1::LocalPut;
-use forebay_types::{Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
+use forebay_proto::v1::{LocalPut, LocalPutAhead};
+use forebay_types::{
+    Address, Code, ContentId, FileId, FileRef, Fingerprint, MountId, Ranges, Tag, WorkerId,
+    object::Receipt,
+};
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -21,6 +24,23 @@ pub struct LocalFile {
     pub file: Arc<File>,
     /// All pages are cached and verified: the descriptor may be passed to the kernel.
     pub whole: bool,
+}
+
+/// How a reader gets a file.
+#[derive(Debug)]
+pub enum Opened {
+    Here(LocalFile),
+    /// The cache of this node would not keep it.
+    Elsewhere(Homes),
+}
+
+/// The workers from which a file is read past the cache of this node.
+#[derive(Debug)]
+pub struct Homes {
+    /// That of this node, on whose behalf they are asked.
+    pub worker: WorkerId,
+    /// One for each extent.
+    pub addresses: Vec<Address>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +61,23 @@ pub struct Upload {
     pub replaces: Option<Fingerprint>,
     /// The bytes announced with [`LocalWorker::stream`] have not changed since.
     pub is_streamed: bool,
+    /// If known: the content differs from `replaces` only there, and in its size.
+    pub edits: Option<Ranges>,
+}
+
+/// What was written to a draft since the worker was last told.
+#[derive(Clone, Debug)]
+pub struct Changes {
+    /// Random for each draft.
+    pub series: u64,
+    /// Counts these reports, so that the worker notices a missing one.
+    pub number: u64,
+    pub ranges: Ranges,
+}
+
+impl Changes {
+    /// Files up to this size need none, because they are replicated as a whole.
+    pub const SMALL_FILE: u64 = 64 << 10;
 }
 
 /// A request for space for content that is being written.
@@ -66,6 +103,8 @@ pub struct Keep {
     pub is_durable: bool,
     /// The content has changed since it was last kept, not only the record.
     pub is_modified: bool,
+    /// Where it has changed; `None`: anywhere.
+    pub changes: Option<Changes>,
     /// The under store has everything that is known of it, but a mapping may write to it unseen. It does not count as dirty.
     pub is_clean: bool,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
@@ -148,7 +187,15 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// `NotFound`: the reference has no location, and the file is not completely cached here.
     async fn open(&self, file: &FileRef) -> Result<LocalFile>;
 
-    /// The same for a file that is whole here under this tag. After any error, use its reference.
+    /// As [`LocalWorker::open`], for a caller that can read from other workers.
+    async fn open_or_refer(&self, file: &FileRef) -> Result<Opened> {
+        self.open(file).await.map(Opened::Here)
+    }
+
+    /// Counts bytes that were read from [`Homes`]. Never blocks.
+    fn count_streamed(&self, _mount: MountId, _bytes: u64) {}
+
+    /// Opens a file that is whole here under this tag. After any error, use its reference.
     async fn open_tagged(&self, _id: FileId, _tag: Tag) -> Result<LocalFile> {
         Err(Error::new(Code::Unsupported, "the worker knows no tags"))
     }
@@ -204,6 +251,20 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// mount wants that, too much is kept already, or too few workers are reachable.
     async fn keep_draft(&self, _content: Arc<File>, _keep: Keep) -> Result<bool> {
         Ok(false)
+    }
+
+    /// Lets the worker send changes to other workers before [`LocalWorker::keep_draft`]. Waits for the previous ones. `false`: it
+    /// wants no more of this content.
+    async fn send_ahead(&self, _content: Arc<File>, _mount: MountId, _changes: Changes) -> bool {
+        false
+    }
+
+    /// No further [`Changes`] of a series will come. Never blocks.
+    fn end_series(&self, _series: u64) {}
+
+    /// Lets the worker start a [`LocalWorker::put`] whose content is still arriving. `false`: it wants no more of these calls.
+    async fn put_ahead(&self, _content: Arc<File>, _progress: LocalPutAhead) -> bool {
+        false
     }
 
     /// The under store has what was kept, or nobody wants it any more.

@@ -1,10 +1,10 @@
 //! The requests to the worker of this node as messages.
 
-use crate::{Due, OwnedFile, Upload};
-use forebay_proto::v1::{LocalDue, LocalUpload, local_due};
-use forebay_types::{ContentId, MountId};
+use crate::{Changes, Due, OwnedFile, Upload};
+use forebay_proto::v1::{ByteRanges, LocalChanges, LocalDue, LocalUpload, local_due};
+use forebay_types::{ContentId, MountId, Ranges};
 
-/// Characters of a failure that are sent. A packet has room for one of each commit that can run at the same time.
+/// Bytes of a failure that are sent. A packet has room for one of each commit that can run at the same time.
 const FAILURE: usize = 300;
 
 impl From<Upload> for LocalUpload {
@@ -14,6 +14,7 @@ impl From<Upload> for LocalUpload {
             key: to.key,
             replaces: to.replaces.map(Into::into),
             is_streamed: to.is_streamed,
+            edits: to.edits.as_ref().map(to_wire),
         }
     }
 }
@@ -25,6 +26,7 @@ impl From<LocalUpload> for Upload {
             key: upload.key,
             replaces: upload.replaces.map(Into::into),
             is_streamed: upload.is_streamed,
+            edits: upload.edits.as_ref().map(from_wire),
         }
     }
 }
@@ -35,7 +37,9 @@ impl From<Due> for LocalDue {
             device: file.id.device,
             inode: file.id.inode,
             is_open: file.is_open,
-            failure: file.failure.map(|why| why.chars().take(FAILURE).collect()),
+            failure: file
+                .failure
+                .map(|why| why[..why.floor_char_boundary(FAILURE)].to_owned()),
         };
         LocalDue {
             files: ask.files.into_iter().map(file).collect(),
@@ -61,4 +65,52 @@ impl From<LocalDue> for Due {
             is_urgent: ask.is_urgent,
         }
     }
+}
+
+impl From<Changes> for LocalChanges {
+    fn from(
+        Changes {
+            series,
+            number,
+            ranges,
+        }: Changes,
+    ) -> LocalChanges {
+        LocalChanges {
+            series,
+            number,
+            ranges: Some(to_wire(&ranges)),
+        }
+    }
+}
+
+impl From<LocalChanges> for Changes {
+    fn from(
+        LocalChanges {
+            series,
+            number,
+            ranges,
+        }: LocalChanges,
+    ) -> Changes {
+        Changes {
+            series,
+            number,
+            ranges: from_wire(&ranges.unwrap_or_default()),
+        }
+    }
+}
+
+fn to_wire(ranges: &Ranges) -> ByteRanges {
+    ByteRanges {
+        bounds: ranges.all().flat_map(|it| [it.start, it.end]).collect(),
+    }
+}
+
+fn from_wire(ranges: &ByteRanges) -> Ranges {
+    ranges
+        .bounds
+        .as_chunks()
+        .0
+        .iter()
+        .map(|[start, end]| *start..*end)
+        .collect()
 }

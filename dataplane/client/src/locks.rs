@@ -45,6 +45,15 @@ struct Shared {
 /// Whether the mount of a directory has `locks=cluster`; with `or_below`, or one below it. False with masters that do not
 /// know the option.
 pub async fn has_cluster_locks(master: &Master, dir: Ino, or_below: bool) -> Result<bool> {
+    Ok(sharing(master, dir, or_below).await?.enabled)
+}
+
+/// How programs share the files of a directory: by which locks, and whether readers have snapshots.
+pub async fn sharing(
+    master: &Master,
+    dir: Ino,
+    or_below: bool,
+) -> Result<v1::LocksEnabledResponse> {
     let ask = || {
         let (mut locks, dir) = (master.locks(), dir.0);
         async move {
@@ -54,8 +63,8 @@ pub async fn has_cluster_locks(master: &Master, dir: Ino, or_below: bool) -> Res
         }
     };
     match master.retrying("ask for cluster locks", ask).await {
-        Ok(answer) => Ok(answer.into_inner().enabled),
-        Err(error) if error.code == Code::Unsupported => Ok(false),
+        Ok(answer) => Ok(answer.into_inner()),
+        Err(error) if error.code == Code::Unsupported => Ok(v1::LocksEnabledResponse::default()),
         Err(error) => Err(error),
     }
 }

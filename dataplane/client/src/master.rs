@@ -6,7 +6,7 @@
 //! election.
 
 use crate::{
-    Calls, Error, Result, Voter, call::error_of, first_release, liveness::LivenessProbe,
+    Calls, Error, Result, Voter, call::error_of, compat, liveness::LivenessProbe,
     voter::VoterChoice,
 };
 use backon::{BackoffBuilder, ExponentialBuilder};
@@ -361,7 +361,7 @@ impl Master {
         if self.group.dialer.transport().principal().is_some() {
             return Ok(());
         }
-        let probed = first_release::refuse_master(self.channel()).await;
+        let probed = compat::refuse_master(self.channel()).await;
         probed.map_err(|status| error_of(&self.address(), "connect", &status))
     }
 

@@ -92,6 +92,11 @@ impl Socket {
             .async_io(Interest::READABLE, || recv_now(self.fd.as_fd(), buffer))
             .await
     }
+
+    /// Whether a packet waits to be received.
+    pub fn has_packet(&self) -> bool {
+        rustix::io::ioctl_fionread(&self.fd).is_ok_and(|bytes| bytes > 0)
+    }
 }
 
 /// Sends one packet on a new connection, and blocks up to `limit` for the response. Needs no runtime.

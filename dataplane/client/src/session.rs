@@ -1,8 +1,6 @@
 //! A session with the masters: operations on the namespace that take effect exactly once, however often they are sent.
 
-use crate::{
-    Error, Result, call::after_renames, first_release, master::Master, sequence::Sequence,
-};
+use crate::{Error, Result, call::after_renames, compat, master::Master, sequence::Sequence};
 use forebay_proto::{operation::operation_to_wire, v1};
 use forebay_types::{Attr, Code, Level, Op, RequestId, SessionId};
 use parking_lot::Mutex;
@@ -199,7 +197,7 @@ async fn open(master: &Master, client: &str) -> Result<v1::OpenSessionResponse> 
         }
     };
     let opened = master.retrying("session", ask).await?;
-    if !first_release::has_level(&opened) {
+    if !compat::has_level(&opened) {
         master.refuse_first_release().await?;
     }
     Ok(opened.into_inner())

@@ -19,7 +19,7 @@ use forebay_types::{Code, object::Receipt};
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     fs::File,
     io,
     os::fd::{AsFd, OwnedFd},
@@ -56,6 +56,8 @@ pub struct SocketWorker {
     connection: Mutex<Connection>,
     /// Leases of files that were reopened, and not reported yet.
     reused: Mutex<Vec<LeaseId>>,
+    /// Bytes from other workers by mount, which are reported with them.
+    streamed: Mutex<BTreeMap<u32, u64>>,
     has_reused: Notify,
     events: mpsc::Sender<LeaseEvent>,
     taken: Mutex<Option<mpsc::Receiver<LeaseEvent>>>,
@@ -129,6 +131,7 @@ impl SocketWorker {
             remote,
             connection: Mutex::default(),
             reused: Mutex::default(),
+            streamed: Mutex::default(),
             has_reused: Notify::new(),
             events,
             taken: Mutex::new(Some(taken)),
@@ -161,8 +164,9 @@ impl SocketWorker {
             .filter_map(|lease| self.worker_lease(lease).ok())
             .collect();
         let socket = self.connection.lock().socket.clone();
-        if let Some(socket) = socket.filter(|_| !leases.is_empty()) {
-            self.tell(socket, Call::Reuse(LocalReuse { leases }));
+        let streamed = std::mem::take(&mut *self.streamed.lock());
+        if let Some(socket) = socket.filter(|_| !leases.is_empty() || !streamed.is_empty()) {
+            self.tell(socket, Call::Reuse(LocalReuse { leases, streamed }));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Open files.
 
 use crate::{throttling::Wait, vfs::OpenFile};
-use forebay_client::{Kept, LeaseId};
+use forebay_client::{HomeReader, Kept, LeaseId};
 use forebay_types::FileRef;
 use parking_lot::Mutex;
 use std::{
@@ -43,6 +43,8 @@ pub enum Source {
     /// The caller has the cached file and reads it by itself, as a kernel does. Reads through the handle, if any, are
     /// streamed.
     Passthrough,
+    /// From the homes of the file, because the cache of this node would not keep it.
+    Homes(Box<HomeReader>),
     /// Streamed past the cache of this node: it has no worker, or the worker's cache cannot take the file.
     Streamed,
 }
@@ -100,7 +102,7 @@ impl ReadHandle {
     pub fn lease(&self) -> Option<LeaseId> {
         match &self.source {
             Source::Cached { lease, .. } => Some(*lease),
-            Source::Passthrough | Source::Streamed => None,
+            Source::Passthrough | Source::Homes(_) | Source::Streamed => None,
         }
     }
 

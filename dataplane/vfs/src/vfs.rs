@@ -9,7 +9,8 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Error, LeaseId, LocalWorker, Master, RemoteReader, Result, SocketWorker,
+    Ensured, Error, HomeReader, LeaseId, LocalWorker, Master, Opened, RemoteReader, Result,
+    SocketWorker,
 };
 use forebay_proto::v1::{HostsRequest, HostsResponse};
 use forebay_rpc::Dialer;
@@ -74,8 +75,11 @@ impl OpenFile {
         self.vfs.read_patiently(self.handle(), range).await
     }
 
-    /// As [`Vfs::fill`].
+    /// As [`Vfs::fill`], unless the cache would not keep the file.
     pub(crate) async fn fill(&self, range: Range<u64>) -> Result<Option<&Arc<File>>> {
+        if matches!(self.handle().source(), Source::Homes(_)) {
+            return Ok(None);
+        }
         self.vfs.fill(self.handle(), range).await
     }
 
@@ -258,11 +262,26 @@ impl Vfs {
             return Ok(ReadHandle::new(file, Source::Streamed));
         }
         let cached = match cached {
-            Some(cached) => Ok(cached),
-            None => local.open(&file).await,
+            Some(cached) => Ok(Opened::Here(cached)),
+            // The worker may have been asked to keep it for this reader.
+            None if already_open => local.open(&file).await.map(Opened::Here),
+            None => local.open_or_refer(&file).await,
         };
         match cached {
-            Ok(cached) => {
+            Ok(Opened::Elsewhere(homes)) => {
+                if let Some(ahead) = &self.ahead {
+                    ahead.opened(ino, true);
+                }
+                Ok(ReadHandle::new(
+                    file,
+                    Source::Homes(Box::new(HomeReader::new(
+                        self.remote.clone(),
+                        local.clone(),
+                        homes,
+                    ))),
+                ))
+            }
+            Ok(Opened::Here(cached)) => {
                 if let Some(ahead) = &self.ahead {
                     ahead.opened(ino, !cached.whole);
                 }
@@ -359,14 +378,34 @@ impl Vfs {
                     Ok(Ensured::NotCached) | Err(_) => {}
                 }
             }
+            (Source::Homes(homes), _) if size <= PAGE_SIZE => {
+                if Box::pin(homes.read(file, 0..size))
+                    .await
+                    .map_err(|_| self.stale_handle(handle))?
+                    .is_some()
+                {
+                    return Ok(());
+                }
+                match Box::pin(self.fill(handle, 0..size)).await {
+                    Ok(Some(_)) => return Ok(()),
+                    Err(error) if error.code == Code::Stale => return Err(error),
+                    _ => {}
+                }
+            }
             _ => {}
         }
+        let keep = || async {
+            match handle.source() {
+                Source::Homes(homes) => homes.keep(file).await,
+                source => {
+                    self.remote
+                        .keep(file, matches!(source, Source::Cached { .. }))
+                        .await
+                }
+            }
+        };
         if !self.namespace.is_cut_off()
-            && let Some(kept) = Box::pin(
-                self.remote
-                    .keep(file, matches!(handle.source(), Source::Cached { .. })),
-            )
-            .await
+            && let Some(kept) = Box::pin(keep()).await
         {
             *handle.kept.lock() = Some(kept);
             return Ok(());
@@ -387,6 +426,13 @@ impl Vfs {
         let range = range.start..range.end.min(handle.file().size());
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
+        }
+        if let Source::Homes(homes) = handle.source()
+            && let Some(read) = Box::pin(homes.read(handle.file(), range.clone()))
+                .await
+                .transpose()
+        {
+            return self.finish(handle, read);
         }
         if let Some(file) = self.fill(handle, range.clone()).await? {
             match Buffer::read(file, range.start, (range.end - range.start) as usize) {
@@ -418,8 +464,14 @@ impl Vfs {
         handle: &'a ReadHandle,
         range: Range<u64>,
     ) -> Result<Option<&'a Arc<File>>> {
-        let (Source::Cached { file, lease, .. }, Some(local)) = (handle.source(), &self.local)
-        else {
+        let cached = match handle.source() {
+            Source::Cached { file, lease, .. } => Some((file, lease)),
+            Source::Homes(homes) => Box::pin(homes.start_copy(handle.file()))
+                .await
+                .map(|copy| (&copy.file, &copy.lease)),
+            Source::Passthrough | Source::Streamed => None,
+        };
+        let Some(((file, lease), local)) = cached.zip(self.local.as_ref()) else {
             return Ok(None);
         };
         if handle.whole_file().is_some() {
@@ -454,19 +506,8 @@ impl Vfs {
     /// Has the rest of an open file cached, before the under store loses its content. Where the cache cannot take it,
     /// later reads fail.
     pub async fn keep(&self, handle: &ReadHandle) {
-        let (Source::Cached { lease, whole, .. }, Some(local)) = (handle.source(), &self.local)
-        else {
-            return;
-        };
-        if whole.load(Ordering::Relaxed) {
-            return;
-        }
-        match local.ensure(*lease, 0..handle.file().size()).await {
-            Ok(Ensured::Present) => handle.set_whole(),
-            Ok(Ensured::NotCached) => {}
-            Err(error) => {
-                tracing::debug!(%error, file = %handle.file().id, "cannot keep the content of an open file");
-            }
+        if let Err(error) = self.fill(handle, 0..handle.file().size()).await {
+            tracing::debug!(%error, file = %handle.file().id, "cannot keep the content of an open file");
         }
     }
 

@@ -75,7 +75,7 @@ impl Engine {
     /// What readers wait for goes first, and files beyond the limit are left out. Never waits.
     pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>) {
         let files = files.into_iter().filter(|file| {
-            self.cached_original(file).is_none() && self.own_scratch(file).is_none()
+            self.cached_original(file).is_none() && self.drafts.own_scratch(file).is_none()
         });
         let room = || self.ahead.room.clone().try_acquire_owned().ok();
         let admitted = files.map_while(|file| Some((file, room()?)));
@@ -109,7 +109,12 @@ impl Engine {
     }
 
     async fn load_large(self: Arc<Self>, file: FileRef, _permit: OwnedSemaphorePermit) {
-        self.try_load(Load::of(file)).await;
+        // Its reader will fetch ahead by itself, and without a copy.
+        if self.sources.homes_for_reader(&file).is_none()
+            || self.store.has_spare_room(file.mount, file.size())
+        {
+            self.try_load(Load::of(file)).await;
+        }
     }
 }
 

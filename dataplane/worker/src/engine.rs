@@ -1,36 +1,29 @@
-//! The operations of a worker, independent of the transport.
+//! Opens and reads cached files for all interfaces, and leads them to the parts of the worker that write.
 
 use crate::{
     activity::Use,
     ahead::Ahead,
     clock::now_s,
     crowd::Crowds,
+    dirty::Dirty,
     disk::Disk,
+    draft::Drafts,
     fill::{Access, FillHandle, Filler, OnStale, prefetch::MAX_PIECE},
     leases::{LeasedFile, Leases},
     metrics::Metrics,
-    pending::table::Table,
     source::{Reach, Sources, schedule::Urgency},
-    upload::{buffer::Buffers, lost_mounts::LostMounts, moves::Moves, streaming::Streams},
+    upload::Uploads,
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
-use forebay_client::{Ensured, Error, LeaseId, LocalFile, Result};
+use forebay_client::{Ensured, Error, Homes, LeaseId, LocalFile, Result};
 use forebay_service::Shutdown;
 use forebay_types::{
     Code, FileId, FileRef, MountId, PAGE_SIZE, Tag, error::chain, page::page_count,
 };
 use parking_lot::Mutex;
 use quick_cache::{UnitWeighter, sync::Cache};
-use std::{
-    collections::HashSet,
-    fmt,
-    fs::File,
-    ops::Range,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashSet, fmt, fs::File, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Files with at most this many unverified bytes are verified during open; larger ones in the
@@ -49,8 +42,6 @@ const MAX_ATTEMPTS: u32 = 3;
 const MAX_ALIASES: u64 = 1 << 18;
 /// Largest read that bypasses the cache, in bytes.
 const MAX_UNCACHED: u64 = 64 << 20;
-/// Lets eight large files be replicated at the same time.
-const REPLICATION_ROOM: usize = 8 * PAGE_SIZE as usize;
 
 /// Shared by all interfaces of the worker.
 pub struct Engine {
@@ -63,12 +54,9 @@ pub struct Engine {
     pub(crate) disk: Disk,
     pub(crate) metrics: Metrics,
     pub(crate) shutdown: Shutdown,
-    pub(crate) streams: Streams,
-    pub(crate) buffers: Buffers,
-    pub(crate) moves: Moves,
-    pub(crate) lost_mounts: LostMounts,
-    /// The directory with a record of each multipart upload.
-    pub(crate) upload_records: PathBuf,
+    pub(crate) drafts: Arc<Drafts>,
+    pub(crate) dirty: Arc<Dirty>,
+    pub(crate) uploads: Arc<Uploads>,
     /// For files of cloned volumes, a cached file with the same bytes.
     aliases: Cache<FileId, FileId>,
     verifying: Mutex<HashSet<FileId>>,
@@ -77,12 +65,6 @@ pub struct Engine {
     pub(crate) crowds: Crowds,
     /// The only FUSE host is in this process. After a restart, it resumes the dirty files of this node itself.
     pub(crate) is_embedded: bool,
-    /// The dirty files.
-    pub(crate) pending: Arc<Mutex<Table>>,
-    /// Shared while a replica changes, exclusive while replicas become orphans.
-    pub(crate) takeover: tokio::sync::RwLock<()>,
-    /// Bytes of the current pieces of files that are being replicated.
-    pub(crate) replication_room: tokio::sync::Semaphore,
 }
 
 impl fmt::Debug for Engine {
@@ -113,6 +95,8 @@ impl Engine {
             on_stale,
             shutdown.clone(),
         ));
+        let drafts = Arc::new(Drafts::new(store.clone(), sources.clone(), disk.clone()));
+        let dirty = Arc::new(Dirty::new(drafts.clone(), metrics.clone()));
         Arc::new(Engine {
             store,
             sources,
@@ -122,20 +106,20 @@ impl Engine {
             disk,
             metrics,
             shutdown: shutdown.clone(),
-            streams: Streams::default(),
-            buffers: Buffers::default(),
-            moves: Moves::default(),
-            lost_mounts: LostMounts::default(),
-            upload_records: data_dir.join("uploads"),
+            uploads: Arc::new(Uploads::new(
+                drafts.clone(),
+                dirty.clone(),
+                data_dir.join("uploads"),
+                shutdown.clone(),
+            )),
+            drafts,
+            dirty,
             aliases: Cache::with_weighter(0, MAX_ALIASES, UnitWeighter),
             verifying: Mutex::default(),
             verify_turn: tokio::sync::Semaphore::new(1),
             ahead: Ahead::new(),
             crowds: Crowds::default(),
             is_embedded,
-            pending: Arc::default(),
-            takeover: tokio::sync::RwLock::default(),
-            replication_room: tokio::sync::Semaphore::new(REPLICATION_ROOM),
         })
     }
 
@@ -146,8 +130,8 @@ impl Engine {
         owner: u64,
         file_ref: &FileRef,
     ) -> Result<LocalFile> {
-        if let Some(content) = self.own_scratch(file_ref) {
-            let file = self.open_scratch(content, file_ref.size()).await?;
+        if let Some(content) = self.drafts.own_scratch(file_ref) {
+            let file = self.drafts.open_scratch(content, file_ref.size()).await?;
             let lease =
                 self.leases
                     .insert(LeasedFile::new(None, file_ref.clone(), owner, None, None));
@@ -221,7 +205,21 @@ impl Engine {
         })
     }
 
-    /// The same without a reference. `NotFound`: the file is not whole under that tag.
+    /// Where a reader should get a file that this worker would not keep (decision 72). That counts as its open.
+    pub(crate) fn refer(&self, file: &FileRef) -> Option<Homes> {
+        if self.store.contains(file.id) || self.aliases.get(&file.id).is_some() {
+            return None;
+        }
+        let homes = self
+            .sources
+            .homes_for_reader(file)
+            .filter(|_| !self.store.admit_copy(file))?;
+        self.sources.count_use(file, Use::Open { is_whole: false });
+        self.metrics.opens_absent.inc();
+        Some(homes)
+    }
+
+    /// Opens a file without its reference. `NotFound`: the file is not whole under that tag.
     pub(crate) async fn open_tagged(
         self: &Arc<Self>,
         owner: u64,
@@ -343,9 +341,13 @@ impl Engine {
     }
 
     async fn fetch(self: Arc<Self>, file: Arc<FileRef>, range: Range<u64>) -> Result<Bytes> {
-        if let Some(content) = self.own_scratch(&file) {
+        if let Some(content) = self.drafts.own_scratch(&file) {
             return self
-                .part(&self.open_scratch(content, file.size()).await?, range)
+                .drafts
+                .part(
+                    &self.drafts.open_scratch(content, file.size()).await?,
+                    range,
+                )
                 .await;
         }
         let length = (range.end - range.start) as usize;

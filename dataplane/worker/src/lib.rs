@@ -12,6 +12,10 @@
 
 use anyhow::Context as _;
 use api::{grpc::WorkerService, local::LocalSession, socket};
+use dirty::{
+    recovery::{Recovery, TAKEOVER},
+    unsent::UnsentService,
+};
 use engine::Engine;
 use forebay_cache::{PolicyKind, Store, StoreConfig, TierConfig};
 use forebay_client::{LocalWorker, Master};
@@ -20,22 +24,14 @@ use forebay_kv::Error as KvError;
 use forebay_kv_rocksdb::RocksKv;
 use forebay_proto::{
     access::may_call,
-    v1::{
-        replication_server::ReplicationServer, unsent_server::UnsentServer,
-        worker_data_server::WorkerDataServer,
-    },
+    v1::{unsent_server::UnsentServer, worker_data_server::WorkerDataServer},
 };
-use forebay_rpc::{Dialer, MAX_MESSAGE, Server};
+use forebay_rpc::{Dialer, MAX_MESSAGE, Server, frames::Framed};
 use forebay_service::{Shutdown, data_dir::DataDir, http};
 use forebay_types::Address;
 use forebay_ufs::UnderStores;
 use futures::{FutureExt as _, future::BoxFuture};
 use metrics::{Metrics, dirty::DirtyGauges};
-use pending::{
-    holder::ReplicationService,
-    recovery::{Recovery, TAKEOVER},
-    unsent::UnsentService,
-};
 use prometheus_client::registry::Registry;
 use registration::{
     Registration,
@@ -61,10 +57,13 @@ mod activity;
 mod ahead;
 pub mod api;
 mod clock;
+mod compat;
 pub mod config;
 mod copy;
 mod crowd;
+mod dirty;
 pub mod disk;
+mod draft;
 pub mod engine;
 pub mod fill;
 mod identity;
@@ -72,9 +71,9 @@ mod leases;
 pub mod load;
 pub mod maintenance;
 pub mod metrics;
-mod pending;
 pub mod registration;
 mod reload;
+mod replica;
 mod rules;
 mod scratch;
 mod scrub;
@@ -133,16 +132,16 @@ impl Worker {
                 on_stale,
                 shutdown,
             );
-            engine.moves.ask(master.patient());
-            engine.load_pending().await?;
-            registry.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
+            engine.uploads.moves.ask(master.patient());
+            engine.dirty.load().await?;
+            registry.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
             maintenance::start(engine.clone(), shutdown);
 
             let ready = Arc::new(AtomicBool::new(false));
             if let Some(listen) = config.http {
                 let (mut own, ready) = (Registry::default(), ready.clone());
                 metrics.register(&mut own, &store);
-                own.register_collector(Box::new(DirtyGauges(engine.pending.clone())));
+                own.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
                 dialer.transport().register(&mut own);
                 let readiness: http::Readiness = Arc::new(move || {
                     let waits = !ready.load(Ordering::Acquire);
@@ -153,18 +152,25 @@ impl Worker {
             // Other nodes may call as soon as the master knows this worker.
             let server = Server::bind(&config.listen, dialer.transport()).await?;
             let address = server.address().clone();
-            let service = WorkerDataServer::new(WorkerService::new(
+            let service = Arc::new(WorkerService::new(
                 engine.clone(),
                 dialer.transport().clone(),
             ));
-            let routes = Routes::new(service.max_decoding_message_size(MAX_MESSAGE))
-                .add_service(ReplicationServer::new(ReplicationService(engine.clone())))
-                .add_service(api::insight::service(engine.clone()))
-                .add_service(copy::service(engine.clone()))
-                .add_service(UnsentServer::new(UnsentService {
-                    engine: engine.clone(),
-                    master: master.clone(),
-                }));
+            let routes = Routes::new(Framed(
+                WorkerDataServer::from_arc(service.clone()).max_decoding_message_size(MAX_MESSAGE),
+                service,
+            ))
+            .add_service(replica::service::start(
+                engine.drafts.clone(),
+                engine.dirty.clone(),
+                shutdown,
+            ))
+            .add_service(api::insight::service(engine.clone()))
+            .add_service(copy::service(engine.clone()))
+            .add_service(UnsentServer::new(UnsentService {
+                engine: engine.clone(),
+                master: master.clone(),
+            }));
             server
                 .guarded(may_call)
                 .serve(routes, LAST_STREAMS, shutdown);
@@ -203,7 +209,7 @@ impl Worker {
                     .map_or(TAKEOVER, Duration::from_secs),
             };
             recovery.start(shutdown);
-            shutdown.spawn(engine.clone().abort_abandoned_uploads());
+            shutdown.spawn(engine.uploads.clone().abort_abandoned_uploads());
             let scrub = Scrub {
                 engine: engine.clone(),
                 config: config.scrub,
@@ -245,7 +251,7 @@ impl Worker {
     /// Waits until the under stores have all dirty files, however long that takes. From now on, programs on this node
     /// write through.
     pub async fn drain(&self) {
-        self.engine.drain().await;
+        self.engine.dirty.drain().await;
     }
 
     /// The address it serves on, with the real port.

@@ -69,7 +69,7 @@ impl Engine {
             bytes,
             cached_before: true,
         };
-        if self.own_scratch(&file_ref).is_some() {
+        if self.drafts.own_scratch(&file_ref).is_some() {
             return Ok(loaded);
         }
         if load.is_requested || matches!(load.reach, Reach::Holder(_)) {

@@ -3,7 +3,10 @@
 //! The masters record the content of each removed file as garbage, which is collected every second. A content that was
 //! never published, because its writer crashed, is found by a sweep over all contents.
 
-use crate::{engine::Engine, upload::size};
+use crate::{
+    draft::{Drafts, size},
+    engine::Engine,
+};
 use forebay_client::{Error, Master, Result, Upload, call::error_of};
 use forebay_proto::{MAX_COLLECTED, v1::CollectRequest};
 use forebay_types::{Code, FileRef, Fingerprint, MountId, ScratchContent, error::chain};
@@ -25,7 +28,7 @@ const GRACE: Duration = Duration::from_mins(30);
 /// How often a writer on a full tier waits for a collection.
 const ROOM_WAITS: usize = 3;
 
-impl Engine {
+impl Drafts {
     /// Keeps content that does not change any more; returns its fingerprint.
     pub(crate) async fn keep_scratch(
         &self,
@@ -92,7 +95,7 @@ impl Engine {
             let text = format!("scratch content {name} was deleted, or lost with its cache tier");
             return Err(Error::new(Code::Stale, text));
         };
-        if crate::upload::size(&content)? != size {
+        if crate::draft::size(&content)? != size {
             let text = format!(
                 "scratch content {name} is incomplete, probably after a power cut: delete its file"
             );

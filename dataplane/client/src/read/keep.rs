@@ -2,9 +2,12 @@
 
 use super::RemoteReader;
 use forebay_proto::v1::{FilesResponse, KeepRequest, PageRange};
-use forebay_types::{FileRef, PAGE_SIZE, page::extents};
+use forebay_types::{
+    Address, FileRef, PAGE_SIZE,
+    page::{PageIndex, extents},
+};
 use futures::future::try_join_all;
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::HashMap, ops::Range, time::Duration};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::timeout,
@@ -35,35 +38,46 @@ impl RemoteReader {
             if has_worker && (topology.workers.len() <= 1 || file.is_isolated) {
                 return None;
             }
-            let mut shares = BTreeMap::new();
-            for pages in extents(file.size()) {
-                let home = *topology
-                    .sources(file, u64::from(pages.start) * PAGE_SIZE)
-                    .first()?;
-                shares
-                    .entry(home.id)
-                    .or_insert((&home.address, Vec::new()))
-                    .1
-                    .push(PageRange {
-                        start: pages.start,
-                        end: pages.end,
-                    });
-            }
-            let room = STREAMS.try_acquire_many(shares.len() as u32).ok()?;
-            let mut calls = Vec::new();
-            for (address, pages) in shares.into_values() {
-                let (mut home, file) = (self.inner.workers.get(address), Some(file.clone().into()));
-                calls.push(async move {
-                    home.keep(KeepRequest { file, pages })
-                        .await
-                        .map(tonic::Response::into_inner)
-                });
-            }
-            Some(Kept {
-                _streams: try_join_all(calls).await.ok()?,
-                _room: room,
-            })
+            let home = |pages: Range<PageIndex>| {
+                Some(
+                    topology
+                        .sources(file, u64::from(pages.start) * PAGE_SIZE)
+                        .first()?
+                        .address
+                        .clone(),
+                )
+            };
+            self.keep_at(
+                file,
+                &extents(file.size()).map(home).collect::<Option<Vec<_>>>()?,
+            )
+            .await
         };
         timeout(PATIENCE, ask).await.ok()?
+    }
+
+    /// `homes`: one for each extent.
+    pub(super) async fn keep_at(&self, file: &FileRef, homes: &[Address]) -> Option<Kept> {
+        let mut shares = HashMap::<_, Vec<_>>::new();
+        for (Range { start, end }, home) in extents(file.size()).zip(homes) {
+            shares
+                .entry(home)
+                .or_default()
+                .push(PageRange { start, end });
+        }
+        let room = STREAMS.try_acquire_many(shares.len() as u32).ok()?;
+        let mut calls = Vec::new();
+        for (address, pages) in shares {
+            let (mut home, file) = (self.inner.workers.get(address), Some(file.clone().into()));
+            calls.push(async move {
+                home.keep(KeepRequest { file, pages })
+                    .await
+                    .map(tonic::Response::into_inner)
+            });
+        }
+        Some(Kept {
+            _streams: timeout(PATIENCE, try_join_all(calls)).await.ok()?.ok()?,
+            _room: room,
+        })
     }
 }

@@ -1,15 +1,17 @@
 //! Reads files of other nodes: pages streamed from their home workers, with read-ahead.
 
 mod budget;
+mod home;
 mod keep;
 mod put;
 mod streams;
 
 pub use budget::ReadAhead;
+pub use home::HomeReader;
 pub use keep::Kept;
 
 use crate::{
-    Error, Result, TopologyCache, WorkerInfo, WorkerPool, call::error_of, local::LocalWorker,
+    Error, Homes, Result, TopologyCache, WorkerPool, call::error_of, local::LocalWorker,
     master::Master, placement::EXTENT_SIZE,
 };
 use budget::{MountUsage, Reservation};
@@ -17,9 +19,10 @@ use bytes::{Bytes, BytesMut};
 use forebay_proto::v1;
 use forebay_rpc::{Dialer, STREAM_WINDOW};
 use forebay_types::{
-    Addresses, Code, FileId, FileRef, MountId,
+    Address, Addresses, Code, FileId, FileRef, MountId,
     page::{PAGE_SIZE, PageIndex, bytes_of, page_len, pages_of},
 };
+use futures::TryStreamExt as _;
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, HashMap},
@@ -32,7 +35,7 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Most pages asked for in one request of read-ahead.
-const RUN: u32 = 8;
+const RUN: u32 = 2;
 /// The most files with read-ahead; beyond, the least recently read one is dropped.
 const FILES: usize = 1_024;
 /// How long the homes are retried, with a fresh topology each time: long enough for a restart of the only worker.
@@ -40,6 +43,8 @@ const RETRY_LIMIT: Duration = Duration::from_secs(15);
 /// After this time without data the next home is tried, although the worker may answer pings: it hangs, or waits for an
 /// under store that does.
 const SILENCE: Duration = Duration::from_secs(10);
+/// The same where the worker of this node takes over, which waits by itself.
+const HOME_SILENCE: Duration = Duration::from_secs(2);
 /// The first pause between two rounds, and the longest.
 const PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 /// A page that is being fetched; `None` until it has arrived.
@@ -78,6 +83,14 @@ struct FileReadAhead {
     used: u64,
 }
 
+#[derive(Clone, Copy)]
+struct Wanted<'a> {
+    file: &'a FileRef,
+    homes: Option<&'a Homes>,
+    /// It is no further use of the file.
+    is_continued: bool,
+}
+
 /// Pages to fetch in one request, and where to put them.
 struct Run {
     pages: Range<PageIndex>,
@@ -113,6 +126,16 @@ impl RemoteReader {
 
     /// The bytes of a range (cut at the end of the file), from the best home that answers.
     pub async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
+        self.read_from(file, None, range).await
+    }
+
+    /// With `homes`, only those are asked, and once.
+    async fn read_from(
+        &self,
+        file: &FileRef,
+        homes: Option<&Arc<Homes>>,
+        range: Range<u64>,
+    ) -> Result<Bytes> {
         let range = range.start..range.end.min(file.size());
         if range.is_empty() {
             return Ok(Bytes::new());
@@ -123,25 +146,33 @@ impl RemoteReader {
         for run in runs {
             let is_continued = std::mem::replace(&mut is_continued, true);
             let (inner, file, ended) = (self.inner.clone(), file.clone(), self.ended.clone());
+            let homes = homes.cloned();
             tokio::spawn(async move {
                 tokio::select! {
                     () = ended.cancelled() => {}
-                    () = inner.fill(&file, run, is_continued) => {}
+                    () = inner.fill(Wanted { file: &file, homes: homes.as_deref(), is_continued }, run) => {}
                 }
             });
         }
-        if let Some(pending) = pending
-            && let Some(bytes) = assemble(pending, &range).await
-        {
-            return Ok(bytes);
+        if let Some(pending) = pending {
+            match assemble(pending, &range).await {
+                Some(bytes) => return Ok(bytes),
+                None if homes.is_some() => {
+                    return Err(Error::new(Code::Unavailable, "read-ahead failed"));
+                }
+                None => {}
+            }
         }
-        let mut bytes = BytesMut::with_capacity((range.end - range.start) as usize);
         self.inner
-            .fetch(file, range, is_continued, |chunk| {
-                bytes.extend_from_slice(&chunk);
-            })
-            .await?;
-        Ok(bytes.freeze())
+            .collect(
+                Wanted {
+                    file,
+                    homes: homes.map(Arc::as_ref),
+                    is_continued,
+                },
+                range,
+            )
+            .await
     }
 
     /// Drops the read-ahead of a file that is no longer open.
@@ -173,7 +204,7 @@ impl Inner {
             let bytes = bytes_of(run.pages.clone(), file.size());
             bytes.start >= range.end
                 && bytes.end < file.size()
-                && bytes.end - bytes.start < window / 4
+                && bytes.end - bytes.start < (window / 4).min(u64::from(RUN) * PAGE_SIZE)
         };
         for page in runs.pop_if(can_wait).into_iter().flat_map(|run| run.pages) {
             pages.remove(&page);
@@ -217,7 +248,8 @@ impl Inner {
     }
 
     /// Fetches a run. Slots that stay empty when it fails make their readers fetch for themselves.
-    async fn fill(&self, file: &FileRef, run: Run, is_continued: bool) {
+    async fn fill(&self, wanted: Wanted<'_>, run: Run) {
+        let file = wanted.file;
         let size = file.size();
         let mut numbers = run.pages.clone();
         let mut slots = run.slots.into_iter();
@@ -231,6 +263,7 @@ impl Inner {
                     continue;
                 }
                 let part = chunk.split_to(chunk.len().min(whole - page.len()));
+                page.reserve(whole - page.len());
                 page.extend_from_slice(&part);
                 if page.len() == whole {
                     deliver(&mut slots, &mut numbers, page.split().freeze());
@@ -238,7 +271,7 @@ impl Inner {
             }
         };
         if let Err(error) = self
-            .fetch(file, bytes_of(run.pages.clone(), size), is_continued, take)
+            .fetch(wanted, bytes_of(run.pages.clone(), size), take)
             .await
         {
             tracing::debug!(file = %file.id, %error, "read-ahead failed");
@@ -251,19 +284,37 @@ impl Inner {
         }
     }
 
+    async fn collect(&self, wanted: Wanted<'_>, range: Range<u64>) -> Result<Bytes> {
+        let mut chunks = Vec::new();
+        self.fetch(wanted, range, |chunk| chunks.push(chunk))
+            .await?;
+        Ok(joined(chunks))
+    }
+
     /// Passes the bytes of `range` to `take`, in order, from the best home that answers. If one breaks off, another
     /// continues from there.
     async fn fetch(
         &self,
-        file: &FileRef,
+        wanted: Wanted<'_>,
         range: Range<u64>,
-        is_continued: bool,
         mut take: impl FnMut(Bytes),
     ) -> Result<()> {
+        let file = wanted.file;
         if let Some(own) = self.own.get() {
             return own.read(file, range).await.map(take);
         }
         let mut at = range.start;
+        if let Some(homes) = wanted.homes {
+            while at < range.end {
+                let home = homes
+                    .addresses
+                    .get((at / EXTENT_SIZE) as usize)
+                    .ok_or_else(|| Error::new(Code::Internal, "an extent has no home"))?;
+                self.stream(wanted, home, &mut at, range.end, &mut take)
+                    .await?;
+            }
+            return Ok(());
+        }
         let end = Instant::now() + RETRY_LIMIT;
         let [mut pause, longest] = PAUSES;
         let mut topology = self.topology.get().await?;
@@ -272,10 +323,8 @@ impl Inner {
             let mut homes = topology.sources(file, at).into_iter();
             while at < range.end {
                 let Some(home) = homes.next() else { break };
-                let extent_end = (at / EXTENT_SIZE + 1) * EXTENT_SIZE;
-                let part = at..range.end.min(extent_end);
                 match self
-                    .stream(file, &part, is_continued, home, &mut at, &mut take)
+                    .stream(wanted, &home.address, &mut at, range.end, &mut take)
                     .await
                 {
                     // The next extent has homes of its own.
@@ -305,45 +354,64 @@ impl Inner {
         }
     }
 
+    /// Advances `at` up to `end`, or to the end of its extent.
     async fn stream(
         &self,
-        file: &FileRef,
-        part: &Range<u64>,
-        is_continued: bool,
-        home: &WorkerInfo,
+        Wanted {
+            file,
+            homes,
+            is_continued,
+        }: Wanted<'_>,
+        home: &Address,
         at: &mut u64,
+        end: u64,
         take: &mut impl FnMut(Bytes),
     ) -> Result<()> {
-        let failed = |status| error_of(&home.address, "read", &status);
+        let failed = |status| error_of(home, "read", &status);
+        let end = end.min((*at / EXTENT_SIZE + 1) * EXTENT_SIZE);
         let request = v1::ReadRequest {
             file: Some(file.clone().into()),
-            offset: part.start,
-            length: part.end - part.start,
+            offset: *at,
+            length: end - *at,
             is_continued,
+            from_peer: homes.is_some(),
+            worker: homes.map_or(0, |homes| homes.worker.0),
             ..v1::ReadRequest::default()
         };
-        let mut worker = self.workers.get(&home.address);
-        let answer = in_time(home, worker.read(request)).await?;
-        let mut stream = answer.map_err(failed)?.into_inner();
-        while let Some(message) = in_time(home, stream.message()).await?.map_err(failed)? {
-            let left = part.end - *at;
-            let mut data = message.data;
-            data.truncate(usize::try_from(left).unwrap_or(usize::MAX).min(data.len()));
+        let limit = if homes.is_some() {
+            HOME_SILENCE
+        } else {
+            SILENCE
+        };
+        let mut pieces = in_time(home, limit, self.workers.read(home, &request))
+            .await?
+            .map_err(failed)?;
+        while let Some(mut data) = in_time(home, limit, pieces.try_next())
+            .await?
+            .map_err(failed)?
+        {
+            data.truncate(usize::try_from(end - *at).unwrap_or(usize::MAX));
             *at += data.len() as u64;
             take(data);
         }
-        if *at == part.end {
+        if *at == end {
             return Ok(());
         }
-        let text = format!("read at {}: the stream ended early", home.address);
-        Err(Error::new(Code::Unavailable, text))
+        Err(Error::new(
+            Code::Unavailable,
+            format!("read at {home}: the stream ended early"),
+        ))
     }
 }
 
 /// The answer of a worker, or a timeout.
-async fn in_time<T>(home: &WorkerInfo, answer: impl Future<Output = T>) -> Result<T> {
-    timeout(SILENCE, answer).await.map_err(|_| {
-        let (address, seconds) = (&home.address, SILENCE.as_secs());
+async fn in_time<T>(
+    address: &Address,
+    limit: Duration,
+    answer: impl Future<Output = T>,
+) -> Result<T> {
+    timeout(limit, answer).await.map_err(|_| {
+        let seconds = limit.as_secs();
         let text = format!("read at {address}: the worker has sent nothing for {seconds} s");
         Error::new(Code::Timeout, text)
     })
@@ -398,14 +466,15 @@ async fn assemble(pending: Vec<PendingPage>, range: &Range<u64>) -> Option<Bytes
         let to = (range.end - start).min(page.len() as u64) as usize;
         parts.push(page.slice(from..to));
     }
+    Some(joined(parts))
+}
+
+fn joined(mut parts: Vec<Bytes>) -> Bytes {
     if parts.len() == 1 {
-        return parts.pop();
+        parts.remove(0)
+    } else {
+        parts.concat().into()
     }
-    let mut all = BytesMut::with_capacity((range.end - range.start) as usize);
-    for part in parts {
-        all.extend_from_slice(&part);
-    }
-    Some(all.freeze())
 }
 
 const _: () = assert!(

@@ -33,7 +33,14 @@ impl Streams {
     pub(crate) fn observe(&mut self, range: &Range<u64>) -> u64 {
         self.clock += 1;
         self.streams.retain(|s| self.clock - s.used <= IDLE);
-        let near = |s: &Stream| s.next.abs_diff(range.start) <= SLACK;
+        let near = |s: &Stream| {
+            s.next.abs_diff(range.start)
+                <= if s.window == 0 {
+                    SLACK.min(2 * (range.end - range.start))
+                } else {
+                    SLACK
+                }
+        };
         // It has found the bytes in between in the cache.
         let skips = |s: &Stream| (s.next..s.next + s.window).contains(&range.start);
         let found = self
@@ -100,6 +107,14 @@ mod tests {
         assert_eq!(ahead, [0, 1, 2, 4, 8, 16, 32, 32]);
         assert!(streams.wants(&(20 * MIB..21 * MIB)));
         assert!(!streams.wants(&(0..MIB)));
+    }
+
+    #[test]
+    fn small_reads_near_each_other_are_no_stream() {
+        let mut streams = Streams::default();
+        for at in (0..100).map(|i| (i * 37 % 101) << 16) {
+            assert_eq!(streams.observe(&(at..at + 4096)), 0);
+        }
     }
 
     #[test]

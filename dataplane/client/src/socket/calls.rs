@@ -2,16 +2,19 @@
 
 use super::{OPEN, SocketWorker, pack};
 use crate::{
-    DraftRecord, Due, Ensured, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, Reservation,
-    Result, StreamEvent, Upload, is_in_memory,
+    Changes, DraftRecord, Due, Ensured, Homes, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    Opened, Reservation, Result, StreamEvent, Upload, is_in_memory,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{
-    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalRescue,
-    LocalReserve, LocalStream, LocalSuccessor, LocalTagged, local_request::Call,
+    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalPutAhead,
+    LocalRescue, LocalReserve, LocalSendAhead, LocalStream, LocalSuccessor, LocalTagged,
+    local_request::Call,
 };
-use forebay_types::{Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
+use forebay_types::{
+    Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt,
+};
 use std::{
     ffi::OsString, fs::File, ops::Range, os::unix::ffi::OsStringExt, path::PathBuf, sync::Arc,
     time::Duration,
@@ -32,8 +35,22 @@ impl LocalWorker for SocketWorker {
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         self.open_by(Call::Open(LocalOpen {
             file: Some(file.clone().into()),
+            may_stream: false,
         }))
         .await
+    }
+
+    async fn open_or_refer(&self, file: &FileRef) -> Result<Opened> {
+        self.ask_to_open(Call::Open(LocalOpen {
+            file: Some(file.clone().into()),
+            may_stream: true,
+        }))
+        .await
+    }
+
+    fn count_streamed(&self, mount: MountId, bytes: u64) {
+        *self.streamed.lock().entry(mount.0).or_default() += bytes;
+        self.has_reused.notify_one();
     }
 
     async fn open_tagged(&self, id: FileId, tag: Tag) -> Result<LocalFile> {
@@ -111,11 +128,34 @@ impl LocalWorker for SocketWorker {
             file: Some(keep.record.into()),
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
+            changes: keep.changes.map(Into::into),
             is_clean: keep.is_clean,
             since_ns: keep.since_ns,
             ..LocalKeep::default()
         });
         Ok(self.call_again(call, Some(&content)).await?.0.is_kept)
+    }
+
+    async fn send_ahead(&self, content: Arc<File>, mount: MountId, changes: Changes) -> bool {
+        self.offer(
+            Call::SendAhead(LocalSendAhead {
+                mount: mount.0,
+                changes: Some(changes.into()),
+            }),
+            &content,
+        )
+        .await
+    }
+
+    fn end_series(&self, series: u64) {
+        let socket = self.connection.lock().socket.clone();
+        if let Some(socket) = socket {
+            self.tell(socket, Call::EndSeries(series));
+        }
+    }
+
+    async fn put_ahead(&self, content: Arc<File>, progress: LocalPutAhead) -> bool {
+        self.offer(Call::PutAhead(progress), &content).await
     }
 
     async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
@@ -239,16 +279,38 @@ impl LocalWorker for SocketWorker {
 }
 
 impl SocketWorker {
+    /// Whether the worker accepts a call that only saves time.
+    async fn offer(&self, call: Call, content: &File) -> bool {
+        matches!(timeout(OPEN, self.call(call, Some(content))).await, Ok(Ok((response, _))) if !response.is_declined)
+    }
+
     async fn open_by(&self, call: Call) -> Result<LocalFile> {
+        match self.ask_to_open(call).await? {
+            Opened::Here(file) => Ok(file),
+            Opened::Elsewhere(_) => Err(self.failed("it has not opened the file")),
+        }
+    }
+
+    async fn ask_to_open(&self, call: Call) -> Result<Opened> {
         let epoch = self.connection.lock().epoch;
         let answer = timeout(OPEN, self.call(call, None)).await;
         let (response, fd) = answer.map_err(|_| self.failed("not responding"))??;
+        if let Some(homes) = response.homes {
+            let addresses = homes
+                .addresses
+                .iter()
+                .map(|it| it.parse().map_err(|why: String| self.failed(&why)));
+            return Ok(Opened::Elsewhere(Homes {
+                worker: WorkerId(homes.worker),
+                addresses: addresses.collect::<Result<_>>()?,
+            }));
+        }
         let fd = fd.ok_or_else(|| self.failed("the response to open has no file descriptor"))?;
         let lease = pack(epoch, response.lease);
-        Ok(LocalFile {
+        Ok(Opened::Here(LocalFile {
             lease,
             file: Arc::new(File::from(fd)),
             whole: response.whole,
-        })
+        }))
     }
 }

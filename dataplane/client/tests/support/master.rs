@@ -381,7 +381,7 @@ impl Metadata for FakeMaster {
         _: Request<v1::OpenSessionRequest>,
     ) -> Answer<v1::OpenSessionResponse> {
         drop(self.count("session"));
-        Ok(forebay_client::first_release::with_level(
+        Ok(forebay_client::compat::with_level(
             v1::OpenSessionResponse {
                 cluster: "fake".to_owned(),
                 session: 1,
@@ -412,7 +412,7 @@ impl Metadata for FakeMaster {
                 }
             }
         });
-        Ok(forebay_client::first_release::with_level(Box::pin(
+        Ok(forebay_client::compat::with_level(Box::pin(
             UnboundedReceiverStream::new(answers),
         )))
     }

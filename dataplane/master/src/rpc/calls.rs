@@ -12,7 +12,7 @@ use crate::{
     metrics::Metrics,
     raft::{proposer::Proposer, watch::Hub},
 };
-use forebay_client::first_release;
+use forebay_client::compat;
 use forebay_meta::{Command, Reply};
 use forebay_namespace::{
     change::Origin,
@@ -317,10 +317,9 @@ impl Stream for Calls {
                         this.accept(batch.calls, &mut answers);
                         accepted = true;
                     }
-                    Some(Err(status)) if first_release::is_undecodable(&status) => {
+                    Some(Err(status)) if compat::is_undecodable(&status) => {
                         this.incoming = None;
-                        let why =
-                            first_release::conflict("the caller, whose request cannot be decoded,");
+                        let why = compat::conflict("the caller, whose request cannot be decoded,");
                         WARNING.call_once(|| tracing::warn!(why, "refused a client"));
                         return Poll::Ready(Some(Err(Error::new(Code::Unsupported, why).into())));
                     }

@@ -204,12 +204,17 @@ impl Call<'_> {
     }
 }
 
-fn has_cluster_locks_below(meta: &Meta, dir: Ino) -> Result<bool> {
+/// The mount of a directory, and those below it.
+fn mounts_around(meta: &Meta, dir: Ino) -> Result<Vec<Arc<MountSpec>>> {
     let path = meta.path(dir)?.ok_or_else(|| unknown(dir))?;
     let path = Path::new(OsStr::from_bytes(&path));
-    let is_below =
-        |spec: &MountSpec| spec.has_cluster_locks() && Path::new(&spec.path).starts_with(path);
-    Ok(meta.mounts().iter().any(|(_, mount)| is_below(&mount.spec)))
+    let own = meta.dir_state(dir)?.and_then(|state| state.mount);
+    Ok(meta
+        .mounts()
+        .into_iter()
+        .filter(|(id, mount)| Some(*id) == own || Path::new(&mount.spec.path).starts_with(path))
+        .map(|(_, mount)| mount.spec)
+        .collect())
 }
 
 fn has_cluster_locks(meta: &Meta, dir: Ino) -> Result<bool> {
@@ -233,9 +238,17 @@ impl locks_server::Locks for LockService {
             node.admit(Need::Traverse, &node.path(dir)?).await?;
         }
         let meta = term.namespace.meta();
-        let enabled =
-            has_cluster_locks(meta, dir)? || (or_below && has_cluster_locks_below(meta, dir)?);
-        Ok(Response::new(v1::LocksEnabledResponse { enabled }))
+        let mut mounts = if or_below {
+            mounts_around(meta, dir)?
+        } else {
+            Vec::new()
+        };
+        mounts.retain(|spec| spec.is_writable() || spec.is_scratch());
+        Ok(Response::new(v1::LocksEnabledResponse {
+            enabled: has_cluster_locks(meta, dir)?
+                || mounts.iter().any(|spec| spec.has_cluster_locks()),
+            has_snapshots: !mounts.is_empty() && mounts.iter().all(|spec| spec.has_snapshots()),
+        }))
     }
 
     async fn call(

@@ -19,7 +19,7 @@ use crate::{
     raft::{proposer::Proposer, watch::Hub},
     workers::settings::spreading,
 };
-use forebay_client::first_release;
+use forebay_client::compat;
 use forebay_meta::{Command, Reply};
 use forebay_namespace::{
     change::max_file_size,
@@ -88,7 +88,7 @@ impl Metadata for MetadataService {
             .propose(Command::OpenSession { client })
             .await?
         {
-            Reply::Session(session) => Ok(first_release::with_level(v1::OpenSessionResponse {
+            Reply::Session(session) => Ok(compat::with_level(v1::OpenSessionResponse {
                 cluster: term.cluster.clone(),
                 session: session.0,
                 level: self.proposer.level().0,
@@ -121,7 +121,7 @@ impl Metadata for MetadataService {
         );
         // The stream ends with this term; the next leader answers the calls after it.
         let answers = calls.take_until(async move { shutdown.begun().await });
-        Ok(first_release::with_level(answers.boxed()))
+        Ok(compat::with_level(answers.boxed()))
     }
 
     type ReadDirStream = Answer<v1::ReadDirResponse>;

@@ -5,7 +5,7 @@ use crate::{
     raft::{node_id, proposer::Proposer},
     upgrade::survey::too_old,
 };
-use forebay_client::first_release;
+use forebay_client::compat;
 use forebay_consensus::ChunkError;
 use forebay_namespace::error::{Error, Result, blocking};
 use forebay_proto::v1::{
@@ -149,7 +149,7 @@ impl RaftService {
         let RaftPeers { from, address, .. } = peers;
         let master = node_id::master_of(*from);
         if peers.token.is_empty() {
-            return Err(self.refuse_version(first_release::conflict(format!("master {master}"))));
+            return Err(self.refuse_version(compat::conflict(format!("master {master}"))));
         }
         let known = if self.proposer.raft().members().is_empty() {
             // A node that joins knows no addresses yet.

@@ -7,7 +7,7 @@ use crate::{
     metrics::Metrics,
     raft::proposer::now_ns,
 };
-use forebay_client::first_release;
+use forebay_client::compat;
 use forebay_namespace::error::Error;
 use forebay_proto::v1::{self, registry_server::Registry};
 use forebay_rpc::Dialer;
@@ -60,7 +60,7 @@ impl Registry for RegistryService {
             && node.is_none()
             && let Ok(address) = worker.address.parse()
         {
-            first_release::refuse_worker(self.dialer.channel(&address), &address).await?;
+            compat::refuse_worker(self.dialer.channel(&address), &address).await?;
         }
         if level < term.upgrade.level() {
             tracing::warn!(
@@ -83,6 +83,7 @@ impl Registry for RegistryService {
             joined_s: worker.joined_s,
             first_ino: era.map_or(0, |era| era.first_ino.0),
             term_first_ino: term.first_ino.0,
+            cluster_level: term.namespace.meta().level().0,
         }))
     }
 
@@ -100,6 +101,7 @@ impl Registry for RegistryService {
             known: interval.is_some(),
             heartbeat_ms: interval.map_or(0, millis),
             topology: workers.version(now),
+            cluster_level: term.namespace.meta().level().0,
         }))
     }
 

@@ -1,6 +1,7 @@
 //! Starts drafts, and reads and changes their content.
 
 use super::{
+    changes::Edits,
     context::{Claim, Context, DraftId, Place},
     disk::{self, EDITED_FOLIO, FOLIO, failed, now_ns, write_at},
     file::{Content, Draft, State},
@@ -202,6 +203,7 @@ impl Draft {
         let end = offset.saturating_add(bytes.len() as u64);
         let mut state = self.state.lock();
         state.content.streaming.wrote(offset..end);
+        state.content.tracker.wrote(offset..end);
         state.change(if is_append {
             Event::Appended
         } else {
@@ -221,6 +223,7 @@ impl Draft {
             return self.empty().await;
         }
         let change = self.begin_change().await?;
+        let before = change.file.metadata().map_or(u64::MAX, |file| file.len());
         let resized = change.file.set_len(size);
         let event = if size == 0 {
             Event::Emptied
@@ -229,6 +232,7 @@ impl Draft {
         };
         let mut state = self.state.lock();
         state.content.streaming.discarded(size);
+        state.content.tracker.wrote(size..before);
         change.room.lock().discarded(size);
         state.change(event);
         resized.map_err(|error| failed("resize", &error))
@@ -286,6 +290,7 @@ impl Draft {
         let mut state = self.state.lock();
         if !what.is_empty() {
             state.content.streaming.discarded(range.start);
+            state.content.tracker.wrote(range);
         }
         if !what.is_empty() || has_grown {
             state.change(Event::Wrote);
@@ -340,23 +345,33 @@ impl Draft {
     async fn own_content(&self) -> Result<()> {
         let _alone = self.turn.lock().await;
         let (_rest, from) = self.rest().await;
-        let copy = match self.unfetched() {
+        match self.unfetched() {
             Some((ino, original)) => {
-                self.download(self.open_original(ino, &original).await?)
-                    .await?
+                let original = self.open_original(ino, &original).await?;
+                let edits = Edits::of(original.handle().file().fingerprint.clone());
+                self.continue_with(&from, self.download(original).await?, |copy| {
+                    copy.tracker.edits = edits;
+                });
             }
-            None if self.state.lock().progress.is_writable() => return Ok(()),
-            None => self.copy_of(&from).await?,
-        };
-        self.continue_with(&from, copy);
+            None if self.state.lock().progress.is_writable() => {}
+            None => self.continue_with(&from, self.copy_of(&from).await?, |_| {}),
+        }
         Ok(())
     }
 
     /// Continues with a copy of `from`, unless the file was emptied while that was copied.
-    pub(super) fn continue_with(&self, from: &Arc<File>, copy: Arc<File>) {
+    pub(super) fn continue_with(
+        &self,
+        from: &Arc<File>,
+        copy: Arc<File>,
+        prepare: impl FnOnce(&mut Content),
+    ) {
         let mut state = self.state.lock();
         if state.has(from) {
+            let tracker = std::mem::take(&mut state.content.tracker);
             state.replace_content(copy);
+            state.content.tracker = tracker;
+            prepare(&mut state.content);
         }
     }
 

@@ -5,7 +5,7 @@ use super::{
     file::{DirtyCopy, Draft},
     progress::{Custody, Event, Stage},
 };
-use forebay_client::{Error, Keep, Result};
+use forebay_client::{Changes, Error, Keep, Result};
 use forebay_types::ContentId;
 use std::{fs::File, sync::Arc};
 
@@ -75,6 +75,7 @@ impl Draft {
         }
         let since_ns = before.as_ref().map_or_else(now_ns, |it| it.since_ns);
         let keep = Keep {
+            changes: unmodified.is_none().then(|| self.changes(&file)).flatten(),
             since_ns,
             record: record.clone(),
             is_durable,
@@ -110,7 +111,42 @@ impl Draft {
         true
     }
 
-    async fn send_to_worker(&self, file: &Arc<File>, keep: Keep) -> Result<Option<ContentId>> {
+    /// What the worker has yet to learn of a content. To be called while [`Draft::reporting`] is held.
+    fn changes(&self, file: &Arc<File>) -> Option<Changes> {
+        let worker = self.context.worker().ok().filter(|_| {
+            file.metadata()
+                .is_ok_and(|file| file.len() > Changes::SMALL_FILE)
+        })?;
+        let mut state = self.state.lock();
+        state
+            .has(file)
+            .then(|| state.content.tracker.report(worker))
+    }
+
+    /// Lets the worker replicate what is written of a large file. To be called after writes, which it keeps at the pace of that.
+    pub(crate) async fn send_ahead(&self) {
+        let due = || {
+            let state = self.state.lock();
+            (state.content.tracker.has_enough_ahead() && state.record.place.is_some())
+                .then(|| (state.content.file.clone(), state.record.mount))
+        };
+        if due().is_none() {
+            return;
+        }
+        let _alone = self.reporting.lock().await;
+        if let Some((file, mount)) = due()
+            && let (Ok(worker), Some(changes)) = (self.context.worker(), self.changes(&file))
+            && !worker.send_ahead(file, mount, changes.clone()).await
+        {
+            self.state.lock().content.tracker.declined(&changes);
+        }
+    }
+
+    pub(super) async fn send_to_worker(
+        &self,
+        file: &Arc<File>,
+        keep: Keep,
+    ) -> Result<Option<ContentId>> {
         let id = ContentId::of(file).map_err(|error| failed("identify", &error))?;
         let is_taken = self.context.worker()?.keep_draft(file.clone(), keep);
         Ok(is_taken.await?.then_some(id))
@@ -131,32 +167,6 @@ impl Draft {
         if let Some(done) = done {
             self.withdraw(done.file).await;
         }
-    }
-
-    /// The worker keeps its link to a content that the kernel writes until that is closed, because `msync` reaches only the
-    /// disk. Tells it what the under store has now; `false` for all other drafts.
-    async fn renew_shared(&self) -> bool {
-        let (file, keep) = {
-            let state = &mut *self.state.lock();
-            let is_open = state.writers > 0 && state.record.place.is_some() && state.is_safe();
-            let is_shared = is_open && state.progress.custody == Custody::Shared;
-            let Some(dirty) = state.dirty.as_mut().filter(|_| is_shared) else {
-                return false;
-            };
-            dirty.since_ns = now_ns();
-            let keep = Keep {
-                record: state.record.clone(),
-                is_durable: dirty.is_durable,
-                is_modified: true,
-                is_clean: !state.progress.is_changed(),
-                since_ns: dirty.since_ns,
-            };
-            (dirty.file.clone(), keep)
-        };
-        if let Err(error) = self.send_to_worker(&file, keep).await {
-            tracing::warn!(%error, "the worker has an old record of a mapped file: after a crash it becomes a conflict copy");
-        }
-        true
     }
 
     async fn withdraw(&self, file: Arc<File>) {

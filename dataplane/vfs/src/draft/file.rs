@@ -1,6 +1,7 @@
 //! The data of a draft, and what can be told from it without waiting.
 
 use super::{
+    changes::{Edits, Forked, Tracker},
     context::{Context, DraftId, Place},
     disk::now_ns,
     progress::{Custody, Event, Progress, Revision, Stage},
@@ -10,10 +11,10 @@ use super::{
 use crate::vfs::OpenFile;
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, object::forget_bytes};
-use forebay_types::{Attr, Code, ContentId, Ino, MountId, Name, Xattrs};
+use forebay_types::{Attr, Code, ContentId, Fingerprint, Ino, MountId, Name, Ranges, Xattrs};
 use std::{
     fs::File,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{Arc, Weak, atomic::AtomicBool},
 };
 use tokio::sync::{Mutex, OnceCell, OwnedRwLockWriteGuard, RwLock};
 
@@ -56,6 +57,9 @@ pub(super) struct Content {
     /// What may be written without asking the worker. Locked after the state.
     pub(super) room: Arc<parking_lot::Mutex<Room>>,
     pub(super) streaming: Streaming,
+    pub(super) tracker: Tracker,
+    /// The file that this one is a copy of, if that is uploaded in its place.
+    pub(super) forked: Option<(Weak<File>, Forked)>,
     /// The published version, while the draft is unfetched.
     pub(super) original: Arc<OnceCell<OpenFile>>,
 }
@@ -118,6 +122,8 @@ impl Content {
             file,
             changing: Arc::default(),
             streaming: Streaming::NEW,
+            tracker: Tracker::default(),
+            forked: None,
             original: Arc::default(),
         }
     }
@@ -154,6 +160,34 @@ impl State {
     pub(super) fn replace_content(&mut self, file: Arc<File>) {
         self.content = Content::new(file);
         self.apply(Event::Replaced);
+    }
+
+    /// Where a content that nobody writes to differs from a version in the under store, if that is known.
+    pub(super) fn edits(&self, file: &Arc<File>, version: &Fingerprint) -> Option<Ranges> {
+        if self.has(file) {
+            &self.content.tracker.edits
+        } else {
+            &self.forked(file)?.edits
+        }
+        .since(version)
+    }
+
+    /// Records that the under store has got such a content, by an upload that began at a revision.
+    pub(super) fn uploaded(
+        &mut self,
+        (file, revision): (&Arc<File>, Revision),
+        version: &Fingerprint,
+    ) {
+        if self.has(file) && self.progress.latest() == revision {
+            self.content.tracker.edits = Edits::of(version.clone());
+        } else if let Some(forked) = self.forked(file) {
+            forked.uploaded.get_or_init(|| version.clone());
+        }
+    }
+
+    fn forked(&self, file: &Arc<File>) -> Option<&Forked> {
+        let (original, forked) = self.content.forked.as_ref()?;
+        (original.as_ptr() == Arc::as_ptr(file)).then_some(forked)
     }
 
     pub(super) fn has(&self, file: &Arc<File>) -> bool {
@@ -411,14 +445,6 @@ impl Draft {
                 Some(Error::new(Code::Internal, &**reason))
             }
             _ => None,
-        }
-    }
-
-    /// Counts what the kernel may have written by itself as a change.
-    pub(crate) fn expect_unseen_writes(&self) {
-        let mut state = self.state.lock();
-        if state.progress.custody == Custody::Shared {
-            state.change(Event::Wrote);
         }
     }
 

@@ -2,7 +2,9 @@
 //! states and locks, and decides when which step is taken.
 
 mod attributes;
+mod changes;
 mod commit;
+pub(crate) mod compat;
 mod content;
 mod context;
 mod directory_times;
@@ -13,7 +15,6 @@ mod held;
 mod names;
 mod persist;
 mod progress;
-mod queued;
 mod room;
 mod scratch;
 mod space;
@@ -32,5 +33,4 @@ pub use file::{DirtySnapshot, Snapshot};
 pub(crate) use held::{ANYBODY, Held, LOCAL, lost_lock};
 pub(crate) use names::turns;
 pub(crate) use persist::publication;
-pub(crate) use queued::apply_queued;
 pub(crate) use spool::Spool;

@@ -39,6 +39,7 @@ impl Draft {
                 key: record.key,
                 replaces: None,
                 is_streamed: false,
+                edits: None,
             };
             self.context.worker()?.retract(content, from).await?;
             self.state.lock().unanswered = None;

@@ -176,7 +176,9 @@ impl Draft {
                 let copy = self.copy_of(&file).await?;
                 // The changes in place are in its file.
                 self.state.lock().advance_dirty();
-                self.continue_with(&file, copy);
+                self.continue_with(&file, copy, |copy| {
+                    copy.forked = Some((Arc::downgrade(&file), copy.tracker.edits.fork()));
+                });
             }
             let mut state = self.state.lock();
             state.record.maybe_stored = true;
@@ -283,15 +285,21 @@ impl Draft {
             let mut state = self.state.lock();
             state.has(&written) && state.content.streaming.finish()
         };
-        let upload = async |content: &Arc<File>, key: &Bytes, replaces| {
+        let upload = async |content: &Arc<File>, key: &Bytes, replaces: Option<Fingerprint>| {
+            let edits = replaces
+                .as_ref()
+                .filter(|_| Arc::ptr_eq(content, &written))
+                .and_then(|version| self.state.lock().edits(content, version));
             let to = Upload {
                 mount,
                 key: key.clone(),
                 replaces,
+                edits,
                 is_streamed: is_streamed && Arc::ptr_eq(content, &written),
             };
             self.context.worker()?.upload(content.clone(), to).await
         };
+        let revision = self.state.lock().progress.latest();
         let unanswered = self.begin_upload(&written).await;
         let mut first = upload(&written, &key, stored.clone()).await;
         if let (Err(error), Some(earlier)) = (&first, unanswered)
@@ -307,6 +315,7 @@ impl Draft {
             (state.unanswered, state.record.maybe_stored) = (None, false);
             // At once, because a record that the worker gets meanwhile must have either.
             if let Ok(content) = &first {
+                state.uploaded((&written, revision), content);
                 state.record.stored = Some(content.clone());
             }
         }

@@ -49,6 +49,7 @@ impl Draft {
                 key: record.key.clone(),
                 replaces: replaces.clone(),
                 is_streamed: false,
+                edits: None,
             };
             self.context.worker()?.upload(written.clone(), to).await?
         };

@@ -69,6 +69,11 @@ impl Namespace {
         after_renames(|| master.retrying("renames", ask)).await
     }
 
+    /// Reports a change of this session like that of another, for a front end that has not made it name by name.
+    pub fn report_change(&self, dir: Ino, name: Name) {
+        self.view.pass_on(MetadataChange::Entry(dir, name), false);
+    }
+
     /// Applies an operation; returns the attributes of what it has created or changed.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
         self.apply_as(op, Author::default()).await

@@ -1,7 +1,7 @@
 //! Commits the dirty files of a volume when the worker's queue gives them their turn.
 
 use super::drafts::Drafts;
-use crate::draft::{Context, Draft, DraftId, now_ns};
+use crate::draft::{Context, Draft, DraftId, compat};
 use forebay_client::{Due, OwnedFile, Result};
 use forebay_types::{Code, ContentId};
 use std::{
@@ -19,13 +19,9 @@ use tokio::{
 };
 
 /// Files that are committed at the same time.
-const PARALLEL: usize = 16;
-/// How often the worker is asked while nothing happens …
+const PARALLEL: usize = 64;
+/// How often the worker is asked while nothing happens.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// … and one of version 0.2, which has no queue and so no backoff.
-const OLD_INTERVAL: Duration = Duration::from_secs(1);
-/// How long an open file waits with such a worker.
-const OLD_OPEN_REST: Duration = Duration::from_secs(15);
 
 pub(super) struct Queue {
     context: Arc<Context>,
@@ -96,7 +92,7 @@ impl Queue {
             }
             // Each question names all dirty files, so several commits end between two.
             let is_old = self.is_missing.load(Ordering::Relaxed);
-            let ask_at = Instant::now() + if is_old { OLD_INTERVAL } else { INTERVAL };
+            let ask_at = Instant::now() + if is_old { compat::INTERVAL } else { INTERVAL };
             let enough = running.len() / 2;
             loop {
                 let (id, committed) = tokio::select! {
@@ -145,19 +141,12 @@ impl Queue {
         let due = async { self.context.worker()?.due(ask).await }.await;
         let is_missing = matches!(&due, Err(error) if error.code == Code::Unsupported);
         self.is_missing.store(is_missing, Ordering::Relaxed);
-        // Without a queue, only the oldest file can be a marker.
-        let has_rested = |draft: &Draft, since_ns: i64| {
-            let rest = if draft.writers() > 0 {
-                OLD_OPEN_REST
-            } else {
-                OLD_INTERVAL
-            };
-            is_urgent || !(0..rest.as_nanos() as i64).contains(&(now_ns() - since_ns))
-        };
+
         let is_due = |(draft, id, since_ns): &Waiting| match &due {
             Ok(due) => due.contains(id),
-            Err(_) if !is_missing || !has_rested(draft, *since_ns) => false,
-            Err(_) => draft.attr().size > 0 || Some(draft.id) == oldest,
+            Err(_) => {
+                is_missing && compat::is_due(draft, *since_ns, Some(draft.id) == oldest, is_urgent)
+            }
         };
         let due = waiting.into_iter().filter(is_due).take(most);
         due.map(|(draft, ..)| draft).collect()
@@ -165,13 +154,15 @@ impl Queue {
 
     /// Commits a draft ahead of the queue. If it is a marker, the worker first sees to its data; one of version 0.2 does not.
     pub(super) async fn commit_now(&self, draft: &Arc<Draft>) -> Result<()> {
-        if self.is_missing.load(Ordering::Relaxed) && draft.is_changed() && draft.attr().size == 0 {
-            let mount = draft.record().mount;
-            for (other, ..) in self.waiting() {
-                if other.record().mount == mount && other.attr().size > 0 {
-                    other.persist_dirty().await?;
-                }
-            }
+        if self.is_missing.load(Ordering::Relaxed) {
+            compat::persist_before(
+                draft,
+                self.waiting()
+                    .into_iter()
+                    .map(|(draft, ..)| draft)
+                    .collect(),
+            )
+            .await?;
         }
         draft.persist().await
     }

@@ -2,7 +2,8 @@
 
 use super::{drafts::Role, shared::Volume, writer::Writer};
 use crate::draft::{
-    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot, apply_queued, turns,
+    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot,
+    compat::{apply_queued, recover_scratch},
 };
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
@@ -142,22 +143,4 @@ impl Volume {
         all.filter(|draft| draft.is_dirty() && draft.is_changed())
             .count()
     }
-}
-
-/// Publishes a scratch file that a program of version 0.2 had mapped. The worker keeps it until that is on the disk.
-async fn recover_scratch(draft: &Arc<Draft>) -> Result<()> {
-    if let Err(failure) = draft.persist_dirty().await
-        // After a conflict, it is published under another name.
-        && draft.is_changed()
-    {
-        if failure.code.is_transient() || !draft.set_aside(&failure).await {
-            return Err(failure);
-        }
-        let _alone = turns([draft]).await;
-        draft.set_removed().await;
-        return Ok(());
-    }
-    draft.sync_published().await?;
-    draft.hand_over().await;
-    Ok(())
 }

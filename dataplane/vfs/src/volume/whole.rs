@@ -40,6 +40,7 @@ impl Whole {
             key: record.key.clone(),
             replaces: record.stored.clone(),
             is_streamed: false,
+            edits: None,
         };
         let way = Way::Name(Box::new(record), Remote::start(volume, to, near).await?);
         Ok(Whole {
@@ -75,7 +76,10 @@ impl Whole {
                     .await?;
                 remote.append(bytes).await?;
             }
-            Way::Key(_, spool) => spool.append(&self.volume.context, bytes).await?,
+            Way::Key(key, spool) => {
+                spool.append(&self.volume.context, bytes).await?;
+                key.announce(&spool.file, size).await;
+            }
         }
         self.size = size;
         Ok(())

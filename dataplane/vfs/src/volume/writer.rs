@@ -95,6 +95,7 @@ impl Writer {
         if let Ok(draft) = self.draft() {
             self.volume.context.changed(draft.id).await;
             draft.stream().await;
+            draft.send_ahead().await;
         }
     }
 

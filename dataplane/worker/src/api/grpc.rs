@@ -2,6 +2,7 @@
 
 use super::{list::list, put::put, read_stream::ReadStream, verifier::Verifier};
 use crate::{activity::Use, engine::Engine, load::Load, source::Reach};
+use bytes::Bytes;
 use forebay_cache::CachedFile;
 use forebay_client::{
     Error,
@@ -15,10 +16,11 @@ use forebay_proto::{
         StatResponse, stat_response, worker_data_server::WorkerData,
     },
 };
-use forebay_rpc::{Transport, caller};
+use forebay_rpc::{Transport, caller, frames};
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{Code, FileId, FileRef, Principal, WorkerId, page::extents};
 use futures::{Stream, StreamExt, stream};
+use prost::Message as _;
 use std::{pin::Pin, sync::Arc};
 use tokio::sync::{Semaphore, mpsc};
 use tonic::{Request, Response, Status, Streaming};
@@ -99,6 +101,21 @@ impl WorkerService {
 }
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+impl frames::Method for WorkerService {
+    const PATH: &str = forebay_client::worker::READ;
+
+    async fn answer(&self, request: Request<frames::Body>) -> Result<Answers<Bytes>, Status> {
+        let (metadata, extensions, body) = request.into_parts();
+        let asked = ReadRequest::decode(frames::message(body).await?)
+            .map_err(|error| status(Code::InvalidArgument, error.to_string()))?;
+        let messages = self
+            .read(Request::from_parts(metadata, extensions, asked))
+            .await?
+            .into_inner();
+        Ok(messages.map(|message| Ok(message?.data)).boxed())
+    }
+}
 
 #[tonic::async_trait]
 impl WorkerData for WorkerService {

@@ -1,6 +1,6 @@
 //! Lists the cached files, for the leader that hands them over to other workers.
 
-use crate::pending::table::random_id;
+use crate::dirty::table::random_id;
 use forebay_cache::{CachedFile, Store};
 use forebay_proto::v1::{ListRequest, ListResponse, PageRange, list_response::File};
 use std::{

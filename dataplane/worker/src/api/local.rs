@@ -4,10 +4,10 @@ use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
-    DraftRecord, Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
-    Reservation, Result, StreamEvent, Upload,
+    Changes, DraftRecord, Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile,
+    LocalWorker, Reservation, Result, StreamEvent, Upload,
 };
-use forebay_proto::v1::LocalPut;
+use forebay_proto::v1::{LocalPut, LocalPutAhead};
 use forebay_types::{ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
@@ -70,55 +70,67 @@ impl LocalWorker for LocalSession {
     }
 
     async fn create_draft(&self, mount: MountId) -> Result<File> {
-        self.engine.create_draft(mount).await
+        self.engine.drafts.create_draft(mount).await
     }
 
     async fn stream(&self, content: Arc<File>, event: StreamEvent) -> Result<bool> {
-        Ok(self.engine.stream(content, event))
+        Ok(self.engine.uploads.stream(content, event))
     }
 
     async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
-        self.engine.upload(content, to).await
+        self.engine.uploads.upload(content, to).await
     }
 
     async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Receipt> {
-        self.engine.put(content, to).await
+        self.engine.uploads.put(content, to).await
     }
 
     async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {
-        self.engine.retract(content, &from).await
+        self.engine.uploads.retract(content, &from).await
     }
 
     async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        self.engine.keep_draft(content, keep).await
+        self.engine.dirty.keep_draft(content, keep).await
+    }
+
+    async fn send_ahead(&self, content: Arc<File>, mount: MountId, changes: Changes) -> bool {
+        self.engine.dirty.send_ahead(content, mount, changes).await
+    }
+
+    fn end_series(&self, series: u64) {
+        self.engine.dirty.holders.end_series(series);
+    }
+
+    async fn put_ahead(&self, content: Arc<File>, progress: LocalPutAhead) -> bool {
+        self.engine.uploads.put_ahead(content, progress)
     }
 
     async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
-        self.engine.forget_draft(content).await
+        self.engine.dirty.forget_draft(content).await
     }
 
     async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
-        Ok(self.engine.due(&ask))
+        Ok(self.engine.dirty.due(&ask))
     }
 
     async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
-        self.engine.check_successor(lost, present).await
+        self.engine.dirty.check_successor(lost, present).await
     }
 
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
-        self.engine.kept_drafts().await
+        self.engine.dirty.kept_drafts().await
     }
 
     async fn make_room(&self, content: Arc<File>, bytes: u64) -> Result<()> {
-        self.engine.make_room(content, bytes).await
+        self.engine.drafts.make_room(content, bytes).await
     }
 
     async fn reserve(&self, content: Arc<File>, wanted: Reservation) -> Result<u64> {
-        self.engine.reserve(content, wanted).await
+        self.engine.drafts.reserve(content, wanted).await
     }
 
     async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
-        self.engine.adopt(content, file).await
+        self.engine.drafts.adopt(content, file).await
     }
 
     async fn rescue(
@@ -128,6 +140,7 @@ impl LocalWorker for LocalSession {
         reason: String,
     ) -> Result<PathBuf> {
         self.engine
+            .dirty
             .rescue(content, record.into(), reason, false)
             .await
     }

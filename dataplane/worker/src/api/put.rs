@@ -22,7 +22,7 @@ pub(super) async fn put(engine: &Engine, mut pieces: Streaming<PutRequest>) -> R
         .flatten()
         .ok_or_else(incomplete)?;
     let to = Upload::from(piece.to.take().ok_or_else(incomplete)?);
-    let content = Arc::new(engine.create_draft(to.mount).await?);
+    let content = Arc::new(engine.drafts.create_draft(to.mount).await?);
     loop {
         let mut draft = content.clone();
         let written = engine
@@ -36,7 +36,7 @@ pub(super) async fn put(engine: &Engine, mut pieces: Streaming<PutRequest>) -> R
             )
         })?;
         if piece.is_last {
-            return engine.upload(content, to).await;
+            return engine.uploads.upload(content, to).await;
         }
         piece = pieces
             .message()

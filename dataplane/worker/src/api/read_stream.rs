@@ -3,10 +3,10 @@
 
 use crate::{
     disk::Disk,
+    draft::unreadable,
     engine::{Engine, step},
     fill::{Access, FillHandle, Pattern},
     source::{Fetch, Reach, schedule::Urgency},
-    upload::unreadable,
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease};
@@ -67,8 +67,8 @@ impl ReadStream {
             reach,
             urgent: true,
         };
-        let origin = if let Some(content) = engine.own_scratch(&file_ref) {
-            Origin::Scratch(engine.open_scratch(content, file_ref.size()).await)
+        let origin = if let Some(content) = engine.drafts.own_scratch(&file_ref) {
+            Origin::Scratch(engine.drafts.open_scratch(content, file_ref.size()).await)
         } else {
             match engine.join_fill(&file_ref).await {
                 Ok((mut lease, file, fill)) => {

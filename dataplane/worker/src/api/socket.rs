@@ -16,7 +16,7 @@ use forebay_proto::v1::{
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, MountId, Tag, object::Receipt};
-use futures::{StreamExt, poll, stream::FuturesUnordered};
+use futures::poll;
 use prost::Message;
 use std::{
     fs::{DirBuilder, File},
@@ -29,7 +29,10 @@ use std::{
     sync::{Arc, OnceLock},
     task::Poll,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::{
+    sync::{mpsc, watch},
+    task::JoinSet,
+};
 
 /// Concurrent calls per connection; further requests are read once one has finished.
 const MAX_CALLS: usize = 1024;
@@ -42,11 +45,11 @@ pub fn serve(path: &Path, engine: Arc<Engine>, shutdown: &Shutdown) -> anyhow::R
     shutdown.spawn(async move {
         let _file = file;
         loop {
-            let connection = Connection {
+            let connection = Arc::new(Connection {
                 socket: listener.accept().await,
                 session: LocalSession::new(engine.clone()),
                 writer: OnceLock::new(),
-            };
+            });
             connections.spawn(connection.run());
         }
     });
@@ -71,7 +74,7 @@ struct Connection {
 type Answer = (LocalResponse, Option<Arc<File>>);
 
 impl Connection {
-    async fn run(self) {
+    async fn run(self: Arc<Self>) {
         match self.converse().await {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
@@ -79,28 +82,41 @@ impl Connection {
         }
     }
 
-    async fn converse(&self) -> io::Result<()> {
+    async fn converse(self: &Arc<Self>) -> io::Result<()> {
         let mut events = self.session.take_events();
-        let mut calls = FuturesUnordered::new();
+        let mut calls = JoinSet::<io::Result<()>>::new();
         let mut buffer = vec![0; MAX_PACKET];
         loop {
             tokio::select! {
-                Some(answer) = calls.next(), if !calls.is_empty() => self.send(answer).await?,
+                Some(sent) = calls.join_next() => sent??,
                 Some(event) = next_event(&mut events) => self.send((report(event), None)).await?,
                 packet = self.socket.recv(&mut buffer), if calls.len() < MAX_CALLS => {
                     let Some(packet) = packet? else { return Ok(()) };
                     let request = LocalRequest::decode(&buffer[..packet.len])
                         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-                    let mut call = Box::pin(self.answer(request, packet.fd));
-                    match poll!(call.as_mut()) {
-                        Poll::Ready(Some(answer)) => self.send(answer).await?,
-                        Poll::Ready(None) => {}
-                        Poll::Pending => calls.push(async move {
-                            call.await.expect("what has no response never waits")
-                        }),
+                    let may_use_disk = !matches!(request.call, Some(Call::Release(_) | Call::Reuse(_) | Call::LoadAhead(_) | Call::Writes(_) | Call::Stream(_)));
+                    let mut call = Box::pin(self.clone().respond(request, packet.fd));
+                    // A lone call is faster without a task, and many need all cores.
+                    if may_use_disk && self.socket.has_packet() {
+                        calls.spawn(call);
+                    } else if let Poll::Ready(sent) = poll!(call.as_mut()) {
+                        sent?;
+                    } else {
+                        calls.spawn(call);
                     }
                 }
             }
+        }
+    }
+
+    async fn respond(
+        self: Arc<Self>,
+        request: LocalRequest,
+        passed: Option<OwnedFd>,
+    ) -> io::Result<()> {
+        match self.answer(request, passed).await {
+            Some(answer) => self.send(answer).await,
+            None => Ok(()),
         }
     }
 
@@ -126,6 +142,12 @@ impl Connection {
                 return None;
             }
             Some(Call::Reuse(reuse)) => {
+                for (mount, bytes) in reuse.streamed {
+                    self.session
+                        .engine
+                        .sources
+                        .count_from_peers(MountId(mount), bytes);
+                }
                 for lease in reuse.leases {
                     self.session.reuse(LeaseId(lease));
                 }
@@ -136,7 +158,7 @@ impl Connection {
                     .get_or_init(|| self.session.engine.writers.subscribe());
                 return None;
             }
-            Some(Call::Open(open)) => self.open(open.file).await,
+            Some(Call::Open(open)) => self.open(open).await,
             Some(Call::OpenTagged(open)) => self.open_tagged(open).await,
             Some(Call::Spill(mount)) => {
                 self.session.create_spill(MountId(mount)).await.map(created)
@@ -171,6 +193,13 @@ impl Connection {
                 }),
             ) => Ok((LocalResponse::default(), None)),
             Some(Call::Keep(keep)) => self.keep(keep, passed).await,
+            Some(Call::SendAhead(ahead)) => self.send_ahead(ahead, passed).await,
+            Some(Call::EndSeries(series)) => {
+                self.session.end_series(series);
+                return None;
+            }
+            Some(Call::PutAhead(progress)) => content(passed)
+                .map(|content| accepted(self.session.engine.uploads.put_ahead(content, progress))),
             Some(Call::Due(ask)) => Ok(self.due(&ask.into())),
             Some(Call::Successor(mounts)) => self.check_successor(mounts).await,
             Some(Call::Forget(_)) => self.forget(passed).await,
@@ -208,8 +237,21 @@ impl Connection {
         Some((response, file))
     }
 
-    async fn open(&self, file: Option<v1::FileRef>) -> Result<Answer> {
+    async fn open(&self, v1::LocalOpen { file, may_stream }: v1::LocalOpen) -> Result<Answer> {
         let file = file_ref(file.ok_or_else(|| invalid("open without a file"))?)?;
+        if may_stream && let Some(homes) = self.session.engine.refer(&file) {
+            let homes = Some(v1::LocalHomes {
+                worker: homes.worker.0,
+                addresses: homes.addresses.iter().map(ToString::to_string).collect(),
+            });
+            return Ok((
+                LocalResponse {
+                    homes,
+                    ..LocalResponse::default()
+                },
+                None,
+            ));
+        }
         self.session.open(&file).await.map(opened)
     }
 
@@ -228,11 +270,23 @@ impl Connection {
         } else {
             StreamEvent::Written { mount, key, range }
         };
-        let response = LocalResponse {
-            is_declined: !self.session.stream(content(passed)?, event).await?,
-            ..LocalResponse::default()
-        };
-        Ok((response, None))
+        self.session
+            .stream(content(passed)?, event)
+            .await
+            .map(accepted)
+    }
+
+    async fn send_ahead(
+        &self,
+        ahead: v1::LocalSendAhead,
+        passed: Option<OwnedFd>,
+    ) -> Result<Answer> {
+        let changes = ahead.changes.ok_or_else(|| invalid("no changes"))?.into();
+        Ok(accepted(
+            self.session
+                .send_ahead(content(passed)?, MountId(ahead.mount), changes)
+                .await,
+        ))
     }
 
     async fn upload(&self, upload: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
@@ -258,6 +312,7 @@ impl Connection {
             record: record.ok_or_else(|| invalid("the record of a file is invalid"))?,
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
+            changes: keep.changes.map(Into::into),
             is_clean: keep.is_clean,
             since_ns: keep.since_ns,
         };
@@ -269,7 +324,7 @@ impl Connection {
     }
 
     fn due(&self, ask: &Due) -> Answer {
-        let due = self.session.engine.due(ask);
+        let due = self.session.engine.dirty.due(ask);
         let files = (0..).zip(&ask.files);
         let due = files.filter_map(|(at, file)| due.contains(&file.id).then_some(at));
         let response = LocalResponse {
@@ -323,6 +378,7 @@ impl Connection {
         let path = self
             .session
             .engine
+            .dirty
             .rescue(content(passed)?, file, reason, false)
             .await?;
         let response = LocalResponse {
@@ -341,6 +397,16 @@ fn opened(LocalFile { lease, file, whole }: LocalFile) -> Answer {
             ..LocalResponse::default()
         },
         Some(file),
+    )
+}
+
+fn accepted(is_accepted: bool) -> Answer {
+    (
+        LocalResponse {
+            is_declined: !is_accepted,
+            ..LocalResponse::default()
+        },
+        None,
     )
 }
 

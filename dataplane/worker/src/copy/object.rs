@@ -56,7 +56,7 @@ impl Object<'_> {
 
     /// Reads up to [`PART_SIZE`] bytes; also returns their CRC32C.
     pub(super) async fn read(&self, range: Range<u64>) -> Result<(Bytes, u32)> {
-        let mut buffer = self.engine.buffers.take(range.end - range.start);
+        let mut buffer = self.engine.drafts.buffers.take(range.end - range.start);
         let (mut pieces, mut free, mut sum) = (self.pieces(range), &mut buffer.bytes[..], 0);
         let wrong = || {
             Error::new(
@@ -93,7 +93,7 @@ impl Object<'_> {
         to: LocalPut,
     ) -> Result<Receipt> {
         let (length, original) = (range.end - range.start, self.describe().await?);
-        let _room = self.engine.upload_room(length.min(PART_SIZE)).await;
+        let _room = self.engine.uploads.upload_room(length.min(PART_SIZE)).await;
         if length > PART_SIZE {
             return put(
                 target,

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     engine::Engine,
     source::{REQUEST_MEMORY, from_ufs},
-    upload::{PARTS, incomplete::Incomplete, writer_of},
+    upload::{incomplete::Incomplete, writer_of},
 };
 use forebay_client::{Error, Result, Upload};
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
@@ -56,6 +56,7 @@ pub(super) async fn run(
             key: task.key,
             replaces: task.replaces.map(Into::into),
             is_streamed: false,
+            edits: None,
         },
     };
     if let Some(to) = task.put {
@@ -175,6 +176,7 @@ impl Task<'_> {
         };
         let _room = self
             .engine
+            .uploads
             .upload_room(in_memory.min(range.end - range.start))
             .await;
         object.checksum(range).await
@@ -198,7 +200,7 @@ impl Task<'_> {
         let parts = stream::iter(sums)
             .map(|(range, sum)| async move { Ok(self.checksum(copy, range).await? == sum) });
         parts
-            .buffer_unordered(PARTS)
+            .buffer_unordered(self.engine.uploads.parts)
             .try_all(std::future::ready)
             .boxed()
             .await
@@ -252,7 +254,7 @@ impl Task<'_> {
     }
 
     async fn store_whole(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
-        let _room = self.engine.upload_room(self.all().end).await;
+        let _room = self.engine.uploads.upload_room(self.all().end).await;
         let ((bytes, sum), original) =
             try_join(self.source.read(self.all()), self.original()).await?;
         let stored = writer
@@ -330,7 +332,7 @@ impl Task<'_> {
         let parts = stream::iter(ranges.zip(0..))
             .map(|(range, number)| self.store_part(writer, &started.upload, number, range));
         let parts = parts
-            .buffered(PARTS)
+            .buffered(self.engine.uploads.parts)
             .map_ok(|(part, sum)| {
                 sums.push(sum);
                 part
@@ -351,6 +353,7 @@ impl Task<'_> {
         );
         Ok(self
             .engine
+            .uploads
             .record_upload((self.to.mount, self.spec), side, created)
             .await)
     }
@@ -372,8 +375,8 @@ impl Task<'_> {
         };
         let stored = stored.await;
         match stored {
-            Ok(_) => self.engine.end_upload(started).await,
-            Err(_) => self.engine.abort_upload(writer, started).await,
+            Ok(_) => self.engine.uploads.end_upload(started).await,
+            Err(_) => self.engine.uploads.abort_upload(writer, started).await,
         }
         stored
     }
@@ -387,7 +390,7 @@ impl Task<'_> {
     ) -> Result<(Part, (Range<u64>, u32))> {
         self.ask(Kind::Part, &range).await?;
         let length = range.end - range.start;
-        let _room = self.engine.upload_room(length.min(PART_SIZE)).await;
+        let _room = self.engine.uploads.upload_room(length.min(PART_SIZE)).await;
         let (part, sum) = if length <= PART_SIZE {
             let (bytes, sum) = self.source.read(range.clone()).await?;
             let sent = if self.hides_a_version() {
@@ -406,12 +409,16 @@ impl Task<'_> {
 
     async fn store_scratch(&self) -> Result<(Fingerprint, Sums)> {
         let (content, mut sums) = (
-            Arc::new(self.engine.create_draft(self.to.mount).await?),
+            Arc::new(self.engine.drafts.create_draft(self.to.mount).await?),
             Sums::new(),
         );
         for range in steps(self.all(), PART_SIZE) {
             self.ask(Kind::Part, &range).await?;
-            let _room = self.engine.upload_room(range.end - range.start).await;
+            let _room = self
+                .engine
+                .uploads
+                .upload_room(range.end - range.start)
+                .await;
             let ((bytes, sum), mut draft) =
                 (self.source.read(range.clone()).await?, content.clone());
             // Synced, because the source may be deleted next.
@@ -424,6 +431,9 @@ impl Task<'_> {
             })?;
             sums.push((range, sum));
         }
-        Ok((self.engine.keep_scratch(&content, &self.to).await?, sums))
+        Ok((
+            self.engine.drafts.keep_scratch(&content, &self.to).await?,
+            sums,
+        ))
     }
 }

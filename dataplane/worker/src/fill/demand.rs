@@ -3,7 +3,7 @@
 use super::{
     Access, FillHandle, Pattern, RunningFill,
     page_fill::{FillOutcome, PageFill, plan_fills},
-    prefetch::{Advice, MAX_PIECE, MAX_WINDOW},
+    prefetch::{Advice, MAX_PIECE, max_window},
 };
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
@@ -152,7 +152,11 @@ impl FillHandle {
         let mut state = file_fill.state.lock();
         let advice = match access.pattern {
             Pattern::Observed => state.streams.access(range.clone(), size),
-            Pattern::Until(end) => in_order(range.end, end.min(size)),
+            Pattern::Until(end) => in_order(
+                range.end,
+                end.min(size),
+                max_window(self.filler.sources.memory),
+            ),
         };
         let missing = file_fill.file.missing(wanted.clone());
         if missing.is_empty() && advice.ahead.is_empty() {
@@ -216,9 +220,9 @@ impl FillHandle {
 }
 
 /// Read-ahead for a caller who reads everything up to `end` in order.
-fn in_order(from: u64, end: u64) -> Advice {
+fn in_order(from: u64, end: u64, window: u64) -> Advice {
     let from = from.next_multiple_of(PAGE_SIZE);
-    let reach = from + MAX_WINDOW;
+    let reach = from + window;
     let reach = if reach >= end {
         end
     } else {

@@ -116,7 +116,6 @@ struct FileFill {
     state: Mutex<FillState>,
 }
 
-#[derive(Default)]
 struct FillState {
     fills: Vec<Arc<PageFill>>,
     streams: Streams,
@@ -199,7 +198,12 @@ impl Filler {
             Some(file_fill) if Arc::ptr_eq(&file_fill.file, file) => file_fill.clone(),
             // None yet, or one for a file that was dropped meanwhile; its readers keep that one.
             _ => {
-                let state = Mutex::default();
+                let state = Mutex::new(FillState {
+                    fills: Vec::new(),
+                    streams: Streams::new(prefetch::max_window(self.sources.memory)),
+                    stale_until: None,
+                    extents: BTreeSet::new(),
+                });
                 let file_fill = FileFill {
                     file_ref: file_ref.clone(),
                     file: file.clone(),

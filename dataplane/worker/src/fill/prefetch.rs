@@ -10,8 +10,8 @@
 use forebay_types::PAGE_SIZE;
 use std::ops::Range;
 
-/// Largest window of a stream, in bytes.
-pub const MAX_WINDOW: u64 = 64 << 20;
+/// The largest window of a stream in bytes, on a small and on a large worker.
+const MAX_WINDOWS: [u64; 2] = [64 << 20, 512 << 20];
 /// Largest request to a source, in bytes.
 pub const MAX_PIECE: u64 = 8 << 20;
 /// Files up to this size are fetched completely, in one request, when they are read from the start.
@@ -25,6 +25,11 @@ const SLACK: u64 = 2 << 20;
 /// Bytes to be read sequentially before the window opens.
 const PROOF: u64 = 128 << 10;
 
+/// The largest window for a worker with a budget of `memory` bytes.
+pub fn max_window(memory: u64) -> u64 {
+    1 << (memory / 4).clamp(MAX_WINDOWS[0], MAX_WINDOWS[1]).ilog2()
+}
+
 /// What to fetch in addition to the bytes that are read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advice {
@@ -35,9 +40,10 @@ pub struct Advice {
 }
 
 /// The streams of one file.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Streams {
-    streams: Vec<Stream>,
+    max_window: u64,
+    tracked: Vec<Stream>,
     clock: u64,
 }
 
@@ -55,6 +61,14 @@ struct Stream {
 }
 
 impl Streams {
+    pub fn new(max_window: u64) -> Streams {
+        Streams {
+            max_window,
+            tracked: Vec::new(),
+            clock: 0,
+        }
+    }
+
     /// Records a read of `range` (not empty) in a file of `size` bytes.
     pub fn access(&mut self, range: Range<u64>, size: u64) -> Advice {
         if range.start == 0 && size <= SMALL_FILE {
@@ -65,16 +79,16 @@ impl Streams {
         }
         self.clock += 1;
         let index = self.find(range.start).unwrap_or_else(|| self.begin(&range));
-        let stream = &mut self.streams[index];
+        let stream = &mut self.tracked[index];
         stream.used = self.clock;
-        stream.follow(&range);
+        stream.follow(&range, self.max_window);
         stream.advise(size)
     }
 
     /// The stream with the nearest expected offset, if that is near enough.
     fn find(&self, offset: u64) -> Option<usize> {
         let distances = self
-            .streams
+            .tracked
             .iter()
             .map(|s| s.next.abs_diff(offset))
             .enumerate();
@@ -92,19 +106,19 @@ impl Streams {
             credit: 0,
             used: 0,
         };
-        if self.streams.len() < STREAMS {
-            self.streams.push(stream);
-            return self.streams.len() - 1;
+        if self.tracked.len() < STREAMS {
+            self.tracked.push(stream);
+            return self.tracked.len() - 1;
         }
-        let oldest = self.streams.iter().enumerate().min_by_key(|(_, s)| s.used);
+        let oldest = self.tracked.iter().enumerate().min_by_key(|(_, s)| s.used);
         let index = oldest.map_or(0, |(i, _)| i);
-        self.streams[index] = stream;
+        self.tracked[index] = stream;
         index
     }
 }
 
 impl Stream {
-    fn follow(&mut self, range: &Range<u64>) {
+    fn follow(&mut self, range: &Range<u64>, max_window: u64) {
         // The first read says nothing about a stream, unless it starts at the beginning of the
         // file.
         let first = self.advised == 0;
@@ -115,7 +129,7 @@ impl Stream {
             self.next = range.end;
         }
         self.advised = self.advised.max(self.next.next_multiple_of(PAGE_SIZE));
-        while self.window < MAX_WINDOW {
+        while self.window < max_window {
             let price = if self.window == 0 {
                 PROOF
             } else {
@@ -148,12 +162,14 @@ impl Stream {
 mod tests {
     use super::*;
 
+    const MAX_WINDOW: u64 = MAX_WINDOWS[0];
+
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;
 
     #[test]
     fn random_small_reads_fetch_nothing_ahead() {
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         let mut offset = 12345u64;
         let mut ahead = 0;
         for _ in 0..10_000 {
@@ -165,12 +181,12 @@ mod tests {
             ahead += advice.ahead.end - advice.ahead.start;
         }
         assert!(ahead < 10_000 * 4096 / 8, "{ahead} bytes ahead");
-        assert!(streams.streams.len() <= STREAMS);
+        assert!(streams.tracked.len() <= STREAMS);
     }
 
     #[test]
     fn a_sequential_reader_has_its_window_ahead_and_every_byte_is_advised_once() {
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         let mut advised = Vec::new();
         for at in (0..GIB).step_by(MIB as usize) {
             let advice = streams.access(at..at + MIB, GIB);
@@ -195,47 +211,47 @@ mod tests {
 
     #[test]
     fn a_jump_begins_small_again_and_the_old_stream_goes_on() {
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         for at in (0..64 * MIB).step_by(MIB as usize) {
             streams.access(at..at + MIB, GIB);
         }
         let jump = streams.access(700 * MIB..700 * MIB + 4096, GIB);
         assert!(jump.ahead.is_empty());
-        assert_eq!(streams.streams[0].window, MAX_WINDOW);
+        assert_eq!(streams.tracked[0].window, MAX_WINDOW);
         streams.access(64 * MIB..72 * MIB, GIB);
-        assert_eq!(streams.streams.len(), 2);
-        assert_eq!(streams.streams[0].next, 72 * MIB);
+        assert_eq!(streams.tracked.len(), 2);
+        assert_eq!(streams.tracked[0].next, 72 * MIB);
     }
 
     #[test]
     fn two_interleaved_streams_of_one_file_both_grow() {
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         for step in 0..64 {
             for base in [0, 512 * MIB] {
                 let at = base + step * MIB;
                 streams.access(at..at + MIB, GIB);
             }
         }
-        assert_eq!(streams.streams.len(), 2);
-        assert!(streams.streams.iter().all(|s| s.window == MAX_WINDOW));
+        assert_eq!(streams.tracked.len(), 2);
+        assert!(streams.tracked.iter().all(|s| s.window == MAX_WINDOW));
     }
 
     #[test]
     fn pieces_of_kernel_read_ahead_out_of_order_are_one_stream() {
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         for base in (0..128 * MIB).step_by(MIB as usize) {
             for part in [1, 0, 3, 2] {
                 let at = base + part * MIB / 4;
                 streams.access(at..at + MIB / 4, GIB);
             }
         }
-        assert_eq!(streams.streams.len(), 1);
-        assert_eq!(streams.streams[0].window, MAX_WINDOW);
+        assert_eq!(streams.tracked.len(), 1);
+        assert_eq!(streams.tracked[0].window, MAX_WINDOW);
     }
 
     #[test]
     fn a_small_file_is_fetched_whole_only_from_its_beginning() {
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         let advice = streams.access(0..4096, 5 * MIB);
         assert_eq!(
             advice,
@@ -244,7 +260,7 @@ mod tests {
                 piece: MAX_PIECE
             }
         );
-        let mut streams = Streams::default();
+        let mut streams = Streams::new(MAX_WINDOW);
         assert!(
             streams
                 .access(3 * MIB..3 * MIB + 4096, 5 * MIB)

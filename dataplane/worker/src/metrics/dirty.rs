@@ -1,6 +1,6 @@
 //! Gauges of the files that wait for their under store.
 
-use crate::pending::table::Table;
+use crate::dirty::table::Table;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use prometheus_client::{

@@ -22,6 +22,8 @@ pub struct Metrics {
     pub bytes_from_cache: Counter,
     /// Bytes received from other workers.
     pub bytes_from_peers: Counter,
+    /// Bytes of dirty files that were sent to each of their holders.
+    pub bytes_replicated: Counter,
     /// Bytes received from under stores.
     pub bytes_from_ufs: Counter,
     /// Opens of completely cached files.
@@ -72,6 +74,11 @@ impl Metrics {
             "from_peers",
             "Bytes received from other workers",
             &self.bytes_from_peers,
+        );
+        bytes(
+            "replicated",
+            "Bytes of dirty files sent to each worker that keeps a copy",
+            &self.bytes_replicated,
         );
         bytes(
             "from_ufs",

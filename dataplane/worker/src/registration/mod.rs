@@ -50,6 +50,9 @@ pub trait Registrant: Send + Sync + 'static {
     fn cluster(&self) -> Option<String>;
     /// Binds it to a cluster. Fails if it belongs to another.
     fn bind(&self, cluster: &str) -> anyhow::Result<()>;
+
+    /// The present feature level of the cluster.
+    fn set_level(&self, _level: Level) {}
     /// Takes what the masters answer to its first registration, for [`Registrant::worker`].
     fn set_joined_s(&self, _joined_s: u64) {}
     /// The connection to the leader was interrupted, so the masters may have another state by now.
@@ -224,6 +227,7 @@ impl<N: Registrant> Registration<N> {
             self.worker.set_joined_s(answer.joined_s);
         }
         self.worker.bind(&answer.cluster)?;
+        self.worker.set_level(Level(answer.cluster_level));
         self.worker
             .set_first_inos(Ino(answer.first_ino), Ino(answer.term_first_ino));
         tracing::info!(worker = %format_args!("{:016x}", worker.id), cluster = answer.cluster, "registered");
@@ -239,6 +243,7 @@ impl<N: Registrant> Registration<N> {
             match timeout(HEARTBEAT_TIMEOUT, self.heartbeat(&now, &reported)).await {
                 Ok(Ok(answer)) if answer.known => {
                     reported = now;
+                    self.worker.set_level(Level(answer.cluster_level));
                     self.set_interval(answer.heartbeat_ms);
                     if answer.topology.is_some() && answer.topology != self.topology.version() {
                         // Workers with different topologies may both fetch the same page from the

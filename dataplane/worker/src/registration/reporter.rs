@@ -18,7 +18,7 @@ use forebay_proto::{
     v1::{MountCounters, Tier, Worker, WorkerCounters},
 };
 use forebay_service::data_dir::DataDir;
-use forebay_types::{Address, FileRef, Ino, MountId, ShownMount, WorkerId};
+use forebay_types::{Address, FileRef, Ino, Level, MountId, ShownMount, WorkerId};
 use forebay_ufs::settings_digest;
 use futures::{FutureExt, future::BoxFuture};
 use std::{
@@ -107,6 +107,18 @@ impl Registrant for Reporter {
         Ok(self.data_dir.bind(cluster)?)
     }
 
+    /// Starts to use the formats of the cluster's level, once older versions are locked out of the data directory.
+    fn set_level(&self, level: Level) {
+        if level >= Level::V0_4 && !self.engine.store.has_dirty_log() {
+            match self.data_dir.require(Level::V0_4) {
+                Ok(()) => self.engine.store.use_dirty_log(),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot raise the format of the data directory; retrying");
+                }
+            }
+        }
+    }
+
     fn tiers(&self) -> Vec<Tier> {
         let tiers = self.engine.store.tiers().into_iter().map(|tier| Tier {
             medium: tier.medium.to_string(),
@@ -155,9 +167,9 @@ impl Registrant for Reporter {
             mounts.entry(*id).or_default().settings =
                 settings_digest(spec, spec.credentials.as_ref());
         }
-        for (mount, dirty) in self.engine.pending.lock().report() {
+        for (mount, dirty) in self.engine.dirty.table.lock().report() {
             mounts
-                .entry(self.engine.present(mount))
+                .entry(self.engine.drafts.present(mount))
                 .or_default()
                 .dirty
                 .extend(dirty);
@@ -188,6 +200,7 @@ impl Registrant for Reporter {
         for (id, former) in &view.mounts {
             if !mounts.contains_key(id) {
                 self.engine
+                    .drafts
                     .lost_mounts
                     .note(&self.master, *id, former.spec())
                     .await;

@@ -146,15 +146,16 @@ impl Fetch {
                     self.range.start += bytes.len() as u64;
                     self.deadline = None;
                     match step {
-                        Step::Peer(..) => {
+                        Step::Peer(..) => self
+                            .sources
+                            .count_from_peers(self.file.mount, bytes.len() as u64),
+                        Step::Origin => drop(
                             self.sources
-                                .activity
-                                .received_from_peer(self.file.mount, bytes.len() as u64);
-                            &self.sources.metrics.bytes_from_peers
-                        }
-                        Step::Origin => &self.sources.metrics.bytes_from_ufs,
+                                .metrics
+                                .bytes_from_ufs
+                                .inc_by(bytes.len() as u64),
+                        ),
                     }
-                    .inc_by(bytes.len() as u64);
                     if self.range.is_empty()
                         && let Step::Peer(.., ask) = step
                     {
@@ -270,17 +271,14 @@ impl Fetch {
             Ask::Cached => request.cached_only = true,
             Ask::Scratch => {}
         }
-        let mut worker = self.sources.workers.get(address);
+        let answer = self.sources.workers.read(address, &request);
         let address = address.clone();
         let wrong = move |status: tonic::Status| {
             let text = format!("worker {address}: {}", status.message());
             Error::new(code_of(&status), text)
         };
-        let answer = in_time(ask, worker.read(request)).await?.map_err(&wrong)?;
-        Ok(answer
-            .into_inner()
-            .map(move |r| r.map(|r| r.data).map_err(&wrong))
-            .boxed())
+        let answer = in_time(ask, answer).await?.map_err(&wrong)?;
+        Ok(answer.map(move |piece| piece.map_err(&wrong)).boxed())
     }
 
     async fn ask_origin(&mut self) -> Result<Pieces> {

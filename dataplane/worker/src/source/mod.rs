@@ -9,9 +9,8 @@ use crate::{
     activity::{Activity, Use},
     clock,
     metrics::Metrics,
-    upload,
 };
-use forebay_client::{Error, Result, Topology, WorkerPool};
+use forebay_client::{Error, Homes, Result, Topology, WorkerPool, placement::EXTENT_SIZE};
 use forebay_rpc::Dialer;
 use forebay_types::{Code, FileId, FileRef, MountId, WorkerId, caching::CacheSettings};
 use forebay_ufs::UnderStore;
@@ -29,7 +28,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::{
-    sync::{Notify, Semaphore, watch},
+    sync::{Notify, watch},
     time::timeout,
 };
 
@@ -56,8 +55,10 @@ const MOUNT_WAIT: Duration = Duration::from_secs(3);
 const LIMITER_SHARE: u64 = 4;
 /// … and each other lane gets this. Hardly ever are more than a few of them in use.
 const SMALL_SHARE: u64 = 32;
-/// Concurrent requests to each kind of source, of which one mount gets at most 64.
-pub const MAX_REQUESTS: usize = 80;
+/// Concurrent requests to each kind of source, at least and at most; memory decides. One mount gets four fifths.
+const REQUESTS: [u64; 2] = [80, 320];
+/// The addresses of this many homes fit into a packet of the local socket.
+const MAX_REFERRED_EXTENTS: u64 = 128;
 /// Memory that one request may hold: bytes received and not yet written.
 pub const REQUEST_MEMORY: u64 = 1 << 20;
 
@@ -83,8 +84,8 @@ pub struct Sources {
     metrics: Metrics,
     pub(crate) activity: Arc<Activity>,
     outdated: Notify,
-    /// Parts of uploads that may be in memory.
-    pub(crate) upload_room: Semaphore,
+    /// The budget of the worker, in bytes.
+    pub(crate) memory: u64,
 }
 
 impl fmt::Debug for Sources {
@@ -105,7 +106,8 @@ impl Sources {
                 Lane::Cached | Lane::Relay(_) => SMALL_SHARE,
             };
             RequestLimiter::new(Limits {
-                requests: MAX_REQUESTS,
+                requests: (memory / share / REQUEST_MEMORY).clamp(REQUESTS[0], REQUESTS[1])
+                    as usize,
                 bytes: memory / share,
             })
         };
@@ -123,7 +125,7 @@ impl Sources {
             metrics,
             activity: Arc::default(),
             outdated: Notify::new(),
-            upload_room: upload::room(memory),
+            memory,
         }
     }
 
@@ -220,6 +222,30 @@ impl Sources {
             return [Step::Origin].into();
         }
         route::route(&topology.homes(file.id, offset), self.own, reach, now_s)
+    }
+
+    /// The homes from which a reader on this node may fetch a file by itself. `None` if there is more to do than to ask them.
+    pub(crate) fn homes_for_reader(&self, file: &FileRef) -> Option<Homes> {
+        let home = |extent| match self
+            .steps(file, extent * EXTENT_SIZE, Reach::Peers)
+            .pop_front()?
+        {
+            Step::Peer(worker, address, Ask::Home) if !self.is_avoided(worker, file.mount) => {
+                Some(address)
+            }
+            _ => None,
+        };
+        let extents = Some(file.size().div_ceil(EXTENT_SIZE))
+            .filter(|count| file.is_located() && (1..=MAX_REFERRED_EXTENTS).contains(count))?;
+        Some(Homes {
+            worker: self.own,
+            addresses: (0..extents).map(home).collect::<Option<_>>()?,
+        })
+    }
+
+    pub(crate) fn count_from_peers(&self, mount: MountId, bytes: u64) {
+        self.activity.received_from_peer(mount, bytes);
+        self.metrics.bytes_from_peers.inc_by(bytes);
     }
 
     fn note_throttled(&self, mount: MountId, error: &Error) {

@@ -5,7 +5,7 @@
 //! a lock on that file. An unlocked record was left by a killed process, a cancelled call or a failed abort.
 
 use super::writer_of;
-use crate::{engine::Engine, pending::table::random_id, source::from_ufs};
+use crate::{dirty::table::random_id, source::from_ufs, upload::Uploads};
 use forebay_client::Result;
 use forebay_proto::v1::UploadRecord;
 use forebay_types::{Media, MountId, ShownMount, Side};
@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_mins(5);
 /// How long an abort is retried.
 const MAX_AGE: Duration = Duration::from_hours(7 * 24);
 
-/// An upload under way. If it is dropped before [`Engine::end_upload`], it is aborted later.
+/// An upload under way. If it is dropped before [`Uploads::end_upload`], it is aborted later.
 pub(crate) struct Incomplete {
     pub(crate) upload: Upload,
     /// `None`: the disk did not take it.
@@ -54,14 +54,14 @@ fn abandoned(path: &Path) -> Option<UploadRecord> {
     record.ok().filter(|record| !record.id.is_empty())
 }
 
-impl Engine {
+impl Uploads {
     pub(crate) async fn start_upload(
         &self,
         writer: &dyn StoreWriter,
         mount: MountId,
         key: &[u8],
     ) -> Result<Incomplete> {
-        let mounted = self.written(mount).await?;
+        let mounted = self.drafts.written(mount).await?;
         let upload = writer
             .create_upload(key)
             .await
@@ -86,7 +86,7 @@ impl Engine {
         };
         let dir = match self.store.media(mount) {
             Media::MEMORY => self.records_in_memory(),
-            _ => Some(self.upload_records.clone()),
+            _ => Some(self.records.clone()),
         };
         let write = move || write_record(&dir.ok_or(io::ErrorKind::NotFound)?, &record);
         let written = self.disk.run(write).await;
@@ -125,7 +125,7 @@ impl Engine {
     /// Never ends. To be called once the topology is known.
     pub(crate) async fn abort_abandoned_uploads(self: Arc<Self>) {
         loop {
-            let dirs = [self.upload_records.clone()]
+            let dirs = [self.records.clone()]
                 .into_iter()
                 .chain(self.records_in_memory());
             let find = move || -> Vec<_> {
@@ -135,7 +135,8 @@ impl Engine {
                     .collect()
             };
             for (path, record) in self.disk.blocking(find).await {
-                let Some(mount) = self.writable_mount(&record.uri, &record.mount_path) else {
+                let Some(mount) = self.drafts.writable_mount(&record.uri, &record.mount_path)
+                else {
                     continue;
                 };
                 let upload = Upload {
@@ -145,7 +146,7 @@ impl Engine {
                     original: None,
                 };
                 let abort = async {
-                    let mut mounted = self.written(mount).await?;
+                    let mut mounted = self.drafts.written(mount).await?;
                     let store = self.sources.open(&mut mounted).await?;
                     let secondary = store
                         .side(Side::Secondary)

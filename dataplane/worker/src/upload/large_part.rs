@@ -1,6 +1,6 @@
 //! Parts of files that are too large for the usual ones: they are read while they are sent.
 
-use crate::engine::Engine;
+use crate::draft::Drafts;
 use bytes::Bytes;
 use forebay_ufs::{Error, LargePart, PART_SIZE, Result};
 use futures::{
@@ -13,7 +13,7 @@ use std::{fs::File, ops::Range, sync::Arc};
 const PIECE: u64 = PART_SIZE / 8;
 
 pub(super) struct FilePart<'a> {
-    pub(super) engine: &'a Engine,
+    pub(super) drafts: &'a Drafts,
     pub(super) content: &'a Arc<File>,
     pub(super) range: Range<u64>,
 }
@@ -27,7 +27,7 @@ impl LargePart for FilePart<'_> {
         let starts = stream::iter(self.range.clone().step_by(PIECE as usize));
         let pieces = starts.then(move |start| async move {
             let range = start..self.range.end.min(start + PIECE);
-            let piece = self.engine.part(self.content, range).await;
+            let piece = self.drafts.part(self.content, range).await;
             piece.map_err(|error| Error::new(error.code, error.message))
         });
         pieces.boxed()

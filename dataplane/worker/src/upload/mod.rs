@@ -1,45 +1,68 @@
-//! Files that are written on this node, and their way to the under stores.
+//! The way of written files to the under stores.
 
-pub(crate) mod buffer;
+mod early;
 pub(crate) mod incomplete;
 mod large_part;
-pub(crate) mod lost_mounts;
+
 pub(crate) mod moves;
 pub(crate) mod object;
-mod space;
+
 pub(crate) mod streaming;
 
 use crate::{
-    engine::Engine,
-    source::{from_ufs, mounted_store::MountedStore},
+    dirty::Dirty,
+    disk::Disk,
+    draft::{Drafts, size},
+    source::{Sources, from_ufs},
 };
 use bytes::Bytes;
-use forebay_client::{Error, Result, Upload};
-use forebay_types::{Code, FileRef, Fingerprint, MountId, ShownMount, error::chain};
+use early::EarlyPuts;
+use forebay_cache::Store;
+use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_service::Shutdown;
+use forebay_types::{Code, Fingerprint, Ranges, ShownMount};
 use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
 use large_part::FilePart;
-use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::timeout,
+use moves::Moves;
+use std::{
+    fs::File,
+    ops::Range,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
+use streaming::Streams;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// How long writing waits for masters that are restarted together with this worker.
-const MASTERS: Duration = Duration::from_mins(1);
-/// Most parts of an upload that are under way at the same time.
-pub(crate) const PARTS: usize = 4;
+/// The bounds of [`Uploads::parts`].
+const PARTS: [u64; 2] = [4, 32];
 
 /// How often a file is uploaded if the store drops the upload, as it does after a conflict, or if a move gets in between.
 const UPLOADS: usize = 3;
-/// Bytes that a permit of [`room`] stands for.
+/// Bytes that a permit of [`Uploads::room`] stands for.
 const PERMIT: u64 = 4096;
 
-/// What all uploads together may have in memory: a quarter of `memory`, and at least one part.
-pub(crate) fn room(memory: u64) -> Semaphore {
-    let bytes = (memory / 4).max(PART_SIZE);
-    Semaphore::new((bytes / PERMIT) as usize)
+/// Stores what was written on this node.
+pub(crate) struct Uploads {
+    store: Arc<Store>,
+    sources: Arc<Sources>,
+    disk: Disk,
+    drafts: Arc<Drafts>,
+    dirty: Arc<Dirty>,
+    shutdown: Shutdown,
+    streams: Streams,
+    early: EarlyPuts,
+    pub(crate) moves: Moves,
+    /// The directory with a record of each multipart upload.
+    records: PathBuf,
+    /// What all uploads together may have in memory: a quarter of the budget, and at least one part.
+    room: Semaphore,
+    /// Parts of one upload that are under way at the same time.
+    pub(crate) parts: usize,
 }
 
 /// A multipart upload, and its first parts.
@@ -48,98 +71,50 @@ struct Multipart {
     parts: Vec<Part>,
 }
 
-impl Engine {
-    /// A mount that a client writes to. After a restart, this worker knows it as soon as a master answers.
-    pub(crate) async fn written(&self, mount: MountId) -> Result<Arc<MountedStore>> {
-        let known = async {
-            loop {
-                match self.sources.mounted(self.present(mount)).await {
-                    Err(error) if error.code == Code::NotFound => {}
-                    known => return known,
-                }
-            }
-        };
-        let unknown = |_| {
-            if self.sources.view().topology.cluster.is_empty() {
-                Error::new(
-                    Code::Unavailable,
-                    format!("mount {mount} is unknown, because no master answers"),
-                )
-            } else {
-                Error::new(Code::NotFound, format!("mount {mount} was unmounted"))
-            }
-        };
-        timeout(MASTERS, known).await.map_err(unknown)?
-    }
-
-    /// The present number of a mount. At another path, the same URI may be the bucket of another tenant.
-    pub(crate) fn writable_mount(&self, uri: &str, path: &str) -> Option<MountId> {
-        self.sources.view().mounts.iter().find_map(|(id, mounted)| {
-            let spec = mounted.spec();
-            (spec.has_store(uri) && spec.path == path && spec.is_writable()).then_some(*id)
-        })
-    }
-
-    /// The mount itself, or the one that replaces it since the masters lost it.
-    pub(crate) fn present(&self, mount: MountId) -> MountId {
-        let lost = self.lost_mounts.get(mount);
-        lost.and_then(|spec| self.writable_mount(&spec.uri, &spec.path))
-            .unwrap_or(mount)
-    }
-
-    /// Creates a file without a name for content of a mount that clients can change.
-    pub(crate) async fn create_draft(&self, mount: MountId) -> Result<File> {
-        let (mounted, mount) = (self.written(mount).await?, self.present(mount));
-        if !mounted.spec().is_writable() && !mounted.spec().is_scratch() {
-            let path = &mounted.spec().path;
-            let text = format!("{path} is mounted read-only: mount it with write=through");
-            return Err(Error::new(Code::ReadOnly, text));
+impl Uploads {
+    pub(crate) fn new(
+        drafts: Arc<Drafts>,
+        dirty: Arc<Dirty>,
+        records: PathBuf,
+        shutdown: Shutdown,
+    ) -> Uploads {
+        let room = (drafts.sources.memory / 4).max(PART_SIZE);
+        Uploads {
+            store: drafts.store.clone(),
+            sources: drafts.sources.clone(),
+            disk: drafts.disk.clone(),
+            drafts,
+            dirty,
+            shutdown,
+            streams: Streams::default(),
+            early: EarlyPuts::default(),
+            moves: Moves::default(),
+            records,
+            room: Semaphore::new((room / PERMIT) as usize),
+            parts: (room / PART_SIZE / 2).clamp(PARTS[0], PARTS[1]) as usize,
         }
-        let store = self.store.clone();
-        let created = self.disk.run(move || store.create_draft(mount)).await;
-        if !mounted.spec().is_scratch() {
-            self.prepare_draft(mount);
-        }
-        created.map_err(|error| Error::new(error.code(), chain(&error)))
-    }
-
-    fn prepare_draft(&self, mount: MountId) {
-        let store = self.store.clone();
-        self.disk.start(move || store.prepare_draft(mount));
-    }
-
-    /// Makes what was written a cached file.
-    pub(crate) async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
-        let (store, file) = (self.store.clone(), file.clone());
-        let adopted = self
-            .disk
-            .sized(file.size(), move || {
-                store.adopt(&content, &file, crate::clock::now_s())
-            })
-            .await;
-        adopted.map_err(|error| Error::new(error.code(), chain(&error)))
     }
 
     /// Stores the content of a file in an under store. What the store has already is no conflict: this or another process
     /// may have ended before it heard of its upload.
     pub(crate) async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
         let stored = self.try_upload(&content, to).await;
-        self.note_upload(&content, &stored);
+        self.dirty.note_upload(&content, &stored);
         stored
     }
 
     async fn try_upload(&self, content: &Arc<File>, mut to: Upload) -> Result<Fingerprint> {
-        let mounted = self.written(to.mount).await;
-        self.refuse_stranded(content, to.mount)?;
+        let mounted = self.drafts.written(to.mount).await;
+        self.dirty.refuse_stranded(content, to.mount)?;
         let mut mounted = mounted?;
         if mounted.spec().is_scratch() {
-            let kept = self.keep_scratch(content, &to).await;
+            let kept = self.drafts.keep_scratch(content, &to).await;
             // Now, because the writer is about to wait for a commit and needs no core.
-            self.prepare_draft(to.mount);
+            self.drafts.prepare_draft(to.mount);
             return kept;
         }
         if size(content)? == 0 {
-            self.await_data(content, &to).await?;
+            self.dirty.await_data(content, &to).await?;
         }
         let mut attempts = 0;
         loop {
@@ -153,7 +128,7 @@ impl Engine {
             // If its store has become the secondary one, a copy of the old version may hide the new one.
             let switched = now.filter(|now| now.spec().uri != spec.uri);
             match switched.filter(|_| attempts < UPLOADS) {
-                Some(switched) => (mounted, to.is_streamed) = (switched, false),
+                Some(switched) => (mounted, to.is_streamed, to.edits) = (switched, false, None),
                 None => return Ok(stored),
             }
         }
@@ -177,7 +152,8 @@ impl Engine {
             if let Some(found) = self.find(store, content, &to.key).await? {
                 return Ok(found);
             }
-            to.replaces = match self.find_earlier(store, content, &to).await? {
+            to.edits = None;
+            to.replaces = match self.dirty.find_earlier(store, content, &to).await? {
                 None => Some(
                     self.moves
                         .successor(spec, store, &to)
@@ -189,9 +165,38 @@ impl Engine {
         }
     }
 
+    /// Uploads a file. Returns the record with what the under store has now.
+    pub(crate) async fn upload_record(
+        &self,
+        content: &Arc<File>,
+        record: DraftRecord,
+    ) -> Result<DraftRecord> {
+        let to = Upload {
+            mount: record.mount,
+            key: record.key.clone(),
+            replaces: record.stored.clone(),
+            is_streamed: false,
+            edits: None,
+        };
+        let stored = Some(self.upload(content.clone(), to).await?);
+        Ok(DraftRecord { stored, ..record })
+    }
+
+    /// The same under another name, after a `conflict`.
+    pub(crate) async fn upload_beside(
+        &self,
+        content: &Arc<File>,
+        record: &DraftRecord,
+        conflict: Error,
+    ) -> Result<DraftRecord> {
+        let beside = record.beside().ok_or(conflict)?;
+        tracing::warn!(kept = %beside.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
+        self.upload_record(content, beside).await
+    }
+
     /// Deletes an object if it has this content.
     pub(crate) async fn retract(&self, content: Arc<File>, from: &Upload) -> Result<()> {
-        let mut mounted = self.written(from.mount).await?;
+        let mut mounted = self.drafts.written(from.mount).await?;
         let store = &*self.sources.open(&mut mounted).await?;
         if let Some(found) = self.find(store, &content, &from.key).await?
             && let Some(writer) = store.writer()
@@ -220,7 +225,7 @@ impl Engine {
         for start in (0..found.size).step_by(PART_SIZE as usize) {
             let range = start..(start + PART_SIZE).min(found.size);
             let _room = self.upload_room(range.end - range.start).await;
-            let written = self.part(content, range.clone()).await?;
+            let written = self.drafts.part(content, range.clone()).await?;
             let theirs = async {
                 let body = store.read(key, range, &found).await?;
                 let pieces: Vec<Bytes> = body.bytes.try_collect().await?;
@@ -265,7 +270,13 @@ impl Engine {
         let part_size = part_size?;
         if let Some(started) = streamed {
             match self
-                .complete(writer, started, content, (size, part_size), &condition)
+                .complete(
+                    writer,
+                    started,
+                    content,
+                    (size, part_size),
+                    (&condition, None),
+                )
                 .await
             {
                 // The store may have dropped the parts.
@@ -277,11 +288,11 @@ impl Engine {
         }
         if size <= PART_SIZE {
             let _room = self.upload_room(size).await;
-            let bytes = self.part(content, 0..size).await?;
+            let bytes = self.drafts.part(content, 0..size).await?;
             let stored = writer.put(&to.key, bytes, &condition).await;
             return stored.map_err(|error| from_ufs(&error));
         }
-        let mut attempts = 0;
+        let (mut attempts, mut edits, mut condition) = (0, to.edits.as_ref(), condition);
         loop {
             attempts += 1;
             let started = self.start_upload(writer, to.mount, &to.key).await?;
@@ -290,9 +301,26 @@ impl Engine {
                 parts: Vec::new(),
             };
             match self
-                .complete(writer, empty, content, (size, part_size), &condition)
+                .complete(
+                    writer,
+                    empty,
+                    content,
+                    (size, part_size),
+                    (&condition, edits),
+                )
                 .await
             {
+                // The store has ignored the ranges of the parts to copy.
+                Ok(stored) if stored.size != size && edits.take().is_some() => {
+                    condition = Precondition::Version(stored);
+                }
+                Err(error)
+                    if !error.code.is_transient()
+                        && error.code != Code::Stale
+                        && edits.take().is_some() =>
+                {
+                    tracing::debug!(%error, "cannot reuse parts of an object; uploading all");
+                }
                 Err(error) if error.code == Code::NotFound && attempts < UPLOADS => {
                     tracing::info!(%error, "the store has dropped an upload; starting over");
                 }
@@ -308,18 +336,32 @@ impl Engine {
         Multipart { started, mut parts }: Multipart,
         content: &Arc<File>,
         (size, part_size): (u64, u64),
-        condition: &Precondition,
+        (condition, edits): (&Precondition, Option<&Ranges>),
     ) -> Result<Fingerprint> {
+        let (upload, is_refused) = (&started.upload, &AtomicBool::new(false));
         let starts = (0..size).step_by(part_size as usize).skip(parts.len());
         let rest = stream::iter(starts).map(|start| {
             let (number, range) = (
                 (start / part_size) as u32,
                 start..size.min(start + part_size),
             );
-            self.upload_part(writer, &started.upload, content, (number, range))
+            async move {
+                if let (Precondition::Version(old), Some(edits)) = (condition, edits)
+                    && range.end <= old.size
+                    && edits.bytes(range.clone()) == 0
+                    && !is_refused.load(Relaxed)
+                {
+                    match writer.reuse_part(upload, number, old, range.clone()).await {
+                        Ok(part) => return Ok(part),
+                        Err(_) => is_refused.store(true, Relaxed),
+                    }
+                }
+                self.upload_part(writer, upload, content, (number, range))
+                    .await
+            }
         });
         let stored = async {
-            parts.append(&mut rest.buffered(PARTS).try_collect().await?);
+            parts.append(&mut rest.buffered(self.parts).try_collect().await?);
             let completed = writer
                 .complete_upload(&started.upload, &parts, condition)
                 .await;
@@ -344,11 +386,11 @@ impl Engine {
         let _room = self.upload_room(length.min(PART_SIZE)).await;
         let part = if length <= PART_SIZE {
             writer
-                .upload_part(upload, number, self.part(content, range).await?)
+                .upload_part(upload, number, self.drafts.part(content, range).await?)
                 .await
         } else {
             let part = FilePart {
-                engine: self,
+                drafts: &self.drafts,
                 content,
                 range,
             };
@@ -360,30 +402,11 @@ impl Engine {
     /// Waits until so many bytes, at most [`PART_SIZE`], may be in memory.
     pub(crate) async fn upload_room(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
         let permits = bytes.div_ceil(PERMIT) as u32;
-        self.sources.upload_room.acquire_many(permits).await.ok()
-    }
-
-    pub(crate) async fn part(&self, content: &Arc<File>, range: Range<u64>) -> Result<Bytes> {
-        let (content, mut buffer) = (content.clone(), self.buffers.take(range.end - range.start));
-        let read = self.disk.sized(range.end - range.start, move || {
-            content.read_exact_at(&mut buffer.bytes, range.start)?;
-            Ok(Bytes::from_owner(buffer))
-        });
-        read.await.map_err(|error| unreadable(&error))
+        self.room.acquire_many(permits).await.ok()
     }
 }
 
 pub(crate) fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let read_only = || Error::new(Code::ReadOnly, "the under store can only be read");
     store.writer().ok_or_else(read_only)
-}
-
-pub(crate) fn size(content: &File) -> Result<u64> {
-    let metadata = content.metadata().map_err(|error| unreadable(&error))?;
-    Ok(metadata.len())
-}
-
-pub(crate) fn unreadable(error: &io::Error) -> Error {
-    let text = format!("cannot read what was written on this node: {error}");
-    Error::new(Code::Internal, text)
 }

@@ -2,37 +2,43 @@
 //!
 //! The client owns these uploads: they have no record here, and nothing aborts them.
 
-use super::{large_part::FilePart, size, writer_of};
-use crate::{engine::Engine, source::from_ufs};
+use super::{large_part::FilePart, writer_of};
+use crate::{draft::size, source::from_ufs, upload::Uploads};
 use forebay_client::{Error, Result};
 use forebay_proto::v1::{LocalPut, local_put::What};
 use forebay_types::{Code, MountId, object::Receipt};
 use forebay_ufs::{Content, Description, NewObject, PART_SIZE, Precondition, UnderStore, UploadId};
 use std::{fs::File, sync::Arc};
 
-impl Engine {
+impl Uploads {
     /// See [`forebay_client::LocalWorker::put`].
     pub(crate) async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Receipt> {
-        let mut mounted = self.written(MountId(to.mount)).await?;
-        if !mounted.spec().is_writable() {
-            return Err(Error::new(Code::ReadOnly, "the mount can only be read"));
+        if let Some(stored) = self.early.finish(&content, &to).await {
+            return Ok(stored);
         }
-        let store = self.sources.open(&mut mounted).await?;
-        let size = size(&content)?;
+        let (store, size) = (self.writable_store(&to).await?, size(&content)?);
         let _room = self.upload_room(size.min(PART_SIZE)).await;
         let (whole, large);
         let content = if size <= PART_SIZE {
-            whole = self.part(&content, 0..size).await?;
+            whole = self.drafts.part(&content, 0..size).await?;
             Content::Whole(&whole)
         } else {
             large = FilePart {
-                engine: self,
+                drafts: &self.drafts,
                 content: &content,
                 range: 0..size,
             };
             Content::Large(&large)
         };
         put(&*store, to, content, None).await
+    }
+
+    pub(super) async fn writable_store(&self, to: &LocalPut) -> Result<Arc<dyn UnderStore>> {
+        let mut mounted = self.drafts.written(MountId(to.mount)).await?;
+        if !mounted.spec().is_writable() {
+            return Err(Error::new(Code::ReadOnly, "the mount can only be read"));
+        }
+        self.sources.open(&mut mounted).await
     }
 }
 

@@ -3,8 +3,8 @@
 //! The FUSE host announces bytes that it expects to stay as they are, and says at the end whether they
 //! did. This only saves time: after any failure, the file is uploaded as a whole when it is closed.
 
-use super::{Multipart, PARTS, writer_of};
-use crate::engine::Engine;
+use super::{Multipart, writer_of};
+use crate::upload::Uploads;
 use bytes::Bytes;
 use forebay_client::{Error, Result, StreamEvent, Upload};
 use forebay_types::{Code, ContentId, MountId, Side};
@@ -49,7 +49,7 @@ impl Streams {
     }
 }
 
-impl Engine {
+impl Uploads {
     /// Starts, continues or aborts the streaming upload of a file. Returns whether it has one now. Never blocks.
     pub(crate) fn stream(self: &Arc<Self>, content: Arc<File>, event: StreamEvent) -> bool {
         let Ok(id) = ContentId::of(&content) else {
@@ -67,7 +67,7 @@ impl Engine {
         } else if range.start == 0 && streams.len() < MAX_STREAMS {
             let ((written, progress), (done, result)) =
                 (watch::channel(range.end), oneshot::channel());
-            let (engine, to) = (self.clone(), (mount, key.clone()));
+            let (uploads, to) = (self.clone(), (mount, key.clone()));
             streams.insert(
                 id,
                 StreamHandle {
@@ -78,12 +78,12 @@ impl Engine {
             );
             let _runtime = self.disk.enter();
             self.shutdown.spawn_graceful(|stop| async move {
-                let streamed = engine.run_stream(&content, (mount, &key), progress, done, stop);
+                let streamed = uploads.run_stream(&content, (mount, &key), progress, done, stop);
                 if let Err(error) = streamed.await {
                     tracing::info!(%error, key = %key.escape_ascii(), "a streaming upload failed; the file is uploaded when it is closed");
                 }
                 // While `content` is open, no other file has its id.
-                engine.streams.0.lock().remove(&id);
+                uploads.streams.0.lock().remove(&id);
             });
         }
         streams.contains_key(&id)
@@ -98,7 +98,7 @@ impl Engine {
         stop: CancellationToken,
     ) -> Result<()> {
         let start = async {
-            let mut mounted = self.written(mount).await?;
+            let mut mounted = self.drafts.written(mount).await?;
             // Nobody waits for those uploads, and temporary files must not reach the store.
             if mounted.spec().writes_back() {
                 return Ok(None);
@@ -133,7 +133,7 @@ impl Engine {
             biased;
             () = done.closed() => Ok(None),
             () = stop.cancelled() => Ok(None),
-            parts = parts.try_buffered(PARTS).try_collect() => parts.map(Some),
+            parts = parts.try_buffered(self.parts).try_collect() => parts.map(Some),
         };
         let (unwanted, result) = match parts {
             Ok(Some(parts)) => match done.send(Multipart { started, parts }) {

@@ -67,6 +67,7 @@ impl RegistryService for Master {
             self.counters.lock().unwrap().insert(beat.worker, counters);
         }
         Ok(Response::new(v1::HeartbeatResponse {
+            cluster_level: 0,
             known: !self.forget.swap(false, Ordering::SeqCst),
             heartbeat_ms: 100,
             topology: None,

@@ -3,9 +3,11 @@
 use super::{Objects, change::bytes};
 use crate::volume::{whole::Whole, writer::Writer};
 use forebay_client::{Error, Result};
-use forebay_proto::v1::{KeyEntry, LocalPut, PrepareResponse, PublishKeyRequest, local_put::What};
+use forebay_proto::v1::{
+    KeyEntry, LocalPut, LocalPutAhead, PrepareResponse, PublishKeyRequest, local_put::What,
+};
 use forebay_types::{
-    Code, MountId,
+    Code, MountId, PAGE_SIZE,
     object::{Receipt, is_encryption},
 };
 use std::{fs::File, sync::Arc};
@@ -23,6 +25,9 @@ pub(in crate::volume) struct Key {
     path: String,
     prepared: PrepareResponse,
     what: What,
+    size: u64,
+    /// The pages that the worker knows to be written; `None`: it does not upload them yet.
+    announced: Option<u64>,
 }
 
 impl Objects {
@@ -38,6 +43,8 @@ impl Objects {
             path: path.to_owned(),
             prepared,
             what,
+            size,
+            announced: Some(0),
         };
         let writer = Writer::whole(&self.volume, Whole::by_key(&self.volume, key).await?);
         Ok(ObjectDraft {
@@ -85,12 +92,33 @@ impl Key {
         MountId(self.prepared.mount)
     }
 
-    pub(in crate::volume) async fn upload(&self, content: Arc<File>) -> Result<Receipt> {
-        let to = LocalPut {
+    fn target(&self) -> LocalPut {
+        LocalPut {
             mount: self.prepared.mount,
             key: self.prepared.key.clone(),
             what: Some(self.what.clone()),
-        };
+        }
+    }
+
+    /// Lets the worker upload what is written so far.
+    pub(in crate::volume) async fn announce(&mut self, content: &Arc<File>, written: u64) {
+        if let Some(before) = self.announced.filter(|pages| *pages < written / PAGE_SIZE)
+            && let Ok(worker) = self.objects.volume.context.worker()
+        {
+            let progress = LocalPutAhead {
+                to: (before == 0).then(|| self.target()),
+                size: self.size,
+                written,
+            };
+            self.announced = worker
+                .put_ahead(content.clone(), progress)
+                .await
+                .then_some(written / PAGE_SIZE);
+        }
+    }
+
+    pub(in crate::volume) async fn upload(&self, content: Arc<File>) -> Result<Receipt> {
+        let to = self.target();
         let stored = self.objects.volume.context.worker()?.put(content, to).await;
         self.objects.after_condition(&self.path, stored).await
     }

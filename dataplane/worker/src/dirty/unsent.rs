@@ -6,7 +6,7 @@ use super::{
     recovery::publish,
     table::{Entry, random_id},
 };
-use crate::{engine::Engine, upload::unreadable};
+use crate::{dirty::Dirty, draft::unreadable, engine::Engine};
 use bytes::Bytes;
 use forebay_cache::Unsent;
 use forebay_client::{DraftRecord, Error, Master, Result};
@@ -29,10 +29,10 @@ use prost::Message as _;
 use std::{fs::File, os::unix::ffi::OsStrExt as _, path::PathBuf, sync::Arc};
 use tonic::{Request, Response, Status};
 
-impl Engine {
+impl Dirty {
     /// Makes a dirty file an unsent one, and leaves its replicas to their holders.
     pub(super) async fn set_aside(&self, entry: &Entry, why: &str, is_damaged: bool) -> Result<()> {
-        let Some(content) = self.open_pending(entry).await? else {
+        let Some(content) = self.open(entry).await? else {
             return Ok(());
         };
         if let Some(file) = entry.row.file.clone().filter(|file| file.name.is_some()) {
@@ -41,8 +41,8 @@ impl Engine {
                 .await?;
             tracing::error!(key = %entry.key().escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
         }
-        self.pending.lock().incarnation = random_id();
-        self.remove_pending(content).await
+        self.table.lock().incarnation = random_id();
+        self.remove(content).await
     }
 
     /// Keeps content as an unsent file, and returns its path on this node.
@@ -55,12 +55,12 @@ impl Engine {
     ) -> Result<PathBuf> {
         let name = Name::new(file.name.clone().unwrap_or_default());
         let name = name.map_err(|error| Error::new(Code::InvalidArgument, error.to_string()))?;
-        let dirty = self.pending.lock().entries.get(&id_of(&content)?).cloned();
+        let dirty = self.table.lock().entries.get(&id_of(&content)?).cloned();
         let mounted = self
             .sources
             .view()
             .mounts
-            .get(&self.present(MountId(file.mount)))
+            .get(&self.drafts.present(MountId(file.mount)))
             .cloned();
         let (uri, mount_path) = match (dirty, mounted) {
             (Some(dirty), _) => (dirty.row.uri, dirty.row.mount_path),
@@ -160,7 +160,7 @@ impl UnsentService {
             .filter(|_| !mount_path.is_empty())
             .and_then(DraftRecord::read);
         let file = file.ok_or_else(|| refused("its destination is unknown"))?;
-        let mount = self.engine.writable_mount(&uri, &mount_path);
+        let mount = self.engine.drafts.writable_mount(&uri, &mount_path);
         let mount = mount.ok_or_else(|| {
             refused(&format!(
                 "first mount its under store for writing at {mount_path} again"
@@ -168,15 +168,26 @@ impl UnsentService {
         })?;
         // The upload would count as one of that file, and could replace its contents.
         let is_later = |dirty: &Entry| dirty.mount() == mount && dirty.key() == file.key;
-        if self.engine.pending.lock().entries.values().any(is_later) {
+        if self
+            .engine
+            .dirty
+            .table
+            .lock()
+            .entries
+            .values()
+            .any(is_later)
+        {
             return Err(refused("it was written again: retry when that is stored"));
         }
         let opened = self.engine.disk.blocking(move || File::open(&unsent.path));
         let content = Arc::new(opened.await.map_err(|error| unreadable(&error))?);
         let (engine, record) = (&self.engine, DraftRecord { mount, ..file });
-        let stored = match engine.upload_record(&content, record.clone()).await {
+        let stored = match engine.uploads.upload_record(&content, record.clone()).await {
             Err(conflict) if conflict.code == Code::Stale => {
-                engine.upload_beside(&content, &record, conflict).await?
+                engine
+                    .uploads
+                    .upload_beside(&content, &record, conflict)
+                    .await?
             }
             stored => stored?,
         };
@@ -233,7 +244,8 @@ impl unsent_server::Unsent for UnsentService {
         });
         let dirty = self
             .engine
-            .pending
+            .dirty
+            .table
             .lock()
             .select(|entry| entry.error.is_some());
         Ok(Response::new(

@@ -1,12 +1,15 @@
 //! The dirty files of a worker in memory. Their records on disk are the truth; the rest ends with the process.
 
 use super::queue::Turn;
+use crate::replica::sums::Sums;
 use bytes::Bytes;
 use forebay_proto::v1::{DirtyFiles, PendingFile};
 use forebay_types::{Attr, ContentId, Fingerprint, MountId, SCRATCH_PREFIX};
 use std::{
+    borrow::Borrow,
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
-    hash::{BuildHasher as _, RandomState},
+    hash::{BuildHasher as _, Hash, RandomState},
+    sync::Arc,
     time::Instant,
 };
 
@@ -16,25 +19,30 @@ const MAX_DEPTH: usize = 8;
 /// Recovered replicas that are remembered for the return of their origin.
 const MAX_RECOVERED: usize = 16_384;
 
+/// Most dirty files of this node, because each occupies a descriptor of the process that wrote it; and most replicas.
+const MAX_FILES: [usize; 2] = [1024, 4096];
+
 /// A dirty file of this node, or a replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
-    pub(super) content: ContentId,
-    pub(super) row: PendingFile,
-    pub(super) size: u64,
+    pub(crate) content: ContentId,
+    pub(crate) row: PendingFile,
+    pub(crate) size: u64,
     /// What the under store has since an upload of this content.
-    pub(super) uploaded: Option<Fingerprint>,
+    pub(crate) uploaded: Option<Fingerprint>,
     /// Why its last upload failed.
-    pub(super) error: Option<String>,
+    pub(crate) error: Option<String>,
     /// Since when the origin of a replica has not answered.
-    pub(super) silent_since: Option<Instant>,
+    pub(crate) silent_since: Option<Instant>,
     /// Its owner is gone, so this worker stores it. It no longer changes.
-    pub(super) is_orphan: bool,
+    pub(crate) is_orphan: bool,
     pub(super) turn: Turn,
+    /// Of a replica, if they are known.
+    pub(crate) sums: Option<Arc<Sums>>,
 }
 
 impl Entry {
-    pub(super) fn new(content: ContentId, row: PendingFile, size: u64) -> Entry {
+    pub(crate) fn new(content: ContentId, row: PendingFile, size: u64) -> Entry {
         Entry {
             content,
             row,
@@ -44,14 +52,15 @@ impl Entry {
             silent_since: None,
             is_orphan: false,
             turn: Turn::default(),
+            sums: None,
         }
     }
 
-    pub(super) fn mount(&self) -> MountId {
+    pub(crate) fn mount(&self) -> MountId {
         MountId(self.row.file.as_ref().map_or(0, |file| file.mount))
     }
 
-    pub(super) fn key(&self) -> &[u8] {
+    pub(crate) fn key(&self) -> &[u8] {
         self.row.file.as_ref().map_or(&[], |file| &file.key)
     }
 
@@ -62,7 +71,7 @@ impl Entry {
     }
 
     /// Whether it is a later content of the same file, written on the same node.
-    pub(super) fn supersedes(&self, other: &Entry) -> bool {
+    pub(crate) fn supersedes(&self, other: &Entry) -> bool {
         self.row.number > other.row.number
             && (self.key(), &self.row.uri, self.row.origin)
                 == (other.key(), &other.row.uri, other.row.origin)
@@ -77,7 +86,7 @@ impl Entry {
             .then_some(attr.serial.0)
     }
 
-    pub(super) fn dirty(&self) -> DirtyFiles {
+    pub(crate) fn dirty(&self) -> DirtyFiles {
         let counts = !self.row.is_replica || self.is_orphan || self.silent_since.is_some();
         DirtyFiles {
             prefix: Bytes::new(),
@@ -94,14 +103,34 @@ impl Entry {
 
 #[derive(Debug)]
 pub(crate) struct Table {
+    /// Rows change only by [`Table::put`] and [`Table::remove`], which keep the indexes.
     pub(super) entries: HashMap<ContentId, Entry>,
+    by_id: Index<u64>,
+    by_key: Index<Bytes>,
+    /// As in [`MAX_FILES`].
+    counts: [usize; 2],
     /// The number of the next record.
-    pub(super) next: u64,
+    pub(crate) next: u64,
     /// Changes whenever files may have been lost. Until then, a missing file was stored or removed.
-    pub(super) incarnation: u64,
-    pub(super) recovered: VecDeque<u64>,
+    pub(crate) incarnation: u64,
+    pub(crate) recovered: VecDeque<u64>,
     /// The worker is stopping, and accepts no more.
-    pub(super) is_draining: bool,
+    pub(crate) is_draining: bool,
+}
+
+type Index<K> = HashMap<K, Vec<ContentId>>;
+
+fn unindex<K: Borrow<Q> + Hash + Eq, Q: Hash + Eq + ?Sized>(
+    index: &mut Index<K>,
+    key: &Q,
+    content: ContentId,
+) {
+    if let Some(contents) = index.get_mut(key) {
+        contents.retain(|it| *it != content);
+        if contents.is_empty() {
+            index.remove(key);
+        }
+    }
 }
 
 pub(crate) fn random_id() -> u64 {
@@ -112,6 +141,9 @@ impl Default for Table {
     fn default() -> Table {
         Table {
             entries: HashMap::new(),
+            by_id: Index::new(),
+            by_key: Index::new(),
+            counts: [0; 2],
             next: 0,
             incarnation: random_id(),
             recovered: VecDeque::new(),
@@ -121,32 +153,72 @@ impl Default for Table {
 }
 
 impl Table {
+    pub(super) fn put(&mut self, entry: Entry) {
+        self.remove(entry.content);
+        self.by_id
+            .entry(entry.row.id)
+            .or_default()
+            .push(entry.content);
+        self.by_key
+            .entry(Bytes::copy_from_slice(entry.key()))
+            .or_default()
+            .push(entry.content);
+        self.counts[usize::from(entry.row.is_replica)] += 1;
+        self.entries.insert(entry.content, entry);
+    }
+
+    pub(super) fn remove(&mut self, content: ContentId) -> Option<Entry> {
+        let entry = self.entries.remove(&content)?;
+        unindex(&mut self.by_id, &entry.row.id, content);
+        unindex(&mut self.by_key, entry.key(), content);
+        self.counts[usize::from(entry.row.is_replica)] -= 1;
+        Some(entry)
+    }
+
+    /// An empty file always has room: it may be a marker, which must not be stored before its data.
+    pub(super) fn has_room_for(&self, entry: &Entry) -> bool {
+        let kind = usize::from(entry.row.is_replica);
+        self.counts[kind] < MAX_FILES[kind]
+            || entry.size == 0
+            || self.entries.contains_key(&entry.content)
+    }
+
+    pub(crate) fn has_id(&self, id: u64) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    pub(crate) fn with_id(&self, id: u64) -> Vec<Entry> {
+        self.indexed(self.by_id.get(&id))
+    }
+
+    /// In all mounts.
+    pub(crate) fn with_key(&self, key: &[u8]) -> Vec<Entry> {
+        self.indexed(self.by_key.get(key))
+    }
+
+    fn indexed(&self, contents: Option<&Vec<ContentId>>) -> Vec<Entry> {
+        in_order(contents.into_iter().flatten().map(|it| &self.entries[it]))
+    }
+
     /// The matching entries, in the order in which they were first kept.
-    pub(super) fn select(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
-        let mut found: Vec<_> = self
-            .entries
-            .values()
-            .filter(|entry| is_wanted(entry))
-            .cloned()
-            .collect();
-        found.sort_by_key(|entry| (entry.row.since_ns, entry.row.number));
-        found
+    pub(crate) fn select(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+        in_order(self.entries.values().filter(|entry| is_wanted(entry)))
     }
 
     /// The current state of an entry. Inode numbers are reused, ids are not.
-    pub(super) fn current(&mut self, of: &Entry) -> Option<&mut Entry> {
+    pub(crate) fn current(&mut self, of: &Entry) -> Option<&mut Entry> {
         self.entries
             .get_mut(&of.content)
             .filter(|entry| entry.row.id == of.row.id)
     }
 
-    pub(super) fn note_recovered(&mut self, id: u64) {
+    pub(crate) fn note_recovered(&mut self, id: u64) {
         self.recovered.push_front(id);
         self.recovered.truncate(MAX_RECOVERED);
     }
 
     /// The entries that the under stores lack, as far as anybody knows.
-    pub(super) fn unstored(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn unstored(&self) -> impl Iterator<Item = &Entry> {
         let all = self.entries.values();
         all.filter(|entry| !entry.row.is_clean || entry.is_orphan)
     }
@@ -166,6 +238,12 @@ impl Table {
             .map(|(mount, entries)| (mount, by_directory(entries)))
             .collect()
     }
+}
+
+fn in_order<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<Entry> {
+    let mut found: Vec<_> = entries.cloned().collect();
+    found.sort_by_key(|entry| (entry.row.since_ns, entry.row.number));
+    found
 }
 
 fn by_directory(mut entries: Vec<&Entry>) -> Vec<DirtyFiles> {

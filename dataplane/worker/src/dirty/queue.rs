@@ -173,7 +173,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pending::table::tests::entry;
+    use crate::dirty::table::tests::entry;
     use forebay_types::Fingerprint;
 
     struct Queue(Table, Instant);

@@ -1,8 +1,8 @@
 //! Finds dirty files whose owner is gone, and stores them.
 
 use super::{id_of, is_owned, table::Entry, turns::now};
-use crate::engine::Engine;
-use forebay_client::{DraftRecord, Error, Master, Result, Upload, commit::is_erased};
+use crate::{dirty::Dirty, engine::Engine};
+use forebay_client::{DraftRecord, Error, Master, Result, commit::is_erased};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow, LostRequest};
 use forebay_service::Shutdown;
 use forebay_types::{Code, ContentId, MountId};
@@ -64,7 +64,8 @@ impl Recovery {
         loop {
             let entries = self
                 .engine
-                .pending
+                .dirty
+                .table
                 .lock()
                 .select(|entry| entry.row.is_replica || !self.engine.is_embedded);
             let (mut origins, mut unowned) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
@@ -89,14 +90,14 @@ impl Recovery {
     }
 
     async fn is_unlocked(&self, entry: &Entry) -> bool {
-        let content = self.engine.open_pending(entry).await;
+        let content = self.engine.dirty.open(entry).await;
         matches!(content, Ok(Some(content)) if !is_owned(&content))
     }
 
     fn is_unmounted(&self, entry: &Entry) -> bool {
         let view = self.engine.sources.view();
         view.mounts
-            .get(&self.engine.present(entry.mount()))
+            .get(&self.engine.drafts.present(entry.mount()))
             .is_none_or(|mounted| !mounted.spec().has_store(&entry.row.uri))
     }
 
@@ -105,11 +106,11 @@ impl Recovery {
             Instant::now(),
             replicas.iter().map(|entry| entry.row.id).collect(),
         );
-        let response = self.engine.check(origin, ids).await;
+        let response = self.engine.dirty.holders.check(origin, ids).await;
         let mut orphans = Vec::new();
         for replica in replicas {
             let since = replica.silent_since.unwrap_or(asked);
-            if let Some(entry) = self.engine.pending.lock().current(&replica) {
+            if let Some(entry) = self.engine.dirty.table.lock().current(&replica) {
                 entry.silent_since = response.is_none().then_some(since);
             }
             match judge(
@@ -120,7 +121,7 @@ impl Recovery {
                 Verdict::Keep => {}
                 Verdict::TakeOver => orphans.push(replica),
                 Verdict::Remove => {
-                    if let Err(error) = self.engine.forget_entry(&replica).await {
+                    if let Err(error) = self.engine.dirty.forget_entry(&replica).await {
                         tracing::warn!(%error, "cannot remove a replica");
                     }
                 }
@@ -133,8 +134,8 @@ impl Recovery {
         if entries.iter().all(|entry| entry.is_orphan) {
             return;
         }
-        let _alone = self.engine.takeover.write().await;
-        let mut table = self.engine.pending.lock();
+        let _alone = self.engine.dirty.takeover.write().await;
+        let mut table = self.engine.dirty.table.lock();
         for entry in entries {
             if let Some(entry) = table.current(entry) {
                 entry.is_orphan = true;
@@ -154,7 +155,7 @@ impl Recovery {
                 busy.insert(key);
                 running.push(async move {
                     if let Err(error) = self.recover(&orphan).await {
-                        let mut table = self.engine.pending.lock();
+                        let mut table = self.engine.dirty.table.lock();
                         if let Some(entry) = table.current(&orphan) {
                             entry.error = None;
                         }
@@ -171,7 +172,7 @@ impl Recovery {
     }
 
     fn due_orphans(&self, busy: &HashSet<(MountId, ContentId)>) -> Vec<Entry> {
-        let mut table = self.engine.pending.lock();
+        let mut table = self.engine.dirty.table.lock();
         let orphans = table.entries.values().filter(|entry| entry.is_orphan);
         let mounts: HashSet<_> = orphans.map(Entry::mount).collect();
         let due = mounts.into_iter().flat_map(|mount| {
@@ -184,17 +185,17 @@ impl Recovery {
     async fn recover(&self, orphan: &Entry) -> Result<()> {
         let engine = &self.engine;
         let record = orphan.row.file.clone().and_then(DraftRecord::read);
-        let (Some(content), Some(mut record)) = (engine.open_pending(orphan).await?, record) else {
+        let (Some(content), Some(mut record)) = (engine.dirty.open(orphan).await?, record) else {
             return Ok(());
         };
         if self.is_obsolete(orphan).await {
-            return engine.forget_draft(content).await;
+            return engine.dirty.forget_draft(content).await;
         }
-        record.mount = engine.present(record.mount);
+        record.mount = engine.drafts.present(record.mount);
         if self.is_unmounted(orphan) {
             let Some(mount) = self.successor(orphan).await? else {
                 let why = "its under store was unmounted";
-                return engine.set_aside(orphan, why, false).await;
+                return engine.dirty.set_aside(orphan, why, false).await;
             };
             record.mount = mount;
         }
@@ -204,9 +205,10 @@ impl Recovery {
         if has_copies
             && !row.is_durable
             && orphan.uploaded.is_none()
-            && Some(engine.digest(&content).await?) != row.digest
+            && Some(engine.dirty.digest(&content).await?) != row.digest
         {
             return engine
+                .dirty
                 .set_aside(
                     orphan,
                     "it differs from its other copies, which will be stored",
@@ -215,12 +217,15 @@ impl Recovery {
                 .await;
         }
         let stored = match orphan.uploaded.clone() {
-            None => match engine.upload_record(&content, record.clone()).await {
+            None => match engine.uploads.upload_record(&content, record.clone()).await {
                 Err(conflict) if conflict.code == Code::Stale => {
                     if self.return_to_origin(orphan).await {
                         return Ok(());
                     }
-                    engine.upload_beside(&content, &record, conflict).await?
+                    engine
+                        .uploads
+                        .upload_beside(&content, &record, conflict)
+                        .await?
                 }
                 stored => stored?,
             },
@@ -228,11 +233,11 @@ impl Recovery {
         };
         publish(&self.master, &stored).await.inspect_err(|error| {
             if is_erased(error.code) {
-                engine.note_upload(&content, &Err(error.clone()));
+                engine.dirty.note_upload(&content, &Err(error.clone()));
             }
         })?;
-        engine.pending.lock().note_recovered(row.id);
-        engine.forget_draft(content).await
+        engine.dirty.table.lock().note_recovered(row.id);
+        engine.dirty.forget_draft(content).await
     }
 
     /// The mount that replaces one which a restore has lost; an error until there is one. `None`: the file is given up,
@@ -244,7 +249,9 @@ impl Recovery {
         };
         match self.master.retrying("find a mount", ask).await {
             Ok(answer) if answer.get_ref().is_lost => {}
-            Err(error) if error.code.is_transient() && !self.engine.pending.lock().is_draining => {
+            Err(error)
+                if error.code.is_transient() && !self.engine.dirty.table.lock().is_draining =>
+            {
                 return Err(error);
             }
             // Masters before version 0.4 do not know the call.
@@ -257,6 +264,7 @@ impl Recovery {
             Error::new(Code::Unavailable, text)
         };
         self.engine
+            .drafts
             .writable_mount(uri, path)
             .map(Some)
             .ok_or_else(missing)
@@ -269,7 +277,7 @@ impl Recovery {
         if !row.is_replica {
             return false;
         }
-        let check = || self.engine.check(row.origin, vec![row.id]);
+        let check = || self.engine.dirty.holders.check(row.origin, vec![row.id]);
         let mut origin = check().await;
         if origin.is_none() {
             // It can upload before the topology has it again.
@@ -279,7 +287,7 @@ impl Recovery {
         if judge(orphan, origin.as_ref(), true) == Verdict::TakeOver {
             return false;
         }
-        if let Some(entry) = self.engine.pending.lock().current(orphan) {
+        if let Some(entry) = self.engine.dirty.table.lock().current(orphan) {
             (entry.is_orphan, entry.silent_since, entry.error) = (false, None, None);
         }
         tracing::info!(key = %orphan.key().escape_ascii(), "leaving a dirty file to its origin, which is reachable again");
@@ -294,14 +302,23 @@ impl Recovery {
         let is_later = |other: &Entry| {
             other.mount() == orphan.mount() && other.supersedes(orphan) && is_complete(other)
         };
-        if self.engine.pending.lock().entries.values().any(is_later) {
+        if self
+            .engine
+            .dirty
+            .table
+            .lock()
+            .entries
+            .values()
+            .any(is_later)
+        {
             return true;
         }
-        let checks = orphan
-            .row
-            .holders
-            .iter()
-            .map(|holder| self.engine.check(*holder, vec![orphan.row.id]));
+        let checks = orphan.row.holders.iter().map(|holder| {
+            self.engine
+                .dirty
+                .holders
+                .check(*holder, vec![orphan.row.id])
+        });
         join_all(checks)
             .await
             .iter()
@@ -326,14 +343,14 @@ pub(super) async fn publish(master: &Master, stored: &DraftRecord) -> Result<()>
     Ok(())
 }
 
-impl Engine {
+impl Dirty {
     /// Refuses the owner's upload of a file that waits here without its mount. The owner would give it up.
     pub(crate) fn refuse_stranded(&self, content: &File, mount: MountId) -> Result<()> {
         if self.sources.view().mounts.contains_key(&mount) {
             return Ok(());
         }
         let id = id_of(content)?;
-        let table = self.pending.lock();
+        let table = self.table.lock();
         let Some(orphan) = table.entries.get(&id).filter(|entry| entry.is_orphan) else {
             return Ok(());
         };
@@ -341,50 +358,22 @@ impl Engine {
         Err(Error::new(Code::Unavailable, why))
     }
 
-    /// Uploads a file. Returns the record with what the under store has now.
-    pub(super) async fn upload_record(
-        &self,
-        content: &Arc<File>,
-        record: DraftRecord,
-    ) -> Result<DraftRecord> {
-        let to = Upload {
-            mount: record.mount,
-            key: record.key.clone(),
-            replaces: record.stored.clone(),
-            is_streamed: false,
-        };
-        let stored = Some(self.upload(content.clone(), to).await?);
-        Ok(DraftRecord { stored, ..record })
-    }
-
-    /// The same under another name, after a `conflict`.
-    pub(super) async fn upload_beside(
-        &self,
-        content: &Arc<File>,
-        record: &DraftRecord,
-        conflict: Error,
-    ) -> Result<DraftRecord> {
-        let beside = record.beside().ok_or(conflict)?;
-        tracing::warn!(kept = %beside.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
-        self.upload_record(content, beside).await
-    }
-
     /// Accepts no more dirty files, and waits until the under stores have all of them. Needs no master.
     pub(crate) async fn drain(&self) {
-        self.pending.lock().is_draining = true;
+        self.table.lock().is_draining = true;
         for round in 0.. {
-            let Some(dirty) = self.pending.lock().total() else {
+            let Some(dirty) = self.table.lock().total() else {
                 return;
             };
             if round % LOG_EVERY == 0 {
                 tracing::info!("not stopping yet: {dirty}");
             }
             // Their owners get a moment to publish them.
-            let uploaded = self.pending.lock().select(|entry| entry.uploaded.is_some());
+            let uploaded = self.table.lock().select(|entry| entry.uploaded.is_some());
             sleep(INTERVAL).await;
             for entry in uploaded {
                 let is_same = self
-                    .pending
+                    .table
                     .lock()
                     .current(&entry)
                     .is_some_and(|now| now.uploaded.is_some());
@@ -399,7 +388,7 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pending::table::tests::entry;
+    use crate::dirty::table::tests::entry;
 
     #[test]
     fn a_replica_is_removed_only_if_its_origin_cannot_have_lost_the_file() {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 /// The memory of the last part that has ended. It lives as long as any other part is in memory.
 type Spare = Mutex<Option<Vec<u8>>>;
 
-/// A pool that keeps at most one idle buffer, in addition to the memory that [`super::room`] limits.
+/// A pool that keeps at most one idle buffer, in addition to the memory that [`Uploads::upload_room`](crate::upload::Uploads::upload_room) limits.
 #[derive(Default)]
 pub(crate) struct Buffers(Mutex<Weak<Spare>>);
 

@@ -1,7 +1,7 @@
 //! Dirty files: those in mounts with `write=back` that their under store does not have yet (decision 25).
 //!
 //! The worker of the node that wrote a file, its *origin*, keeps a link and a record of it, sends replicas to other workers,
-//! the *holders* ([`replicate`], [`holder`]), and decides when it is uploaded ([`queue`]). The FUSE host *owns* the file: it
+//! the *holders* ([`crate::replica`]), and decides when it is uploaded ([`queue`]). The FUSE host *owns* the file: it
 //! may still change or rename it, so it commits it. A file whose owner is gone is an *orphan*, and any worker that has it
 //! commits it ([`recovery`]). Uploads are conditional, so two may try at once.
 //!
@@ -9,34 +9,39 @@
 //! recovered like others, and stay while the files are open.
 
 pub(crate) mod digest;
-pub(crate) mod holder;
+mod keep;
 mod power_cut;
 mod queue;
 pub(crate) mod recovery;
-mod replicate;
+
 pub(crate) mod table;
 mod turns;
 pub(crate) mod unsent;
 
 use crate::{
-    engine::Engine,
-    upload::{size, unreadable},
+    disk::Disk,
+    draft::{Drafts, size, unreadable},
+    metrics::Metrics,
+    replica::{content, origin::Holders},
+    source::Sources,
 };
 use bytes::Bytes;
-use forebay_cache::Pending;
-use forebay_client::{DraftRecord, Error, Keep, KeptDraft, Result};
+use forebay_cache::{Pending, Store};
+use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::PendingFile;
-use forebay_types::{Code, ContentId, Fingerprint, MountId, MountSpec, PAGE_SIZE, error::chain};
+use forebay_types::{Code, ContentId, Fingerprint, MountId, MountSpec, error::chain};
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use prost::Message as _;
 use std::{collections::BTreeMap, fs::File, sync::Arc};
-use table::{Entry, random_id};
+use table::{Entry, Table, random_id};
+use tokio::sync::RwLock;
 
-fn id_of(content: &File) -> Result<ContentId> {
+pub(crate) fn id_of(content: &File) -> Result<ContentId> {
     ContentId::of(content).map_err(|error| unreadable(&error))
 }
 
-/// Whether the lock of [`Engine::keep_draft`] is still held. `content` must be opened anew.
+/// Whether the lock of [`Dirty::keep_draft`] is still held. `content` must be opened anew.
 fn is_owned(content: &File) -> bool {
     content.try_lock().is_err() || content.unlock().is_err()
 }
@@ -52,19 +57,33 @@ fn from_cache(error: &forebay_cache::Error) -> Error {
     Error::new(error.code(), chain(error))
 }
 
-/// What holders have to know of a record. They recognize an upload of its content by the digest.
-fn for_holders(row: &PendingFile) -> PendingFile {
-    let mut row = row.clone();
-    row.number = 0;
-    if let Some(file) = &mut row.file {
-        file.maybe_stored = false;
-    }
-    row
+/// The records of the dirty files of this node, and of the replicas that it holds.
+pub(crate) struct Dirty {
+    store: Arc<Store>,
+    sources: Arc<Sources>,
+    disk: Disk,
+    drafts: Arc<Drafts>,
+    pub(crate) holders: Arc<Holders>,
+    pub(crate) table: Arc<Mutex<Table>>,
+    /// Shared while a replica changes, exclusive while replicas become orphans.
+    pub(crate) takeover: RwLock<()>,
 }
 
-impl Engine {
+impl Dirty {
+    pub(crate) fn new(drafts: Arc<Drafts>, metrics: Metrics) -> Dirty {
+        Dirty {
+            store: drafts.store.clone(),
+            sources: drafts.sources.clone(),
+            disk: drafts.disk.clone(),
+            holders: Arc::new(Holders::new(drafts.clone(), metrics)),
+            drafts,
+            table: Arc::default(),
+            takeover: RwLock::default(),
+        }
+    }
+
     /// Reads the records that an earlier process has left.
-    pub(crate) async fn load_pending(&self) -> Result<()> {
+    pub(crate) async fn load(&self) -> Result<()> {
         self.read_records().await?;
         self.set_torn_files_aside().await
     }
@@ -72,12 +91,12 @@ impl Engine {
     async fn read_records(&self) -> Result<()> {
         let store = self.store.clone();
         let found = self.disk.blocking(move || store.pending()).await;
-        let mut table = self.pending.lock();
+        let mut table = self.table.lock();
         // Beyond the numbers of records that only holders still have.
         table.next = Timestamp::now().as_nanosecond() as u64;
         for Pending { content, record } in found.map_err(|error| from_cache(&error))? {
             let row = PendingFile::decode(&record[..]).ok();
-            let Some(row) =
+            let Some(mut row) =
                 row.filter(|row| row.file.clone().and_then(DraftRecord::read).is_some())
             else {
                 tracing::error!(
@@ -85,107 +104,32 @@ impl Engine {
                 );
                 continue;
             };
+            if let Some(digest) = row.digest.filter(|_| row.is_replica) {
+                content::apply(&content, &std::mem::take(&mut row.patches), digest.size)
+                    .map_err(|error| unreadable(&error))?;
+            }
             if !row.is_replica {
                 table.next = table.next.max(row.number + 1);
             }
             let entry = Entry::new(id_of(&content)?, row, size(&content)?);
-            table.entries.insert(entry.content, entry);
+            table.put(entry);
         }
         Ok(())
-    }
-
-    /// Keeps a file until [`Engine::forget_draft`]. `false`: its under store has to have it now.
-    pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        let (mount, id) = (keep.record.mount, id_of(&content)?);
-        let (mounted, mount) = (self.written(mount).await?, self.present(mount));
-        let spec = mounted.spec();
-        let before = self
-            .pending
-            .lock()
-            .entries
-            .get(&id)
-            .map(|entry| entry.row.clone());
-        // With `write=through`, an `fsync` waits for the store in any case.
-        let may_be_dirty =
-            spec.writes_back() || !keep.is_durable && mounted.live.contains(&keep.record.key);
-        if !may_be_dirty || spec.is_isolated() || self.pending.lock().is_draining {
-            return Ok(false);
-        }
-        // Gets its credentials while the masters are reachable.
-        self.sources.store_of(mount).await?;
-        // The FUSE host and the keeper share this open file, so the lock lasts as long as one of them has it.
-        content
-            .try_lock_shared()
-            .map_err(|error| unreadable(&error.into()))?;
-        let Some(mut row) = before
-            .clone()
-            .or_else(|| self.new_row(mount, spec.copies()))
-        else {
-            return Ok(false);
-        };
-        [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
-        (row.since_ns, row.is_clean) = (keep.since_ns, keep.is_clean);
-        row.mount_path.clone_from(&spec.path);
-        (row.uri, row.file, row.is_durable) =
-            (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
-        {
-            let mut table = self.pending.lock();
-            (row.number, row.incarnation) = (table.next, table.incarnation);
-            table.next += 1;
-        }
-        self.note_extent(&content, &mut row).await?;
-        let is_modified = keep.is_modified || before.is_none();
-        if is_modified && !row.holders.is_empty() {
-            digest::remember(&mut row.earlier, row.digest.take());
-        }
-        let mut own = row.clone();
-        // To read a small file twice is cheaper than to write its record twice.
-        if own.digest.is_none() && !own.holders.is_empty() && size(&content)? <= PAGE_SIZE {
-            own.digest = Some(self.digest(&content).await?);
-        }
-        // First here, because holders drop what their origin does not know.
-        if !self.put_pending(&content, &own, is_modified).await? {
-            return Ok(false);
-        }
-        if !is_modified && (before.as_ref()).is_some_and(|it| for_holders(it) == for_holders(&row))
-        {
-            return Ok(true);
-        }
-        let begun = turns::now();
-        let replicated = self.replicate(&content, &row).await;
-        if before.is_none() {
-            self.pending.lock().replicated(id, begun, turns::now());
-        }
-        match replicated {
-            Ok(digest) if digest == own.digest => Ok(true),
-            Ok(digest) => {
-                self.put_pending(&content, &PendingFile { digest, ..row }, false)
-                    .await
-            }
-            Err(error) => {
-                tracing::info!(%error, "cannot replicate a dirty file; storing it now");
-                match before {
-                    Some(before) => drop(self.put_pending(&content, &before, false).await?),
-                    None => self.forget_draft(content).await?,
-                }
-                Ok(false)
-            }
-        }
     }
 
     /// Fails unless `present` replaces a mount that the masters have lost. After a restart, only its dirty files describe that.
     pub(crate) async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
         self.sources.mounted(present).await?;
         let described = || {
-            let table = self.pending.lock();
+            let table = self.table.lock();
             let row = &table
                 .entries
                 .values()
                 .find(|entry| entry.mount() == lost)?
                 .row;
-            self.writable_mount(&row.uri, &row.mount_path)
+            self.drafts.writable_mount(&row.uri, &row.mount_path)
         };
-        if self.present(lost) == present || described() == Some(present) {
+        if self.drafts.present(lost) == present || described() == Some(present) {
             return Ok(());
         }
         Err(Error::new(
@@ -194,34 +138,35 @@ impl Engine {
         ))
     }
 
-    /// `None`: there are too few workers.
-    fn new_row(&self, mount: MountId, copies: usize) -> Option<PendingFile> {
-        Some(PendingFile {
-            id: random_id(),
-            origin: self.sources.own.0,
-            holders: self.sources.holders(mount, copies.saturating_sub(1))?,
-            ..PendingFile::default()
-        })
-    }
-
     /// Writes a record, on this worker only. `false`: the tier cannot take the file.
-    async fn put_pending(
+    pub(crate) async fn put(
         &self,
         content: &Arc<File>,
         row: &PendingFile,
         is_modified: bool,
     ) -> Result<bool> {
-        let new = Entry::new(id_of(content)?, row.clone(), size(content)?);
-        let (store, table, content) = (self.store.clone(), self.pending.clone(), content.clone());
+        let mut new = Entry::new(id_of(content)?, row.clone(), size(content)?);
+        if !self.table.lock().has_room_for(&new) {
+            return Ok(false);
+        }
+        let (store, table, content) = (self.store.clone(), self.table.clone(), content.clone());
         // One step, which is completed even if the caller gives up.
         let keep = move || {
             let is_kept =
                 store.keep_pending(&content, &new.row.encode_to_vec(), new.row.is_durable)?;
             if is_kept {
                 let mut table = table.lock();
-                let entry = table.entries.entry(new.content).or_insert(new.clone());
-                (entry.row, entry.size) = (new.row, new.size);
-                entry.uploaded.take_if(|_| is_modified);
+                new.row.patches.clear();
+                let entry = match table.remove(new.content) {
+                    Some(old) => Entry {
+                        row: new.row,
+                        size: new.size,
+                        uploaded: old.uploaded.filter(|_| !is_modified),
+                        ..old
+                    },
+                    None => new,
+                };
+                table.put(entry);
             }
             Ok(is_kept)
         };
@@ -236,7 +181,7 @@ impl Engine {
     /// Records the result of an upload, if the content is a dirty file.
     pub(crate) fn note_upload(&self, content: &File, result: &Result<Fingerprint>) {
         if let Ok(id) = id_of(content)
-            && let Some(entry) = self.pending.lock().entries.get_mut(&id)
+            && let Some(entry) = self.table.lock().entries.get_mut(&id)
         {
             entry.uploaded = result.as_ref().ok().cloned();
             entry.error = result.as_ref().err().map(ToString::to_string);
@@ -245,37 +190,39 @@ impl Engine {
 
     /// Removes a dirty file and its replicas: the under store has it, or nobody wants it.
     pub(crate) async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
-        let entry = self.pending.lock().entries.get(&id_of(&content)?).cloned();
+        let entry = self.table.lock().entries.get(&id_of(&content)?).cloned();
         if let Some(entry) = entry {
-            self.remove_replicas(&entry).await;
+            self.holders
+                .remove(&entry.row, entry.uploaded.is_some())
+                .await;
         }
-        self.remove_pending(content).await
+        self.remove(content).await
     }
 
     /// The same for an entry of the table.
-    async fn forget_entry(&self, entry: &Entry) -> Result<()> {
-        match self.open_pending(entry).await? {
+    pub(crate) async fn forget_entry(&self, entry: &Entry) -> Result<()> {
+        match self.open(entry).await? {
             Some(content) => self.forget_draft(content).await,
             None => Ok(()),
         }
     }
 
     /// Removes a dirty file from this worker only.
-    async fn remove_pending(&self, content: Arc<File>) -> Result<()> {
-        let (store, table, id) = (self.store.clone(), self.pending.clone(), id_of(&content)?);
+    pub(crate) async fn remove(&self, content: Arc<File>) -> Result<()> {
+        let (store, table, id) = (self.store.clone(), self.table.clone(), id_of(&content)?);
         let removed = self.disk.run(move || {
-            table.lock().entries.remove(&id);
+            table.lock().remove(id);
             store.remove_pending(&content)
         });
         removed.await.map_err(|error| from_cache(&error))
     }
 
     /// Opens the content of an entry. `None`: it was removed meanwhile, or is lost.
-    async fn open_pending(&self, entry: &Entry) -> Result<Option<Arc<File>>> {
+    pub(crate) async fn open(&self, entry: &Entry) -> Result<Option<Arc<File>>> {
         let (store, id) = (self.store.clone(), entry.content);
         let opened = self.disk.run(move || store.open_pending(id)).await;
         let content = opened.map_err(|error| unreadable(&error))?;
-        let mut table = self.pending.lock();
+        let mut table = self.table.lock();
         if table
             .current(entry)
             .is_none_or(|now| content.is_none() && now.row.number != entry.row.number)
@@ -284,7 +231,7 @@ impl Engine {
         }
         if content.is_none() {
             tracing::error!(key = %entry.key().escape_ascii(), "the cache tier has lost a dirty file; relying on its other copies");
-            table.entries.remove(&id);
+            table.remove(id);
             table.incarnation = random_id();
         }
         Ok(content.map(Arc::new))
@@ -292,7 +239,7 @@ impl Engine {
 
     /// What a former process has kept for the under stores that are mounted, in the order in which it was written.
     pub(crate) async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
-        let entries = self.pending.lock().select(|entry| !entry.row.is_replica);
+        let entries = self.table.lock().select(|entry| !entry.row.is_replica);
         let mut drafts = Vec::new();
         let mut elsewhere = BTreeMap::<&str, usize>::new();
         for entry in &entries {
@@ -307,7 +254,7 @@ impl Engine {
             };
             if entries.iter().any(|other| other.supersedes(entry)) {
                 self.forget_entry(entry).await?;
-            } else if let Some(content) = self.open_pending(entry).await?.and_then(Arc::into_inner)
+            } else if let Some(content) = self.open(entry).await?.and_then(Arc::into_inner)
                 && let Some(record) = entry.row.file.clone().and_then(DraftRecord::read)
             {
                 let path = path_of(&path, entry.key());

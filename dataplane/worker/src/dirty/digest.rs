@@ -2,7 +2,7 @@
 //! response to an upload is lost, or when a holder stores its replica. To replace them is no conflict.
 
 use super::table::Entry;
-use crate::{engine::Engine, source::from_ufs, upload::size};
+use crate::{dirty::Dirty, draft::size, source::from_ufs};
 use forebay_client::{DraftRecord, Result, Upload};
 use forebay_proto::v1::Digest;
 use forebay_types::{Code, ContentId, Fingerprint, MountId, PAGE_SIZE};
@@ -13,7 +13,7 @@ use std::{fs::File, ops::Range, sync::Arc};
 /// Most earlier contents in a record.
 const MAX_EARLIER: usize = 32;
 
-pub(super) fn extend(digest: Digest, bytes: &[u8]) -> Digest {
+pub(crate) fn extend(digest: Digest, bytes: &[u8]) -> Digest {
     Digest {
         size: digest.size + bytes.len() as u64,
         crc32c: crc32c::crc32c_append(digest.crc32c, bytes),
@@ -21,7 +21,7 @@ pub(super) fn extend(digest: Digest, bytes: &[u8]) -> Digest {
 }
 
 /// The ranges in which a file is read.
-pub(super) fn pieces(size: u64) -> impl Iterator<Item = Range<u64>> {
+pub(crate) fn pieces(size: u64) -> impl Iterator<Item = Range<u64>> {
     (0..size)
         .step_by(PAGE_SIZE as usize)
         .map(move |start| start..size.min(start + PAGE_SIZE))
@@ -38,23 +38,22 @@ pub(super) fn remember(earlier: &mut Vec<Digest>, more: impl IntoIterator<Item =
     }
 }
 
-impl Engine {
+impl Dirty {
     pub(super) async fn digest(&self, content: &Arc<File>) -> Result<Digest> {
         let mut digest = Digest::default();
         for range in pieces(size(content)?) {
-            digest = extend(digest, &self.part(content, range).await?);
+            digest = extend(digest, &self.drafts.part(content, range).await?);
         }
         Ok(digest)
     }
 
     /// The entries with a key that were written on the same node as `content`.
     fn versions(&self, content: ContentId, mount: MountId, key: &[u8]) -> Vec<Entry> {
-        let table = self.pending.lock();
-        table.select(|entry| {
-            entry.key() == key
-                && entry.mount() == mount
-                && (entry.content == content || !entry.row.is_replica)
-        })
+        let mut versions = self.table.lock().with_key(key);
+        versions.retain(|entry| {
+            entry.mount() == mount && (entry.content == content || !entry.row.is_replica)
+        });
+        versions
     }
 
     /// The lists `earlier` and `attempted` for a new record of `content`.
@@ -81,7 +80,7 @@ impl Engine {
             }
             remember(&mut earlier, entry.row.digest);
             if record.maybe_stored
-                && let Some(replaced) = self.open_pending(&entry).await?
+                && let Some(replaced) = self.open(&entry).await?
             {
                 remember(&mut attempted, [self.digest(&replaced).await?]);
             }

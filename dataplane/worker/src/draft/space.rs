@@ -1,6 +1,6 @@
 //! Space on the tiers for files that are being written.
 
-use crate::engine::Engine;
+use crate::draft::Drafts;
 use forebay_cache::Store;
 use forebay_client::{Error, Reservation, Result, is_in_memory};
 use forebay_types::{Code, PAGE_SIZE, error::chain};
@@ -17,9 +17,10 @@ const EVICTION_POLL: Duration = Duration::from_millis(20);
 /// A writer gets at most one part in this many of the spare space in advance, because there may be others.
 const AHEAD_SHARE: u64 = 4;
 
-impl Engine {
+impl Drafts {
     /// Waits until eviction has freed `bytes` on the disk of a draft.
     pub(crate) async fn make_room(&self, draft: Arc<File>, bytes: u64) -> Result<()> {
+        self.bases.trim(0);
         let attempt = move |store: &Store| Ok(request_room(store, &draft, bytes)?.then_some(()));
         self.while_evicting(bytes, attempt).await
     }
@@ -54,6 +55,7 @@ impl Engine {
             if let Some(result) = self.disk.blocking(move || attempt(&store)).await? {
                 return Ok(result);
             }
+            self.bases.trim(0);
             sleep(EVICTION_POLL).await;
         }
         Err(from_cache(&forebay_cache::Error::NoSpace(bytes)))

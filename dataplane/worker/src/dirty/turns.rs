@@ -1,7 +1,7 @@
 //! Runs the [queue](super::queue) by the clock.
 
 use super::{id_of, queue::Moment};
-use crate::engine::Engine;
+use crate::dirty::Dirty;
 use forebay_client::{Due, Error, Result, Upload};
 use forebay_types::{Code, ContentId};
 use jiff::Timestamp;
@@ -24,25 +24,20 @@ pub(super) fn now() -> Moment {
     }
 }
 
-impl Engine {
+impl Dirty {
     pub(crate) fn due(&self, ask: &Due) -> Vec<ContentId> {
-        self.pending.lock().due(ask, now())
+        self.table.lock().due(ask, now())
     }
 
     /// Gives the data of a marker that is about to be uploaded its turn, and waits until it is uploaded or has failed.
     pub(crate) async fn await_data(&self, marker: &File, to: &Upload) -> Result<()> {
         let (started, id) = (now(), id_of(marker)?);
-        let own = self
-            .pending
-            .lock()
-            .entries
-            .get(&id)
-            .map(|it| it.row.since_ns);
+        let own = self.table.lock().entries.get(&id).map(|it| it.row.since_ns);
         let since_ns = own.unwrap_or(started.wall_ns);
         let mut failures = HashMap::new();
         loop {
             {
-                let mut table = self.pending.lock();
+                let mut table = self.table.lock();
                 let data = table.data_of((to.mount, &to.key), since_ns);
                 let data: Vec<_> = data.map(|entry| entry.content).collect();
                 if data.is_empty() {

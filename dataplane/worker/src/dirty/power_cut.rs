@@ -5,7 +5,7 @@
 //! They are checked for what ext4 and XFS leave of unwritten data: a shorter file, or a hole.
 
 use super::{queue::is_marked_by, table::Entry};
-use crate::{engine::Engine, upload::unreadable};
+use crate::{dirty::Dirty, draft::unreadable};
 use forebay_client::Result;
 use forebay_proto::v1::PendingFile;
 use rustix::{
@@ -37,7 +37,7 @@ fn is_volatile(row: &PendingFile) -> bool {
     !row.is_durable && !row.is_replica && row.holders.is_empty()
 }
 
-impl Engine {
+impl Dirty {
     async fn dense_bytes(&self, content: Arc<File>) -> Result<u64> {
         self.disk
             .run(move || dense_bytes(&content))
@@ -45,7 +45,7 @@ impl Engine {
             .map_err(|error| unreadable(&error))
     }
 
-    /// Adds what [`Engine::set_torn_files_aside`] needs to a record.
+    /// Adds what [`Dirty::set_torn_files_aside`] needs to a record.
     pub(super) async fn note_extent(
         &self,
         content: &Arc<File>,
@@ -61,11 +61,11 @@ impl Engine {
     /// Makes unsent files of those that a power cut has damaged, and of the markers that would call them complete.
     pub(super) async fn set_torn_files_aside(&self) -> Result<()> {
         let (mut torn, mut withheld) = (Vec::<&Entry>::new(), Vec::new());
-        let entries = self.pending.lock().select(|entry| !entry.row.is_replica);
+        let entries = self.table.lock().select(|entry| !entry.row.is_replica);
         for entry in &entries {
             if is_volatile(&entry.row)
                 && entry.row.boot_id != *BOOT_ID
-                && let Some(content) = self.open_pending(entry).await?
+                && let Some(content) = self.open(entry).await?
                 && self.dense_bytes(content).await? < entry.row.dense_bytes
             {
                 withheld.push((
@@ -92,7 +92,7 @@ impl Engine {
             }
         }
         for (entry, _) in withheld {
-            self.pending.lock().entries.remove(&entry.content);
+            self.table.lock().remove(entry.content);
         }
         Ok(())
     }

@@ -1,0 +1,149 @@
+//! What drafts need for version 0.2: for its workers, which have no queue, and for what its FUSE hosts leave behind.
+//!
+//! Such a host leaves files that the kernel writes by itself, and large writes that it has acknowledged but only queued.
+//!
+//! The queue is a memory file: slots of 1 MiB, followed by a header for each. A header has five numbers of 64 bits: the
+//! place of the write in the order, the device and inode of its content, its offset, and its length. That is 0 in a free slot.
+
+use super::{
+    disk::{FOLIO, failed, write_at},
+    file::Draft,
+    now_ns,
+    progress::{Custody, Event},
+    turns,
+};
+use forebay_client::{Keep, Result};
+use forebay_types::ContentId;
+use std::{fs::File, future::ready, io, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
+
+/// How often a worker without a queue, and so without backoff, is asked, and how long an open file waits then.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+const OPEN_REST: Duration = Duration::from_secs(15);
+
+const SLOT: u64 = 1 << 20;
+const HEADER: u64 = 5 * size_of::<u64>() as u64;
+
+struct Write {
+    number: u64,
+    content: ContentId,
+    offset: u64,
+    bytes: Vec<u8>,
+}
+
+/// Oldest first.
+fn read(queue: &File) -> io::Result<Vec<Write>> {
+    let (slots, mut writes) = (queue.metadata()?.len() / (SLOT + HEADER), Vec::new());
+    for slot in 0..slots {
+        let mut header = [[0; 8]; 5];
+        queue.read_exact_at(header.as_flattened_mut(), slots * SLOT + slot * HEADER)?;
+        let [number, device, inode, offset, length] = header.map(u64::from_ne_bytes);
+        let mut bytes = vec![0; length.min(SLOT) as usize];
+        queue.read_exact_at(&mut bytes, slot * SLOT)?;
+        writes.push(Write {
+            number,
+            content: ContentId { device, inode },
+            offset,
+            bytes,
+        });
+    }
+    writes.retain(|write| !write.bytes.is_empty());
+    writes.sort_by_key(|write| write.number);
+    Ok(writes)
+}
+
+/// Empties the queue, unless a write fails. Then it can be repeated.
+pub(crate) async fn apply_queued(queue: &File, drafts: &[Arc<Draft>]) -> Result<()> {
+    for write in read(queue).map_err(|error| failed("read", &error))? {
+        let is_meant = |draft: &&Arc<Draft>| {
+            ContentId::of(&draft.content()).is_ok_and(|id| id == write.content)
+        };
+        let Some(draft) = drafts.iter().find(is_meant) else {
+            continue;
+        };
+        let content = draft.content();
+        let apply = || {
+            let written = write_at(&content, write.offset, &write.bytes, FOLIO);
+            ready(written.map_err(|error| failed("write", &error)))
+        };
+        draft.context.with_room(&content, SLOT, apply).await?;
+    }
+    queue.set_len(0).map_err(|error| failed("resize", &error))
+}
+
+/// Publishes a scratch file that a program of version 0.2 had mapped. The worker keeps it until that is on the disk.
+pub(crate) async fn recover_scratch(draft: &Arc<Draft>) -> Result<()> {
+    if let Err(failure) = draft.persist_dirty().await
+        // After a conflict, it is published under another name.
+        && draft.is_changed()
+    {
+        if failure.code.is_transient() || !draft.set_aside(&failure).await {
+            return Err(failure);
+        }
+        let _alone = turns([draft]).await;
+        draft.set_removed().await;
+        return Ok(());
+    }
+    draft.sync_published().await?;
+    draft.hand_over().await;
+    Ok(())
+}
+
+impl Draft {
+    /// The worker keeps its link to a content that the kernel writes until that is closed, because `msync` reaches only the
+    /// disk. Tells it what the under store has now; `false` for all other drafts.
+    pub(super) async fn renew_shared(&self) -> bool {
+        let (file, keep) = {
+            let state = &mut *self.state.lock();
+            let is_open = state.writers > 0 && state.record.place.is_some() && state.is_safe();
+            let is_shared = is_open && state.progress.custody == Custody::Shared;
+            let Some(dirty) = state.dirty.as_mut().filter(|_| is_shared) else {
+                return false;
+            };
+            dirty.since_ns = now_ns();
+            let keep = Keep {
+                record: state.record.clone(),
+                is_durable: dirty.is_durable,
+                is_modified: true,
+                changes: None,
+                is_clean: !state.progress.is_changed(),
+                since_ns: dirty.since_ns,
+            };
+            (dirty.file.clone(), keep)
+        };
+        if let Err(error) = self.send_to_worker(&file, keep).await {
+            tracing::warn!(%error, "the worker has an old record of a mapped file: after a crash it becomes a conflict copy");
+        }
+        true
+    }
+
+    /// Counts what the kernel may have written by itself as a change.
+    pub(crate) fn expect_unseen_writes(&self) {
+        let mut state = self.state.lock();
+        if state.progress.custody == Custody::Shared {
+            state.change(Event::Wrote);
+        }
+    }
+}
+
+/// Whether a draft that is dirty since `since_ns` is due, if the worker has no queue. Only the oldest can be a marker.
+pub(crate) fn is_due(draft: &Draft, since_ns: i64, is_oldest: bool, is_urgent: bool) -> bool {
+    let rest = if draft.writers() > 0 {
+        OPEN_REST
+    } else {
+        INTERVAL
+    };
+    (is_urgent || !(0..rest.as_nanos() as i64).contains(&(now_ns() - since_ns)))
+        && (is_oldest || draft.attr().size > 0)
+}
+
+/// Persists the data that precedes a marker, which such a worker does not see to.
+pub(crate) async fn persist_before(marker: &Draft, dirty: Vec<Arc<Draft>>) -> Result<()> {
+    if marker.is_changed() && marker.attr().size == 0 {
+        for other in dirty {
+            if other.record().mount == marker.record().mount && other.attr().size > 0 {
+                other.persist_dirty().await?;
+            }
+        }
+    }
+    Ok(())
+}

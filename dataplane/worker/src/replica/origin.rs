@@ -1,0 +1,212 @@
+//! The calls of a worker to the others that have its dirty files.
+
+use super::{
+    IDLE, TIMEOUT,
+    link::{Link, Links, unreachable},
+    patience,
+    shipment::Shipment,
+};
+use crate::{compat, dirty::table::random_id, draft::Drafts, metrics::Metrics};
+use forebay_client::{Changes, Result, call::error_of};
+use forebay_proto::v1::{
+    CheckDirtyRequest, CheckDirtyResponse, PendingFile, RemoveReplicaRequest, mirror_request::What,
+    replication_client::ReplicationClient,
+};
+use forebay_types::{Address, MountId, PAGE_SIZE, WorkerId};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::{OwnedMutexGuard, Semaphore},
+    time::timeout,
+};
+use tonic::{Response, Status, transport::Channel};
+
+/// Further drafts are summed up anew for each seal.
+const MAX_SHIPMENTS: usize = 4096;
+
+type Shared<T> = Arc<tokio::sync::Mutex<T>>;
+
+pub(crate) struct Holders {
+    pub(crate) drafts: Arc<Drafts>,
+    pub(super) metrics: Metrics,
+    /// Bytes of the pages that are under way.
+    pub(crate) room: Semaphore,
+    links: Mutex<HashMap<u64, Shared<Option<Arc<Link>>>>>,
+    /// By their series, with the last use.
+    shipments: Mutex<HashMap<u64, (Shared<Shipment>, Instant)>>,
+    /// The streams and files that are being offered to holders.
+    pub(super) announced: Mutex<Vec<u64>>,
+}
+
+/// Holders that ask get an id confirmed while this lives.
+pub(crate) struct Announced<'a>(&'a Holders, u64);
+
+impl Drop for Announced<'_> {
+    fn drop(&mut self) {
+        let mut all = self.0.announced.lock();
+        if let Some(at) = all.iter().position(|id| *id == self.1) {
+            all.swap_remove(at);
+        }
+    }
+}
+
+impl Holders {
+    pub(crate) fn new(drafts: Arc<Drafts>, metrics: Metrics) -> Holders {
+        Holders {
+            room: Semaphore::new(
+                (drafts.sources.memory / 16).clamp(8 * PAGE_SIZE, 128 * PAGE_SIZE) as usize,
+            ),
+            drafts,
+            metrics,
+            links: Mutex::default(),
+            shipments: Mutex::default(),
+            announced: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn announce(&self, id: u64) -> Announced<'_> {
+        self.announced.lock().push(id);
+        Announced(self, id)
+    }
+
+    /// What is known of a draft after further changes. Waits until the earlier ones are sent.
+    pub(crate) async fn shipment(&self, changes: Option<Changes>) -> OwnedMutexGuard<Shipment> {
+        let known = changes.as_ref().and_then(|changes| {
+            let mut all = self.shipments.lock();
+            let shipment = all
+                .remove(&changes.series)
+                .map(|(it, _)| it)
+                .or_else(|| (all.len() < MAX_SHIPMENTS).then(Shared::default))?;
+            all.insert(changes.series, (shipment.clone(), Instant::now()));
+            Some(shipment)
+        });
+        let mut shipment = known.unwrap_or_default().lock_owned().await;
+        match changes {
+            Some(changes) => shipment.note(&changes),
+            None => shipment.start_over(),
+        }
+        shipment
+    }
+
+    pub(crate) fn end_series(&self, series: u64) {
+        self.shipments.lock().remove(&series);
+    }
+
+    pub(super) fn expire(&self) {
+        self.shipments
+            .lock()
+            .retain(|_, (_, used)| used.elapsed() < IDLE);
+        self.links
+            .lock()
+            .retain(|holder, _| self.address(*holder).is_ok());
+    }
+
+    /// `None`: one of them is of version 0.3 or older.
+    pub(crate) async fn links(&self, holders: &[u64], mount: MountId) -> Result<Option<Links>> {
+        let (sources, mut all) = (self.drafts.sources.clone(), Vec::new());
+        for holder in holders {
+            let link = timeout(patience(0), self.link(*holder))
+                .await
+                .unwrap_or_else(|_| Err(unreachable(WorkerId(*holder))));
+            all.extend(link.inspect_err(|error| sources.avoid(WorkerId(*holder), mount, error))?);
+        }
+        Ok((all.len() == holders.len()).then_some(Links {
+            sources,
+            mount,
+            all,
+        }))
+    }
+
+    async fn link(&self, holder: u64) -> Result<Option<Arc<Link>>> {
+        let (address, slot) = (
+            self.address(holder)?,
+            self.links.lock().entry(holder).or_default().clone(),
+        );
+        let mut link = slot.lock().await;
+        if !link.as_ref().is_some_and(|link| link.leads_to(&address)) {
+            let stream = self.announce(random_id());
+            *link = match Box::pin(Link::open(
+                &self.drafts.sources,
+                WorkerId(holder),
+                address.clone(),
+                stream.1,
+            ))
+            .await
+            {
+                Err(status) if status.code() == tonic::Code::Unimplemented => None,
+                opened => {
+                    Some(Arc::new(opened.map_err(|status| {
+                        error_of(&address, "replication", &status)
+                    })?))
+                }
+            };
+        }
+        Ok(link.clone())
+    }
+
+    /// Removes the replicas of a file. A holder that misses this learns of it from its next check.
+    pub(crate) async fn remove(&self, row: &PendingFile, is_stored: bool) {
+        let request = RemoveReplicaRequest {
+            id: row.id,
+            number: row.number,
+            is_stored,
+        };
+        let remove = |holder: u64| {
+            timeout(TIMEOUT, async move {
+                match self.link(holder).await? {
+                    Some(link) => link.call(What::Remove(request)).await,
+                    None => compat::remove(self, holder, request).await,
+                }
+            })
+        };
+        join_all(row.holders.iter().copied().map(remove)).await;
+    }
+
+    /// Asks a worker what has become of files. `None`: it is unreachable.
+    pub(crate) async fn check(&self, worker: u64, ids: Vec<u64>) -> Option<CheckDirtyResponse> {
+        let check = self.call(worker, TIMEOUT, |mut client| async move {
+            client.check(CheckDirtyRequest { ids }).await
+        });
+        // Another worker may have got its address.
+        check
+            .await
+            .ok()
+            .filter(|response| response.worker == worker)
+    }
+
+    pub(super) fn address(&self, worker: u64) -> Result<Address> {
+        let view = self.drafts.sources.view();
+        let known = view
+            .topology
+            .workers
+            .iter()
+            .find(|known| known.id.0 == worker);
+        Ok(known
+            .ok_or_else(|| unreachable(WorkerId(worker)))?
+            .address
+            .clone())
+    }
+
+    pub(crate) async fn call<T, F: Future<Output = std::result::Result<Response<T>, Status>>>(
+        &self,
+        worker: u64,
+        limit: Duration,
+        call: impl FnOnce(ReplicationClient<Channel>) -> F,
+    ) -> Result<T> {
+        let address = self.address(worker)?;
+        let response = timeout(
+            limit,
+            call(self.drafts.sources.workers.replication(&address)),
+        )
+        .await
+        .map_err(|_| unreachable(WorkerId(worker)))?;
+        response
+            .map(Response::into_inner)
+            .map_err(|status| error_of(&address, "replication", &status))
+    }
+}
