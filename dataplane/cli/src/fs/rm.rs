@@ -7,13 +7,13 @@ use futures::{StreamExt, TryStreamExt, stream};
 use std::path::Path;
 
 /// Files that are deleted at the same time.
-const AT_ONCE: usize = 32;
+const AT_ONCE: usize = 64;
 
 pub(super) async fn run(editor: &Editor, args: &RmArgs) -> Result<(), Failure> {
     let entry = editor.entry(Path::new(&args.path)).await?;
     editor.check_movable(&entry).await?;
     if args.recursive && entry.is_directory() {
-        empty(editor, &entry).await?;
+        empty(editor, &entry, AT_ONCE).await?;
     }
     remove(editor, entry).await
 }
@@ -29,8 +29,8 @@ async fn remove(editor: &Editor, entry: Entry) -> Result<(), Failure> {
     editor.apply(&entry, op).await
 }
 
-/// Removes everything below a directory.
-async fn empty(editor: &Editor, directory: &Entry) -> Result<(), Failure> {
+/// Removes everything below a directory, with up to `at_once` calls at a time.
+async fn empty(editor: &Editor, directory: &Entry, at_once: usize) -> Result<(), Failure> {
     let parent = directory.existing()?;
     let mut entries = editor.namespace.entries(parent.ino);
     while let Some(batch) = entries.next().await? {
@@ -40,18 +40,22 @@ async fn empty(editor: &Editor, directory: &Entry) -> Result<(), Failure> {
             name,
             found: Some(attr),
         });
-        let (mut singly, mut files): (Vec<_>, Vec<_>) = batch.partition(Entry::is_directory);
-        // The master must see that a file is the last one, or the directory of a bucket would vanish with it.
-        singly.extend(files.pop());
-        stream::iter(files)
-            .map(Ok)
-            .try_for_each_concurrent(AT_ONCE, |file| remove(editor, file))
-            .await?;
-        for entry in singly {
-            if entry.is_directory() {
-                Box::pin(empty(editor, &entry)).await?;
+        let (directories, files): (Vec<_>, Vec<_>) = batch.partition(Entry::is_directory);
+        for mut entries in [files, directories] {
+            // The master must see that an entry is the last one, or the directory of a bucket would vanish with it.
+            let last = entries.pop();
+            for entries in [entries, Vec::from_iter(last)] {
+                let width = entries.len().clamp(1, at_once);
+                stream::iter(entries)
+                    .map(Ok)
+                    .try_for_each_concurrent(width, async |entry| {
+                        if entry.is_directory() {
+                            Box::pin(empty(editor, &entry, at_once / width)).await?;
+                        }
+                        remove(editor, entry).await
+                    })
+                    .await?;
             }
-            remove(editor, entry).await?;
         }
     }
     Ok(())

@@ -24,6 +24,8 @@ pub const CURRENT_XATTR: &str = "user.forebay.current";
 /// Where the tasks that read a file should run: a line with the bytes of an extent, one with the index of the host of each
 /// extent, and for each host one with its node and the addresses of its pods that use the volume.
 const HOSTS_XATTR: &str = "user.forebay.hosts";
+/// Setting it removes files of a directory: see [`Fs::unlink_all`].
+const UNLINK_XATTR: &str = "user.forebay.unlink";
 
 const SET_UID: u16 = 0o4000;
 const SET_GID: u16 = 0o2000;
@@ -135,6 +137,13 @@ impl<B: Backing> Fs<B> {
         mut change: XattrChange,
         request: RequestId,
     ) -> Result<()> {
+        if let Some(names) = change
+            .value
+            .as_ref()
+            .filter(|_| change.name == UNLINK_XATTR.as_bytes())
+        {
+            return Box::pin(self.unlink_all(ino, names)).await;
+        }
         let checked = change.check();
         checked.map_err(|error| Failure::of(error.code(), error.to_string()))?;
         // The first attempt may have created or removed it.

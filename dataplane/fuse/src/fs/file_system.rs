@@ -19,7 +19,7 @@ use crate::{
     inodes::{Backing, Inodes, is_link, is_mutable, master_ino},
     metrics::Metrics,
 };
-use forebay_client::{LocalWorker, LockSession, has_cluster_locks};
+use forebay_client::{LocalWorker, LockSession, sharing};
 use forebay_types::{Attr, Code, FileKind, Ino, Level, Name, Special};
 use forebay_vfs::{Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume};
 use futures::FutureExt as _;
@@ -56,6 +56,7 @@ pub struct Fs<B> {
 pub(super) struct Writing {
     pub(super) session: LockSession,
     pub(super) has_cluster_locks: bool,
+    has_snapshots: bool,
     pub(super) flocks: Flocks,
     /// With cluster locks: by file handle, the owners that have taken a lock of `fcntl` through it.
     pub(super) lock_owners: Mutex<HashMap<u64, Vec<u64>>>,
@@ -126,8 +127,8 @@ impl<B: Backing> Fs<B> {
         let settings = match left_settings {
             Some(settings) => settings,
             // Version 0.2 has left the locks of `fcntl` to the kernel, for good.
-            None if with.is_inherited => Settings::create(&with.nodes, false)?,
-            None => Settings::create(&with.nodes, self.wants_cluster_locks().await?)?,
+            None if with.is_inherited => Settings::create(&with.nodes, [false; 2])?,
+            None => Settings::create(&with.nodes, self.sharing().await?)?,
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
         let (log, left) = with.log.unzip();
@@ -152,6 +153,7 @@ impl<B: Backing> Fs<B> {
         let writing = Writing {
             session,
             has_cluster_locks: settings.has_cluster_locks,
+            has_snapshots: settings.has_snapshots,
             flocks,
             lock_owners: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
@@ -165,11 +167,13 @@ impl<B: Backing> Fs<B> {
         })
     }
 
-    /// Whether the mount of the root, or one below it, has `locks=cluster`. A missing root is reported later.
-    async fn wants_cluster_locks(&self) -> Result<bool> {
+    /// Whether the mounts at the root and below have `locks=cluster`, and `readers=snapshot`. A missing root is reported later.
+    async fn sharing(&self) -> Result<[bool; 2]> {
         match self.root.cluster_ino(self.namespace(), Ino::ROOT).await {
-            Ok(root) => Ok(has_cluster_locks(self.namespace().master(), root.value, true).await?),
-            Err(failure) if failure.errno == Code::NotFound.errno() => Ok(false),
+            Ok(root) => Ok(sharing(self.namespace().master(), root.value, true)
+                .await
+                .map(|it| [it.enabled, it.has_snapshots])?),
+            Err(failure) if failure.errno == Code::NotFound.errno() => Ok([false; 2]),
             Err(failure) => Err(failure),
         }
     }
@@ -290,7 +294,9 @@ impl<B: Backing> Fs<B> {
             attr.ino
         } else if attr.kind != FileKind::File || !self.is_writable() {
             self.inodes().number(attr.ino)
-        } else if self.may_be_rolled_back() {
+        } else if self.may_be_rolled_back()
+            || self.writing.as_ref().is_some_and(|it| it.has_snapshots)
+        {
             let claimed = nodes.claimed(attr.ino);
             claimed.unwrap_or_else(|| self.inodes().number(attr.ino))
         } else {

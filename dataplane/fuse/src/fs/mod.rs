@@ -6,6 +6,7 @@
 
 mod ahead;
 mod attributes;
+mod compat;
 pub mod directory;
 pub(crate) mod draft_log;
 mod exchange;
@@ -24,7 +25,6 @@ pub(crate) mod ownership;
 mod reading;
 mod request;
 mod serial;
-mod shared_content;
 pub(crate) mod usage;
 
 pub use attributes::{CURRENT_XATTR, MASTER_XATTR, ROOT_XATTR};

@@ -10,6 +10,7 @@ use super::{
 use crate::inodes::{Backing, is_link, master_ino};
 use forebay_types::{Access, Attr, Code, Ino, Special};
 use forebay_vfs::{Data, NewFile, Place, Target};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use std::sync::Once;
 
 /// A directory and a name, as the kernel knows them.
@@ -167,6 +168,52 @@ impl<B: Backing> Fs<B> {
     pub async fn unlink(&self, parent: Ino, name: &[u8]) -> Result<()> {
         let (place, _) = links::resolve(self.volume(), self.place(parent, name).await?).await?;
         Ok(self.volume().remove(place).await?)
+    }
+
+    /// Removes files of a directory at the same time, which the kernel would do one by one. Each name ends with a NUL byte.
+    /// Those of directories, and missing ones, are left out.
+    pub(super) async fn unlink_all(&self, parent: Ino, names: &[u8]) -> Result<()> {
+        const AT_ONCE: usize = 64;
+        // The kernel has checked only the permission to write.
+        let mode = self.getattr(parent).await?.value.mode;
+        if (mode & 0o222) >> 1 & !mode != 0 {
+            return Err(Failure::of(
+                Code::PermissionDenied,
+                "the directory cannot be searched".to_owned(),
+            ));
+        }
+        let mut removals = Vec::new();
+        for name in names
+            .split_inclusive(|byte| *byte == 0)
+            .filter_map(|name| name.strip_suffix(&[0]))
+        {
+            let (dir, checked) = self.place(parent, name).await?;
+            removals.push(
+                async move {
+                    let removed = self.unlink(parent, name).await;
+                    self.namespace().report_change(dir, checked);
+                    removed.or_else(|failure| {
+                        if [libc::ENOENT, libc::EISDIR].contains(&failure.errno) {
+                            Ok(())
+                        } else {
+                            Err(failure)
+                        }
+                    })
+                }
+                .boxed(),
+            );
+        }
+        // The master must see that a file is the last one, or the directory of a bucket would vanish with it.
+        let last = removals.pop();
+        let mut running = stream::iter(removals)
+            .buffer_unordered(AT_ONCE)
+            .chain(stream::iter(last).buffered(1))
+            .boxed();
+        let mut result = Ok(());
+        while let Some(removed) = running.next().await {
+            result = result.and(removed);
+        }
+        result
     }
 
     /// Renames a file or a directory.

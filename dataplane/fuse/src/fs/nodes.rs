@@ -6,6 +6,7 @@
 //!
 //! Version 0.2 takes a node id from 2^63 on for a file that is open for writing, and any other for an inode. While such a
 //! FUSE host may take over the mount, a file shows its inode until a program [claims](Nodes::claim) it for writing.
+//! So it does with `readers=snapshot`, because the kernel can read an inode in passthrough.
 
 use crate::{
     inodes::{FIRST_MUTABLE, master_ino},
@@ -44,6 +45,8 @@ pub(crate) struct Settings {
     pub(crate) session: u64,
     /// The kernel leaves all locks to this process, which takes them at the masters.
     pub(crate) has_cluster_locks: bool,
+    /// Files show their inodes until they are claimed, so that readers keep their version.
+    pub(crate) has_snapshots: bool,
 }
 
 impl Settings {
@@ -54,16 +57,27 @@ impl Settings {
         let [session, flags] = words(&row);
         Some(Settings {
             session,
-            has_cluster_locks: flags != 0,
+            has_cluster_locks: flags & 1 != 0,
+            has_snapshots: flags & 2 != 0,
         })
     }
 
-    pub(crate) fn create(file: &File, has_cluster_locks: bool) -> io::Result<Settings> {
+    pub(crate) fn create(
+        file: &File,
+        [has_cluster_locks, has_snapshots]: [bool; 2],
+    ) -> io::Result<Settings> {
         let session = RandomState::new().hash_one(0) | 1;
-        file.write_all_at(&row([session, has_cluster_locks.into()]), 0)?;
+        file.write_all_at(
+            &row([
+                session,
+                u64::from(has_cluster_locks) | u64::from(has_snapshots) << 1,
+            ]),
+            0,
+        )?;
         Ok(Settings {
             session,
             has_cluster_locks,
+            has_snapshots,
         })
     }
 }
@@ -261,7 +275,7 @@ mod tests {
     #[test]
     fn a_node_follows_what_its_mount_publishes_also_in_a_successor() {
         let file = tempfile::tempfile().unwrap();
-        let settings = Settings::create(&file, true).unwrap();
+        let settings = Settings::create(&file, [true, false]).unwrap();
         let nodes = Nodes::open(file.try_clone().unwrap()).unwrap();
         let (old, new) = (nodes.node(Ino(7)), nodes.allocate());
         assert!(is_mutable(old) && is_mutable(new) && nodes.ino(new).is_none());

@@ -4,11 +4,11 @@
 //! same, which lasts until that reader has closed the file, too.
 
 use super::{
+    compat::{SharedContent, unmapped},
     draft_log::{Counts, DraftLog, Left, Noted},
     nodes::Nodes,
     reading::Reading,
     request::RequestId,
-    shared_content::{SharedContent, unmapped},
 };
 use crate::inodes::Backing;
 use async_trait::async_trait;

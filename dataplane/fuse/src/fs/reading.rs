@@ -84,7 +84,7 @@ impl<B: Backing> Reading<B> {
         match inode.handle().source() {
             Source::Passthrough => self.metrics.opens_passthrough.inc(),
             Source::Cached { .. } => self.metrics.opens_cached.inc(),
-            Source::Streamed => self.metrics.opens_streamed.inc(),
+            Source::Homes(_) | Source::Streamed => self.metrics.opens_streamed.inc(),
         };
         Ok(inode)
     }

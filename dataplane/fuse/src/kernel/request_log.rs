@@ -17,7 +17,7 @@ use rustix::{
 use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt as _, ptr, slice, sync::Arc};
 
 /// The most threads that may read requests.
-const INBOXES: u64 = 8;
+pub(super) const INBOXES: u64 = 32;
 /// Where the rest of a message starts in its slot. A multiple of all page sizes.
 const REST: usize = 64 << 10;
 const SLOT: usize = REST + LARGEST_WRITE as usize;

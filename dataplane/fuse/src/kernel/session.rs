@@ -6,23 +6,34 @@ use super::{
         reply::Reply,
         request::{self, LARGEST_WRITE, WRITE_HEAD},
     },
-    request_log::{Logged, RequestLog},
+    request_log::{INBOXES, Logged, RequestLog},
 };
 use rustix::param::page_size;
 use std::{
     fs::File,
     io::{self, IoSliceMut, Read as _},
-    sync::{Arc, Barrier, OnceLock},
+    sync::{
+        Arc, Barrier, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     thread,
 };
+use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Threads that read requests. They share one descriptor: requests read through a cloned one would be lost with the process.
+/// Threads that read requests at first. They share one descriptor: requests read through a cloned one would be lost with the process.
 const THREADS: u64 = 2;
 /// Bytes of the largest request to a read-only mount that is answered: an `ioctl`.
 const LARGEST_READ_ONLY: u32 = 16 << 10;
 
+/// Further threads, up to one for each core, start when all of a mount are busy. Each has a buffer, so all mounts share this many.
+static SPARE_THREADS: Semaphore = Semaphore::const_new(64);
+
 struct Session {
+    threads: AtomicU64,
+    max_threads: u64,
+    /// Threads that are working on a request.
+    busy: AtomicU64,
     adapter: Adapter,
     device: Arc<File>,
     log: Option<Arc<RequestLog>>,
@@ -44,6 +55,10 @@ pub(crate) fn start(
         .transpose()?
         .unzip();
     let session = Arc::new(Session {
+        threads: THREADS.into(),
+        max_threads: thread::available_parallelism()
+            .map_or(THREADS, |cores| INBOXES.min(cores.get() as u64)),
+        busy: 0.into(),
         adapter,
         device: device.clone(),
         log,
@@ -80,7 +95,27 @@ fn make_resident(bytes: &mut [u8]) {
 }
 
 impl Session {
-    fn run(&self, thread: u64) -> io::Result<()> {
+    fn add_thread(self: &Arc<Self>) {
+        if self.threads.load(Relaxed) < self.max_threads
+            && let Ok(spare) = SPARE_THREADS.try_acquire()
+            && let Ok(number) = self.threads.fetch_update(Relaxed, Relaxed, |count| {
+                (count < self.max_threads).then_some(count + 1)
+            })
+        {
+            let session = self.clone();
+            // The others go on without it.
+            let _ = thread::Builder::new()
+                .name(format!("fuse-{number}"))
+                .spawn(move || {
+                    let _spare = spare;
+                    if let Err(error) = session.run(number) {
+                        tracing::warn!(%error, "a thread of the FUSE session broke");
+                    }
+                });
+        }
+    }
+
+    fn run(self: &Arc<Self>, thread: u64) -> io::Result<()> {
         match &self.log {
             Some(log) => log.with_inbox(thread, |head, rest| self.serve(head, rest)),
             None => self.serve(&mut [0; WRITE_HEAD], &mut vec![0; LARGEST_WRITE as usize]),
@@ -88,7 +123,7 @@ impl Session {
     }
 
     /// Reads into `head` and `rest`, so that the data of a write starts `rest`.
-    fn serve(&self, head: &mut [u8], rest: &mut [u8]) -> io::Result<()> {
+    fn serve(self: &Arc<Self>, head: &mut [u8], rest: &mut [u8]) -> io::Result<()> {
         let largest = if self.adapter.fs.is_writable() {
             LARGEST_WRITE
         } else {
@@ -118,7 +153,11 @@ impl Session {
                 message.extend_from_slice(rest);
             }
             let receipt = self.log.is_some().then(Receipt::default);
+            if self.busy.fetch_add(1, Relaxed) + 1 >= self.threads.load(Relaxed) {
+                self.add_thread();
+            }
             self.dispatch(&message, rest, receipt.clone())?;
+            self.busy.fetch_sub(1, Relaxed);
             if let Some((log, receipt)) = self.log.as_ref().zip(receipt)
                 && Arc::strong_count(&receipt) > 1
             {

@@ -12,10 +12,12 @@ use action::{Action, Outcome};
 use forebay_client::seqpacket::{self, Packet};
 use forebay_proto::v1::Volume;
 use forebay_types::Ino;
+use parking_lot::Mutex;
 use std::{
     fs::File,
     io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
@@ -35,8 +37,8 @@ const START: (u32, Duration) = (300, Duration::from_millis(100));
 pub(crate) enum Mounter {
     /// This process.
     Own,
-    /// The process that listens on this socket.
-    At(PathBuf),
+    /// The process that listens on this socket, and a connection to it for the next `close`.
+    At(PathBuf, Arc<Mutex<Option<seqpacket::Socket>>>),
 }
 
 impl Mounter {
@@ -53,7 +55,7 @@ impl Mounter {
             sleep(pause).await;
         }
         seccomp::confine()?;
-        Ok(Mounter::At(socket.to_owned()))
+        Ok(Mounter::At(socket.to_owned(), Arc::default()))
     }
 
     /// Checks a mount point, and returns its real path.
@@ -112,30 +114,50 @@ impl Mounter {
         let outcome = match self {
             // It only reads `/proc`.
             Mounter::Own => action.perform(),
-            Mounter::At(_) => self.perform_later(action).await,
+            Mounter::At(..) => self.perform_later(action).await,
         };
         matches!(outcome, Ok((Outcome::Flag(true), _)))
     }
 
     async fn perform_later(&self, action: Action) -> io::Result<(Outcome, Option<File>)> {
-        let Mounter::At(socket) = self else {
+        let Mounter::At(path, idle) = self else {
             return spawn_blocking(move || action.perform()).await?;
         };
         // Without a thread, of which a hanging mounter could take all.
         let request = postcard::to_allocvec(&action).map_err(io::Error::other)?;
         let mut response = vec![0; MAX_MESSAGE];
         let call = async {
-            let socket = seqpacket::Socket::connect(socket)?;
-            socket.send(&request, None).await?;
-            let packet = socket.recv(&mut response).await?;
-            packet.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+            // The mounter may have closed it, so it is only for what can be repeated.
+            let mut known = idle
+                .lock()
+                .take_if(|_| matches!(action, Action::StaysOpen { .. }));
+            loop {
+                let is_new = known.is_none();
+                let socket = known
+                    .take()
+                    .map_or_else(|| seqpacket::Socket::connect(path), Ok)?;
+                let packet = async {
+                    socket.send(&request, None).await?;
+                    socket
+                        .recv(&mut response)
+                        .await?
+                        .ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))
+                }
+                .await;
+                if packet.is_ok() {
+                    *idle.lock() = Some(socket);
+                }
+                if packet.is_ok() || is_new {
+                    return packet;
+                }
+            }
         };
         let packet = timeout(TIMEOUT, call).await;
         outcome(packet.unwrap_or_else(|late| Err(late.into())), &response)
     }
 
     fn perform(&self, action: &Action) -> io::Result<(Outcome, Option<File>)> {
-        let Mounter::At(socket) = self else {
+        let Mounter::At(socket, _) = self else {
             return action.perform();
         };
         let request = postcard::to_allocvec(action).map_err(io::Error::other)?;

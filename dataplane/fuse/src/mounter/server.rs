@@ -1,4 +1,4 @@
-//! The mounter as a process: one request per connection. It does not trust the FUSE host.
+//! The mounter as a process: one request at a time on each connection. It does not trust the FUSE host.
 
 use super::{MAX_MESSAGE, TIMEOUT, action::Action};
 use forebay_client::seqpacket::{Listener, Socket};
@@ -21,8 +21,12 @@ pub fn serve(socket: &Path, staging: &Path, shutdown: &Shutdown) -> io::Result<(
         loop {
             let (socket, staging) = (listener.accept().await, staging.clone());
             tasks.spawn(async move {
-                if let Ok(Err(error)) = timeout(TIMEOUT, respond(&socket, &staging)).await {
-                    tracing::debug!(%error, "a connection broke");
+                loop {
+                    match timeout(TIMEOUT, respond(&socket, &staging)).await {
+                        Ok(Ok(true)) => {}
+                        Ok(Err(error)) => return tracing::debug!(%error, "a connection broke"),
+                        _ => return,
+                    }
                 }
             });
         }
@@ -30,10 +34,11 @@ pub fn serve(socket: &Path, staging: &Path, shutdown: &Shutdown) -> io::Result<(
     Ok(())
 }
 
-async fn respond(socket: &Socket, staging: &Path) -> io::Result<()> {
+/// `false`: the caller has closed the connection.
+async fn respond(socket: &Socket, staging: &Path) -> io::Result<bool> {
     let mut request = vec![0; MAX_MESSAGE];
     let Some(packet) = socket.recv(&mut request).await? else {
-        return Ok(());
+        return Ok(false);
     };
     let performed = match admit(&request[..packet.len], staging) {
         Ok(action) => spawn_blocking(move || action.perform()).await?,
@@ -47,6 +52,7 @@ async fn respond(socket: &Socket, staging: &Path) -> io::Result<()> {
     socket
         .send(&response, device.as_ref().map(AsFd::as_fd))
         .await
+        .map(|()| true)
 }
 
 /// Reads a request. A deeper path could lead through a symbolic link in a file system that the caller serves.

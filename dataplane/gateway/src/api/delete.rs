@@ -18,7 +18,7 @@ use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
 
 const MAX_KEYS: usize = 1_000;
 /// Keys of a request that are deleted at the same time.
-const AT_ONCE: usize = 32;
+const AT_ONCE: usize = 64;
 
 async fn delete(
     api: &Api,

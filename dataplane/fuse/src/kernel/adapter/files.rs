@@ -21,14 +21,19 @@ use crate::{
             notification::forget_attributes,
             reply::Reply,
             request::Request,
+            splice,
         },
     },
     metrics::Op,
 };
 use forebay_types::{Code, FileKind, Ino};
 use forebay_vfs::Durability;
-use rustix::fs::{FallocateFlags, OFlags};
-use std::time::{Duration, Instant};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise};
+use std::{
+    num::NonZeroU64,
+    ops::Range,
+    time::{Duration, Instant},
+};
 use tokio::time::timeout;
 use zerocopy::IntoBytes as _;
 
@@ -69,6 +74,46 @@ async fn answer_reader(
             quiet | flag_if(own, fopen::KEEP_CACHE),
         )),
     }
+}
+
+/// Answers a large read of a file that is whole on this node. Otherwise it returns the reply.
+fn try_splice(
+    fs: &Fs<BackingFile>,
+    node: Ino,
+    range: Range<u64>,
+    is_direct: bool,
+    reply: Reply,
+) -> Option<Reply> {
+    /// The largest folio of the page cache.
+    const BLOCK: u64 = 2 << 20;
+    let length = range.end - range.start;
+    let inode = (splice::LENGTHS.contains(&length) && !fs.is_written(node))
+        .then(|| fs.inodes().get(node))
+        .flatten();
+    let Some((file, _)) = inode
+        .as_ref()
+        .filter(|inode| range.end <= inode.file().size())
+        .and_then(|inode| inode.handle().whole_file())
+    else {
+        return Some(reply);
+    };
+    let owed = reply.spliced(file, range.clone());
+    if owed.is_none() {
+        fs.metrics.bytes_read.inc_by(length);
+        if !is_direct
+            && range.start / BLOCK < range.end / BLOCK
+            && let Some(passed) = (range.start / BLOCK).checked_sub(1)
+        {
+            // The page cache has these bytes as those of the mount now. It is only advice.
+            let _ = fadvise(
+                file,
+                passed * BLOCK,
+                NonZeroU64::new(BLOCK),
+                Advice::DontNeed,
+            );
+        }
+    }
+    owed
 }
 
 impl Adapter {
@@ -197,6 +242,10 @@ impl Adapter {
         let fs = self.fs.clone();
         self.serve(Op::Read, request, async move {
             let range = read.offset..read.offset.saturating_add(read.size.into());
+            let is_direct = OFlags::from_bits_retain(read.flags).contains(OFlags::DIRECT);
+            let Some(reply) = try_splice(&fs, request.ino, range.clone(), is_direct, reply) else {
+                return;
+            };
             match fs.read(request.ino, range).await {
                 Ok(data) => reply.value(&data[..]),
                 Err(failure) => fail(&fs, Op::Read, &failure, reply),

@@ -17,7 +17,7 @@ const INIT: u32 = 26;
 /// The least that the kernel accepts for a read of its device.
 const MESSAGE: usize = 8192;
 /// Background requests of the kernel (read-ahead) under way at once.
-const MAX_BACKGROUND: u16 = 64;
+const MAX_BACKGROUND: u16 = 512;
 
 /// The minor version and the capabilities of Linux 5.6.
 const OLDEST: (u32, u64) = (31, (1 << 26) - 1);

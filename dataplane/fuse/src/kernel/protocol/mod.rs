@@ -7,5 +7,6 @@ pub(crate) mod init;
 pub(crate) mod notification;
 pub(crate) mod reply;
 pub(crate) mod request;
+pub(crate) mod splice;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -53,6 +53,13 @@ impl Reply {
         self.value(&[size, 0]);
     }
 
+    /// Success with the bytes of a file. Returns the reply if it is still owed.
+    pub(crate) fn spliced(mut self, file: &File, range: std::ops::Range<u64>) -> Option<Reply> {
+        self.device
+            .take_if(|device| super::splice::write(device, self.request.0, file, range).is_ok());
+        self.device.is_some().then_some(self)
+    }
+
     pub(crate) fn error(mut self, errno: i32) {
         self.send(-errno, &[]);
     }
