@@ -58,7 +58,7 @@ fn programs_go_on_while_the_store_is_down_and_it_gets_everything_later() {
         assert_eq!(store.get(never), None);
     }
     assert_eq!(
-        fs::read_dir(store.world.dir.path().join("cache/pending"))
+        fs::read_dir(store.world.dir.path().join("cache/dirty"))
             .unwrap()
             .count(),
         0

@@ -102,19 +102,26 @@ fn cached_files_give_way_before_a_writer_gets_enospc() {
 }
 
 /// The worst case: records reach the disk before their contents.
-fn sync_records_as_of_another_boot(pending: &Path) {
+fn sync_records_as_of_another_boot(path: &Path) {
     let boot = fs::read("/proc/sys/kernel/random/boot_id").unwrap();
-    for path in fs::read_dir(pending)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-    {
-        let record = fs::read(&path).unwrap();
-        if let Some(at) = record.windows(boot.len()).position(|bytes| bytes == boot) {
-            let file = File::options().write(true).open(path).unwrap();
-            file.write_all_at(b"x", at as u64).unwrap();
-            file.sync_all().unwrap();
+    let mut log = fs::read(path).unwrap();
+    let mut rest = &mut log[..];
+    while let Some(length) = rest.get(16..20) {
+        let length = u32::from_le_bytes(length.try_into().unwrap()) as usize;
+        let entry = rest.split_off_mut(..20 + length).unwrap();
+        if let Some(at) = entry.windows(boot.len()).position(|bytes| bytes == boot) {
+            entry[at] = b'x';
+            let crc = crc32c::crc32c(&entry[8..]);
+            entry[4..8].copy_from_slice(&crc.to_le_bytes());
         }
     }
+    let file = File::options().write(true).open(path).unwrap();
+    file.write_all_at(&log, 0).unwrap();
+    file.sync_all().unwrap();
+    File::open(path.with_extension(""))
+        .unwrap()
+        .sync_all()
+        .unwrap();
 }
 
 /// A copy of the image lacks what was only in the page cache, as a disk does after a power cut.
@@ -149,7 +156,7 @@ fn what_was_synced_survives_a_power_cut() {
     let open = sync("open", &bytes);
     fs::write(disk.0.join("witness"), "not synced").unwrap();
     local.process.kill();
-    sync_records_as_of_another_boot(&disk.0.join("cache/pending"));
+    sync_records_as_of_another_boot(&disk.0.join("cache/dirty.log"));
     run(Command::new("cp").args([&image, &after]));
     drop((open, local, disk));
 

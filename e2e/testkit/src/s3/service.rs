@@ -394,6 +394,7 @@ impl S3 for Service {
             input.part_number,
             collect(input.body, input.content_md5).await?,
         );
+        self.counters.received_part(content.len());
         if !self.uploads.add(&input.upload_id, number, content) {
             return Err(S3ErrorCode::NoSuchUpload.into());
         }

@@ -43,6 +43,8 @@ pub struct Stats {
     pub struck: u64,
     /// Body bytes of objects handed to the network.
     pub bytes: u64,
+    /// Body bytes of the parts of uploads.
+    pub part_bytes: u64,
 }
 
 impl Stats {
@@ -65,6 +67,7 @@ impl Sub for Stats {
             bucket: self.bucket - earlier.bucket,
             struck: self.struck - earlier.struck,
             bytes: self.bytes - earlier.bytes,
+            part_bytes: self.part_bytes - earlier.part_bytes,
         }
     }
 }
@@ -74,6 +77,7 @@ pub(super) struct Counters {
     ops: [AtomicU64; 6],
     struck: AtomicU64,
     bytes: AtomicU64,
+    part_bytes: AtomicU64,
 }
 
 impl Counters {
@@ -83,6 +87,10 @@ impl Counters {
 
     pub(super) fn struck(&self) {
         self.struck.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn received_part(&self, bytes: usize) {
+        self.part_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     pub(super) fn sent(&self, bytes: usize) {
@@ -100,6 +108,7 @@ impl Counters {
             bucket: op(Op::Bucket),
             struck: self.struck.load(Ordering::Relaxed),
             bytes: self.bytes.load(Ordering::Relaxed),
+            part_bytes: self.part_bytes.load(Ordering::Relaxed),
         }
     }
 }

@@ -35,8 +35,20 @@ impl Upload {
                 .copied
                 .values()
                 .try_fold(0, |at, (_, range)| (range.start == at).then_some(range.end));
-            assert_eq!(end, Some(source.size()), "only whole objects are copied");
-            return source.clone();
+            if end == Some(source.size()) && self.parts.is_empty() {
+                return source.clone();
+            }
+            let copied = self.copied.iter().map(|(number, (source, range))| {
+                (
+                    *number,
+                    source
+                        .bytes(range.clone())
+                        .expect("the source can be read")
+                        .into(),
+                )
+            });
+            let parts: BTreeMap<_, Bytes> = copied.chain(self.parts.clone()).collect();
+            return Bytes::from(parts.into_values().collect::<Vec<_>>().concat()).into();
         }
         let parts: Vec<&[u8]> = self.parts.values().map(|part| &part[..]).collect();
         match self.parts.values().next() {

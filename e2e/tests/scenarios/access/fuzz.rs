@@ -225,6 +225,7 @@ fn fuzz_packets_to_a_worker() {
         .encode_to_vec()
     };
     let open = packet(Call::Open(v1::LocalOpen {
+        may_stream: true,
         file: Some(file.clone()),
     }));
     let corpus = [
@@ -242,6 +243,7 @@ fn fuzz_packets_to_a_worker() {
             end: u64::MAX,
         })),
         packet(Call::Upload(v1::LocalUpload {
+            edits: None,
             mount,
             key,
             replaces: None,

@@ -2,7 +2,7 @@
 //! copies, and in scratch. A ledger records what was acknowledged, and both the mount and the bucket must match it. In
 //! scratch, the volume of another worker takes the place of the bucket.
 //!
-//! Five victims, ten moments and three modes make 150 crashes with 210 SIGKILLs, because a node has three processes. The 20
+//! Five victims, twelve moments and three modes make 180 crashes with 252 SIGKILLs, because a node has three processes. The 24
 //! crashes of the store come on top. It runs in the test's process, so it drops its connections and requests instead.
 
 mod ledger;
@@ -260,7 +260,7 @@ impl Cluster {
         let files = objects.iter().filter_map(|(key, _)| {
             let name = key.strip_prefix(query.prefix.as_str())?;
             let content = self.node.object(&format!("{dir}/{name}"))?;
-            let content = String::from_utf8_lossy(&content).into_owned();
+            let content = ledger::short(&String::from_utf8_lossy(&content));
             (!name.is_empty()).then(|| (name.to_owned(), content))
         });
         files.collect()
@@ -321,7 +321,7 @@ fn mounted(dir: &Path) -> io::Result<Tree> {
         if file.file_type()?.is_dir() {
             tree.insert(format!("{name}/"), String::new());
         } else {
-            tree.insert(name, fs::read_to_string(file.path())?);
+            tree.insert(name, ledger::short(&fs::read_to_string(file.path())?));
         }
     }
     Ok(tree)
@@ -360,27 +360,27 @@ fn crash_at_every_moment(victim: Victim) -> usize {
 
 #[test]
 fn a_killed_program_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Program), 30);
+    assert_eq!(crash_at_every_moment(Victim::Program), 36);
 }
 
 #[test]
 fn a_killed_fuse_host_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::FuseHost), 30);
+    assert_eq!(crash_at_every_moment(Victim::FuseHost), 36);
 }
 
 #[test]
 fn a_killed_worker_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Worker), 30);
+    assert_eq!(crash_at_every_moment(Victim::Worker), 36);
 }
 
 #[test]
 fn a_killed_node_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Node), 90);
+    assert_eq!(crash_at_every_moment(Victim::Node), 108);
 }
 
 #[test]
 fn a_killed_leader_loses_nothing() {
-    assert_eq!(crash_at_every_moment(Victim::Leader), 30);
+    assert_eq!(crash_at_every_moment(Victim::Leader), 36);
 }
 
 #[test]

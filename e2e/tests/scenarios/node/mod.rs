@@ -2,6 +2,7 @@
 
 mod cluster_locks;
 mod crash_matrix;
+mod deltas;
 mod healing;
 pub(crate) mod in_place;
 mod large_writes;

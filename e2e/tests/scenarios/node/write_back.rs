@@ -18,15 +18,15 @@ use walkdir::WalkDir;
 /// Includes the time after which a holder takes over.
 pub(super) const RECOVERY: Duration = Duration::from_mins(1);
 
-/// A node with a volume, in a cluster of two workers.
 /// For tests that wait until a holder takes over.
-const SOON: [&str; 2] = ["--takeover-seconds", "3"];
+pub(super) const SOON: [&str; 2] = ["--takeover-seconds", "3"];
 
+/// A node with a volume, in a cluster of two workers.
 pub(super) fn start() -> (Node, PathBuf) {
     start_with(&[])
 }
 
-fn start_with(playground: &[&str]) -> (Node, PathBuf) {
+pub(super) fn start_with(playground: &[&str]) -> (Node, PathBuf) {
     let node = Node::in_playground(1, 2, playground);
     let at = writable_volume(&node, "back");
     node.await_workers();
@@ -38,7 +38,7 @@ impl Node {
         self.playground.role("worker").nth(n).unwrap()
     }
 
-    fn gauge(&self, worker: usize, name: &str) -> u64 {
+    pub(super) fn gauge(&self, worker: usize, name: &str) -> u64 {
         let mut answer = None;
         eventually("the worker serves its metrics", PATIENCE, || {
             answer = get(&self.worker(worker).http, "/metrics");
@@ -112,7 +112,12 @@ impl Node {
     }
 
     pub(super) fn is_clean(&self) -> bool {
-        (0..2).all(|n| names(&self.cache(n, "pending")).is_empty())
+        (0..2).all(|n| {
+            ["pending", "dirty"]
+                .map(|it| self.cache(n, it))
+                .iter()
+                .all(|dir| !dir.exists() || names(dir).is_empty())
+        })
     }
 
     pub(super) fn await_clean(&self) {
@@ -204,8 +209,8 @@ fn a_restarted_node_stores_its_files_and_leaves_damaged_ones_to_the_holder() {
     let refusal = node.refuse_uploads("");
     Program::start(&at).run("for name in 'whole', 'torn', 'lost': write(name, name.encode())");
     node.lose();
-    for name in names(&node.cache(0, "pending")) {
-        let path = node.cache(0, "pending").join(name);
+    for name in names(&node.cache(0, "dirty")) {
+        let path = node.cache(0, "dirty").join(name);
         match &fs::read(&path).unwrap()[..] {
             b"torn" => fs::write(path, [0; 4]).unwrap(),
             b"lost" => fs::remove_file(path).unwrap(),
@@ -457,9 +462,10 @@ fn an_origin_that_a_power_cut_has_set_back_does_not_remove_a_later_replica() {
     let (mut node, at) = start();
     let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
     program.run("write('log', b'one')");
-    let pending = node.cache(0, "pending");
+    let pending = node.cache(0, "dirty");
     let on_disk: Vec<_> = names(&pending)
         .into_iter()
+        .chain(["../dirty.log".to_owned()])
         .filter_map(|name| Some((fs::read(pending.join(&name)).ok()?, name)))
         .collect();
     program.run("with open('log', 'ab') as log: log.write(b', two')");

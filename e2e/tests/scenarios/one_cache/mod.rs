@@ -9,6 +9,7 @@ mod pins;
 mod rules;
 mod scrub;
 mod sizes;
+mod streamed;
 
 use crate::world::{BUCKET, World, assert_same};
 use forebay_client::Master;

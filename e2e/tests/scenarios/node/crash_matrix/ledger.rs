@@ -37,6 +37,16 @@ pub(super) enum WaitsFor {
 type Files = &'static [(&'static str, &'static str)];
 pub(super) type Tree = BTreeMap<String, String>;
 
+/// A content as the ledger has it: dots at its end are counted.
+pub(super) fn short(content: &str) -> String {
+    match content.split_once('.') {
+        Some((start, dots)) if dots == ".".repeat(dots.len()) => {
+            format!("{start}+{}", dots.len() + 1)
+        }
+        _ => content.to_owned(),
+    }
+}
+
 pub(super) struct Moment {
     pub(super) name: &'static str,
     pub(super) prepare: &'static str,
@@ -63,7 +73,7 @@ const APPENDED: Files = &[("target", "old, more")];
 const BOTH: Files = &[("source", "new"), ("target", "old")];
 const APPEND: &str = "write('target', b'old'); fd = os.open('target', os.O_WRONLY | os.O_APPEND); os.write(fd, b', more')";
 
-pub(super) const MOMENTS: [Moment; 10] = [
+pub(super) const MOMENTS: [Moment; 12] = [
     Moment {
         name: "create",
         prepare: "pass",
@@ -126,6 +136,24 @@ pub(super) const MOMENTS: [Moment; 10] = [
         before: OLD,
         written: APPENDED,
         after: APPENDED,
+    },
+    Moment {
+        name: "fsync-patched",
+        prepare: "fd = os.open('target', os.O_WRONLY | os.O_CREAT); os.write(fd, b'old' + b'.' * 99_999); os.fsync(fd); os.pwrite(fd, b'new', 0)",
+        call: "os.fsync(fd)",
+        waits_for: WaitsFor::Copy,
+        before: &[("target", "old+99999")],
+        written: &[("target", "new+99999")],
+        after: &[("target", "new+99999")],
+    },
+    Moment {
+        name: "close-staged",
+        prepare: "fd = os.open('target', os.O_WRONLY | os.O_CREAT); os.write(fd, b'old' + b'.' * 9_999_999); os.pwrite(fd, b'new', 0)",
+        call: "os.close(fd)",
+        waits_for: WaitsFor::Copy,
+        before: &[],
+        written: &[("target", "new+9999999")],
+        after: &[("target", "new+9999999")],
     },
     Moment {
         name: "rename",

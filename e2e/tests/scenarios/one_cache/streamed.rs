@@ -1,0 +1,107 @@
+//! A full cache reads the files of other workers without storing them.
+
+use super::{Cluster, MIB, Object, fill, read};
+use crate::world::{World, eventually};
+use forebay_testkit::cache_nodes::Hardware;
+use rustix::fs::{Advice, fadvise};
+use std::{
+    fs::{self, File},
+    io::Read as _,
+    os::unix::fs::FileExt as _,
+    time::Duration,
+};
+
+const PATIENCE: Duration = Duration::from_mins(1);
+
+/// Node 0 is full, and node 1 has the files. Each is in a directory of its own, so that none is read ahead.
+fn full(size: u64) -> (Cluster, Vec<Object>) {
+    let world = World::new();
+    let mut files: Vec<_> = (0..8)
+        .flat_map(|n| fill(&world, &format!("data/{n}"), 1, size + n))
+        .rev()
+        .collect();
+    fill(&world, "filler", 59, MIB);
+    let mut cluster = Cluster::start(world, 1, 64 * MIB, &["sync=never", "write=through"]);
+    cluster.fs(&["load", "/filler"]);
+    cluster.cache.join(1, &Hardware::disk(4096 * MIB)).unwrap();
+    files.retain(|(key, _)| {
+        cluster
+            .fs(&["location", &format!("/{key}")])
+            .find(&cluster.cache.nodes[1].address)
+            .is_some_and(|at| {
+                !cluster.fs(&["location", &format!("/{key}")])[..at]
+                    .contains(&cluster.cache.nodes[0].address)
+            })
+    });
+    for (key, _) in &files {
+        cluster.fs(&["load", &format!("/{key}")]);
+    }
+    (cluster, files)
+}
+
+fn copies(cluster: &Cluster, (key, _): &Object) -> usize {
+    cluster.copies(&format!("/{key}")).len()
+}
+
+#[test]
+fn only_a_file_that_proves_hot_is_copied() {
+    for size in [110_000, 3 * MIB] {
+        let (cluster, files) = full(size);
+        let (node, before) = (&cluster.cache.nodes[0], cluster.world.server.stats());
+        let used = node.metric("tier_used_bytes");
+        for file in &files {
+            read(&node.at(""), file);
+            assert_eq!(copies(&cluster, file), 1);
+        }
+        assert_eq!(
+            (
+                (cluster.world.server.stats() - before).requests(),
+                cluster.cache.calls("IsCurrent"),
+                node.metric("tier_used_bytes")
+            ),
+            (0, 0, used)
+        );
+        eventually("the worker counts the bytes", PATIENCE, || {
+            node.metric("from_peers_bytes_total") >= size * files.len() as u64
+        });
+        eventually("it is copied", PATIENCE, || {
+            read(&node.at(""), &files[0]);
+            copies(&cluster, &files[0]) == 2
+        });
+    }
+}
+
+#[test]
+fn a_random_read_moves_its_own_bytes_until_it_is_repeated() {
+    let (cluster, files) = full(3 * MIB);
+    let file = File::open(cluster.at(0, &files[0].0)).unwrap();
+    fadvise(&file, 0, None, Advice::Random).unwrap();
+    file.read_exact_at(&mut [0; 4096], MIB).unwrap();
+    assert_eq!(
+        (
+            cluster.cache.nodes[1].metric("from_cache_bytes_total"),
+            copies(&cluster, &files[0])
+        ),
+        (4096, 1)
+    );
+    eventually("it is copied", PATIENCE, || {
+        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        file.read_exact_at(&mut [0; 4096], MIB).unwrap();
+        copies(&cluster, &files[0]) == 2
+    });
+}
+
+#[test]
+fn readers_outlive_the_home_and_the_removal_of_their_file() {
+    let (mut cluster, files) = full(3 * MIB);
+    let open = [0, 1].map(|n| File::open(cluster.at(0, &files[n].0)).unwrap());
+    fs::remove_file(cluster.at(0, &files[0].0)).unwrap();
+    cluster.cache.nodes[1].worker.kill();
+    for (mut file, (_, content)) in open.into_iter().zip(&files) {
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).unwrap();
+        assert!(
+            bytes.len() as u64 >= 3 * MIB && bytes == content.bytes(0..bytes.len() as u64).unwrap()
+        );
+    }
+}
