@@ -1,7 +1,16 @@
 //! What a run found, for people and for programs.
 
-use comfy_table::{CellAlignment, Table, presets::NOTHING};
+use comfy_table::{CellAlignment, Row, Table, presets::ASCII_MARKDOWN};
 use serde_json::{Map, Value};
+
+/// Starts a table in the format of all benchmarks. `make bench AGAINST=…` matches the rows of two runs
+/// by their first cell.
+pub fn markdown_table(header: impl Into<Row>) -> Table {
+    let mut table = Table::new();
+    table.load_style(ASCII_MARKDOWN);
+    table.set_header(header);
+    table
+}
 
 /// Rows of figures in the order of the run.
 #[derive(Debug, Default)]
@@ -27,8 +36,7 @@ impl Report {
 
     /// Prints an aligned table.
     pub fn print(&self) {
-        let mut table = Table::new();
-        table.load_style(NOTHING);
+        let mut table = markdown_table(["WHAT", "MEASURED", "UNIT"]);
         for (what, figure, unit) in &self.rows {
             let digits = if *figure < 100.0 { 2 } else { 0 };
             table.add_row([
@@ -40,8 +48,6 @@ impl Report {
         if let Some(column) = table.column_mut(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        for line in table.lines() {
-            println!("{}", line.trim_end());
-        }
+        println!("{table}\n");
     }
 }

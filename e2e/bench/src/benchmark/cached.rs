@@ -137,10 +137,8 @@ fn sequential(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Res
             "sequential 1 MiB, caches dropped",
             Unit::MibPerS,
             0.95,
-        )
-        .peers("–"),
-        warm: Row::ratio("seq-warm", "sequential 1 MiB, warm", Unit::MibPerS, 0.95)
-            .peers("JuiceFS 0.70; bare libfuse 0.81"),
+        ),
+        warm: Row::ratio("seq-warm", "sequential 1 MiB, warm", Unit::MibPerS, 0.95),
     }
     .run(sides, scale, |side, _| {
         op::sequential(&side.join("large/00000000"))
@@ -150,10 +148,8 @@ fn sequential(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Res
 fn random(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("random direct reads");
     let mut rows = [
-        Row::ratio("rand-1", "4 KiB random direct, 1 job", Unit::PerS, 0.90)
-            .peers("JuiceFS 0.47; bare libfuse 0.76"),
-        Row::ratio("rand-4", "4 KiB random direct, 4 jobs", Unit::PerS, 0.90)
-            .peers("Curvine 0.48; bare libfuse 0.83"),
+        Row::ratio("rand-1", "4 KiB random direct, 1 job", Unit::PerS, 0.90),
+        Row::ratio("rand-4", "4 KiB random direct, 4 jobs", Unit::PerS, 0.90),
     ];
     for _ in 0..scale.rounds {
         for (row, jobs) in rows.iter_mut().zip([1, 4]) {
@@ -175,15 +171,13 @@ fn small(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<V
             "110 KB files: open, read, close; caches dropped",
             Unit::FilesPerS,
             0.5,
-        )
-        .peers("JuiceFS 0.34; bare libfuse 0.57"),
+        ),
         warm: Row::ratio(
             "small-warm",
             "110 KB files: open, read, close; warm",
             Unit::FilesPerS,
             0.35,
-        )
-        .peers("JuiceFS 0.24; bare libfuse 0.28"),
+        ),
     }
     .run(sides, scale, |side, time| {
         let paths = op::paths(&side.join("small"), scale.files);
@@ -199,10 +193,8 @@ fn stat(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Ve
             "stat by path, caches dropped",
             Unit::PerS,
             0.25,
-        )
-        .peers("JuiceFS 0.05; bare libfuse 0.26"),
-        warm: Row::ratio("stat-again", "stat by path, again", Unit::PerS, 0.9)
-            .peers("JuiceFS 1.0; bare libfuse 0.88"),
+        ),
+        warm: Row::ratio("stat-again", "stat by path, again", Unit::PerS, 0.9),
     }
     .run(sides, scale, |side, time| {
         op::stat(&op::paths(&side.join("small"), scale.files), time)
@@ -217,10 +209,8 @@ fn list(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Ve
             "list names, caches dropped",
             Unit::NamesPerS,
             0.5,
-        )
-        .peers("JuiceFS 0.7; bare libfuse 0.39"),
-        warm: Row::ratio("list-again", "list names, again", Unit::NamesPerS, 0.9)
-            .peers("JuiceFS 0.2–2; bare libfuse 0.42"),
+        ),
+        warm: Row::ratio("list-again", "list names, again", Unit::NamesPerS, 0.9),
     }
     .run(sides, scale, |side, time| {
         op::list(&side.join("small"), scale.files, time)

@@ -70,8 +70,7 @@ fn first_read(stage: &Stage, scale: &Scale) -> anyhow::Result<Row> {
         "first read of a large object, 1 MiB at a time; bare: 8 ranges of 8 MiB into a file",
         Unit::MibPerS,
         0.9,
-    )
-    .peers("JuiceFS 0.2");
+    );
     for (round, path) in op::paths(&directory, scale.rounds as u64)
         .iter()
         .enumerate()
@@ -134,8 +133,7 @@ fn amplification(stage: &mut Stage, scale: &Scale) -> anyhow::Result<Vec<Row>> {
             Unit::Times,
             fetched.bytes as f64 / asked as f64,
             (PAGE / 4096) as f64,
-        )
-        .peers("Mountpoint 542; Curvine 32; JuiceFS 30; rclone 1"),
+        ),
         Row::figure(
             "uncached-rand",
             "the same: reads per second, one at a time",
@@ -188,8 +186,7 @@ pub(super) fn load(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>
         ),
         Unit::ObjectsPerS,
         1.0,
-    )
-    .peers("JuiceFS warmup 1,207/s");
+    );
     let mut files = Row::ratio(
         "load-files",
         "the same; bare: each object into a file of its own",

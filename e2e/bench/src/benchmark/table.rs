@@ -2,7 +2,8 @@
 
 use super::Scale;
 use anyhow::Context;
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::CellAlignment;
+use forebay_testkit::report::markdown_table;
 use serde::Serialize;
 use std::{fs, path::Path};
 
@@ -91,7 +92,6 @@ pub struct Row {
     what: String,
     unit: Unit,
     target: Target,
-    peers: &'static str,
     rounds: Vec<Round>,
 }
 
@@ -125,7 +125,6 @@ impl Row {
             what: what.to_owned(),
             unit,
             target: Target::Ratio(target),
-            peers: "",
             rounds: Vec::new(),
         }
     }
@@ -153,7 +152,6 @@ impl Row {
             what: what.to_owned(),
             unit,
             target: Target::None,
-            peers: "",
             rounds: vec![Round {
                 native: None,
                 ours: figure,
@@ -165,12 +163,6 @@ impl Row {
     /// The same with a least figure as its target.
     pub(super) fn reaching(mut self, least: f64) -> Row {
         self.target = Target::AtLeast(least);
-        self
-    }
-
-    /// What others reach.
-    pub(super) fn peers(mut self, peers: &'static str) -> Row {
-        self.peers = peers;
         self
     }
 
@@ -243,10 +235,8 @@ fn median(figures: impl Iterator<Item = f64>) -> Option<f64> {
 }
 
 pub(super) fn print(rows: &[Row]) {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING);
-    table.set_header([
-        "ROW", "WHAT", "NATIVE", "FOREBAY", "RATIO", "TARGET", "", "OTHERS", "RCLONE",
+    let mut table = markdown_table([
+        "ROW", "WHAT", "NATIVE", "FOREBAY", "RATIO", "TARGET", "OUTCOME", "RCLONE",
     ]);
     for row in rows {
         let show = |figure: Option<f64>| figure.map_or("–".to_owned(), |f| row.unit.show(f));
@@ -271,21 +261,15 @@ pub(super) fn print(rows: &[Row]) {
             &ratio(row.measured()),
             &target,
             outcome,
-            row.peers,
             &ratio(row.rclone_ratio()),
         ]);
     }
-    for column in [2, 3, 4, 5, 8] {
+    for column in [2, 3, 4, 5, 7] {
         if let Some(column) = table.column_mut(column) {
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
-    for column in table.column_iter_mut() {
-        column.set_padding((0, 2));
-    }
-    for line in table.lines() {
-        println!("{}", line.trim_end());
-    }
+    println!("{table}\n");
 }
 
 #[derive(Serialize)]

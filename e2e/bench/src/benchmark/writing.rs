@@ -54,22 +54,19 @@ fn on_disk(
         &format!("{mode}: a large file in 1 MiB writes, until close returns"),
         Unit::MibPerS,
         0.8,
-    )
-    .peers("Curvine 385 MB/s");
+    );
     let mut random = [("random", "O_WRONLY"), ("random-rdwr", "O_RDWR")].map(|(name, flag)| {
         let what = format!("{mode}: 4 KiB random writes into it, {flag}, without open and close");
         Row::ratio(&format!("{id}-{name}"), &what, Unit::PerS, 0.8)
     });
     let mut small = [1, 4].map(|writers| {
-        let (name, peers) = match writers {
-            1 => (format!("{id}-small"), "Curvine 620/s"),
-            _ => (format!("{id}-small-4"), "Curvine 953/s"),
+        let name = match writers {
+            1 => format!("{id}-small"),
+            _ => format!("{id}-small-4"),
         };
         let what =
             format!("{mode}: create, write 4 KiB, close; {writers} at a time in one directory");
-        let row = Row::ratio(&name, &what, Unit::FilesPerS, 0.0)
-            .reaching(1_000.0)
-            .peers(peers);
+        let row = Row::ratio(&name, &what, Unit::FilesPerS, 0.0).reaching(1_000.0);
         (writers, row)
     });
     // First, because the disk is busy for a while after a large file, and a commit has to wait for it.

@@ -2,7 +2,7 @@
 
 use clap::Parser;
 use forebay_bench::scale::{Builder, Plan, Tree, measure};
-use forebay_testkit::{disk::Scratch, interrupt::clean_up_on_signals};
+use forebay_testkit::{disk::Scratch, interrupt::clean_up_on_signals, report::markdown_table};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::{process::ExitCode, time::Duration};
 
@@ -56,14 +56,16 @@ async fn run(mut args: Args) -> anyhow::Result<()> {
         let dir = scratch.make("masters")?;
         let figures = measure(&builder, &plan, &dir).await?;
         std::fs::remove_dir_all(dir)?;
-        println!(
-            "\n| {} million files, budget {} MiB | |\n|---|---|",
+        let title = format!(
+            "{} million files, budget {} MiB",
             tree.files() / MILLION,
             args.budget_mib
         );
+        let mut table = markdown_table([title.as_str(), "MEASURED"]);
         for (what, figure) in figures {
-            println!("| {what} | {figure} |");
+            table.add_row([what.to_owned(), figure]);
         }
+        println!("{table}\n");
     }
     Ok(())
 }

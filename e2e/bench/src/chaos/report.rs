@@ -1,7 +1,8 @@
 //! What a run came to, for people and as JSON.
 
 use super::{fault::Fault, ledger::Counts};
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::CellAlignment;
+use forebay_testkit::report::markdown_table;
 use serde_json::json;
 use std::{fmt, time::Duration};
 
@@ -125,9 +126,7 @@ impl Report {
 
     /// Prints all for people.
     pub fn print(&self) {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING);
-        table.set_header([
+        let mut table = markdown_table([
             "FAULT",
             "ROUNDS",
             "NEXT CHANGE P50",
@@ -164,12 +163,7 @@ impl Report {
                 column.set_cell_alignment(CellAlignment::Right);
             }
         }
-        for column in table.column_iter_mut() {
-            column.set_padding((0, 2));
-        }
-        for line in table.lines() {
-            println!("{}", line.trim_end());
-        }
+        println!("{table}\n");
         let Counts {
             done,
             refused,

@@ -5,11 +5,12 @@ mod plot;
 mod trace;
 mod workload;
 
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::CellAlignment;
 use forebay_cache::{
     PolicyKind,
     policy::{self, SimulatedTier, replay},
 };
+use forebay_testkit::report::markdown_table;
 use indicatif::ProgressIterator;
 use std::path::{Path, PathBuf};
 use workload::Workload;
@@ -43,9 +44,7 @@ pub fn run(traces: &[PathBuf], plot: &Path) -> anyhow::Result<()> {
     for path in traces {
         workloads.push(trace::read(path)?);
     }
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING);
-    table.set_header(["WORKLOAD", "CACHE"].into_iter().chain(names()));
+    let mut table = markdown_table(["WORKLOAD", "CACHE"].into_iter().chain(names()));
     let mut panels = Vec::new();
     for workload in workloads.iter().progress() {
         let of = |share: f64| ratios(workload, (workload.bytes() as f64 * share) as u64);
@@ -62,7 +61,7 @@ pub fn run(traces: &[PathBuf], plot: &Path) -> anyhow::Result<()> {
     for column in table.column_iter_mut().skip(1) {
         column.set_cell_alignment(CellAlignment::Right);
     }
-    println!("{}", table.trim_fmt());
+    println!("{table}");
     plot::draw(plot, &panels)
 }
 

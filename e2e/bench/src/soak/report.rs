@@ -7,7 +7,8 @@ use super::{
     scene::{Broken, Promise},
     tally::{Action, Concerned, Count, Tally, errno_name},
 };
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::CellAlignment;
+use forebay_testkit::report::markdown_table;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -229,19 +230,13 @@ fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
 
 /// Prints an aligned table whose first row is its head, and an empty line.
 fn print(rows: Vec<Vec<String>>) {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING);
+    let mut rows = rows.into_iter();
+    let mut table = markdown_table(rows.next().unwrap_or_default());
     for row in rows {
         table.add_row(row);
     }
     for column in table.column_iter_mut().skip(1) {
         column.set_cell_alignment(CellAlignment::Right);
     }
-    for column in table.column_iter_mut() {
-        column.set_padding((0, 2));
-    }
-    for line in table.lines() {
-        println!("{}", line.trim_end());
-    }
-    println!();
+    println!("{table}\n");
 }

@@ -34,7 +34,7 @@ pub(in crate::benchmark) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Re
                 hits,
                 target,
             );
-            rows.push(row.peers(if fill > 1.0 { "JuiceFS 22 to 26 %" } else { "" }));
+            rows.push(row);
         }
     }
     let what = "fetched beyond the dataset in a first epoch, worst of these";

@@ -1,6 +1,7 @@
 //! The results: for each row, the medians of its rounds and the ratio of their speeds.
 
-use comfy_table::{CellAlignment, presets::NOTHING};
+use comfy_table::CellAlignment;
+use forebay_testkit::report::markdown_table;
 use std::fmt;
 
 /// How the seconds of a round are shown.
@@ -63,9 +64,8 @@ fn show_ratio(ratio: f64) -> String {
 
 impl fmt::Display for Table {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
-        let mut table = comfy_table::Table::new();
-        table.load_style(NOTHING);
-        table.set_header(["", "FOREBAY", "BASELINE", "RATIO", "RATIO OF EACH ROUND"]);
+        let mut table =
+            markdown_table(["ROW", "FOREBAY", "BASELINE", "RATIO", "RATIO OF EACH ROUND"]);
         for Row { name, unit, rounds } in &self.rows {
             let ratios = rounds.iter().map(|(seconds, baseline)| baseline / seconds);
             table.add_row([
@@ -79,7 +79,7 @@ impl fmt::Display for Table {
         for column in table.column_iter_mut().skip(1).take(3) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        writeln!(formatter, "{}", table.trim_fmt())?;
+        writeln!(formatter, "{table}\n")?;
         formatter.write_str(
             "Medians. The baseline is the emptyDir unless the row names another. \
              A ratio above 1 is faster than the baseline.",
