@@ -297,6 +297,22 @@ def test_a_late_refusal_keeps_its_reason(scripted: Scripted, tmp_path: Path) -> 
         new_fs(tmp_path).cp_file("out/a", "out/b")
 
 
+def test_a_batch_of_deletions_retries_only_transient_failures(scripted: Scripted) -> None:
+    def failed(code: str) -> bytes:
+        error = f"<Error><Key>b</Key><Code>{code}</Code></Error>"
+        return response(200, f"<DeleteResult>{error}</DeleteResult>")
+
+    gateway = client.Client.from_environment()
+    scripted.responses = [failed("SlowDown"), response(204)]
+    gateway.delete("out", ["a", "b"])
+    for code, number in ("AccessDenied", errno.EACCES), ("OperationAborted", errno.EIO):
+        scripted.responses = [failed(code)]
+        with pytest.raises(OSError, match=f"{code}.*forebay://out/b") as failure:
+            gateway.delete("out", ["a", "b"])
+        assert failure.value.errno == number
+    assert [method for method, _ in scripted.requests] == ["POST", "DELETE", "POST", "POST"]
+
+
 def test_a_directory_is_found_without_a_marker(scripted: Scripted, tmp_path: Path) -> None:
     listing = "<Result><CommonPrefixes><Prefix>dir/sub/</Prefix></CommonPrefixes></Result>"
     scripted.responses += [response(404), response(200, listing)]

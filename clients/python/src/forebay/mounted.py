@@ -16,6 +16,10 @@ from .mounted_draft import open_draft
 T = TypeVar("T")
 
 _TYPES = {stat.S_IFREG: "file", stat.S_IFDIR: "directory"}
+# Up to this many files of a directory are not worth a second listing.
+_FEW_FILES = 4
+# Names of 255 bytes, each with its NUL, then fill the 64 KiB of an extended attribute.
+_UNLINK_NAMES = 256
 
 
 class MountedClaim(Claim):
@@ -114,10 +118,13 @@ class MountedClaim(Claim):
         if not stat.S_ISDIR(self._existing(path, os.lstat, follow=False).st_mode):
             self.unlink(path)
             return
-        if depth != 0:
-            for child in self.children(path):
-                self.remove(f"{path}/{child}", None if depth is None else depth - 1)
-        self.rmdir(path)
+        # Other programs may be deleting the same tree.
+        with suppress(FileNotFoundError):
+            if depth != 0:
+                for child in self._unlink_files(path):
+                    with suppress(FileNotFoundError):
+                        self.remove(f"{path}/{child}", None if depth is None else depth - 1)
+            self.rmdir(path)
 
     def catch_up(self) -> None:
         try:
@@ -126,6 +133,23 @@ class MountedClaim(Claim):
             # A FUSE host of version 0.2 lacks the attribute.
             if error.errno != errno.ENODATA:
                 raise
+
+    def _unlink_files(self, path: str) -> list[str]:
+        """Asks the FUSE host to delete a directory's files in batches. Returns what is left."""
+        if self._writable:
+            self.catch_up()
+        local = self._resolve(path)
+        entries = list(os.scandir(local))
+        files = [entry.name for entry in entries if not entry.is_dir(follow_symlinks=False)]
+        if len(files) <= _FEW_FILES:
+            return [entry.name for entry in entries]
+        # Older FUSE hosts refuse. After any other failure, `unlink` reports the file and reason.
+        with suppress(OSError):
+            for start in range(0, len(files), _UNLINK_NAMES):
+                names = "".join(f"{name}\0" for name in files[start : start + _UNLINK_NAMES])
+                # The flag keeps other file systems from storing the attribute.
+                os.setxattr(local, "user.forebay.unlink", os.fsencode(names), os.XATTR_REPLACE)
+        return self.children(path)
 
     def _existing(self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
         """Calls a function with a local path that another node may have just created."""

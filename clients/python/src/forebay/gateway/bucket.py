@@ -135,7 +135,11 @@ class Bucket(Claim):
             names |= {name, *(f"{'/'.join(parts[:end])}/" for end in range(1, len(parts)))}
         if not names:
             raise self._error(errno.ENOENT, path)
-        for name in sorted({"", *names}, reverse=True):
+        files = {name for name in names if name and not name.endswith("/")}
+        prefix = self.key(path)
+        self._client.delete(self.name, [f"{prefix}/{name}" for name in sorted(files)])
+        # A batch has no order, and a directory must be empty when it is deleted.
+        for name in sorted({"", *names} - files, reverse=True):
             self._client.request("DELETE", f"{directory}/{name}")
 
     def _find(self, path: str) -> Info | None:

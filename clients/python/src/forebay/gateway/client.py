@@ -22,6 +22,7 @@ from .signing import Signer
 _PAUSES = (0, 0, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4)
 # A copy of 5 GiB may be answered only when the store has finished it.
 _TIMEOUT_SECONDS = 300
+_MAX_DELETE_KEYS = 1000
 _TRANSIENT_STATUSES = (500, 502, 503, 504)
 _TRANSIENT_CODES = ("ConditionalRequestConflict", "InternalError", "RequestTimeout", "SlowDown")
 # For errors that follow the status 200. Without a code, the response was cut short.
@@ -105,7 +106,9 @@ class Client:
         if method in ("PUT", "POST"):
             # By this, the gateway recognizes the retry of a conditional write that has succeeded.
             headers["amz-sdk-invocation-id"] = str(uuid.uuid4())
-        has_result = "x-amz-copy-source" in headers or (method == "POST" and "uploadId" in query)
+        has_result = "x-amz-copy-source" in headers or (
+            method == "POST" and ("uploadId" in query or "delete" in query)
+        )
         for pause in _PAUSES:
             if pause:
                 time.sleep(random.SystemRandom().uniform(pause / 2, pause))
@@ -125,9 +128,34 @@ class Client:
             code, message = _reason(response)
             status = _STATUS_OF_CODE.get(code, 200) if response.status == 200 else response.status
             failure = self._refusal(name, headers, status, code, message)
-            if status not in _TRANSIENT_STATUSES and code not in _TRANSIENT_CODES:
+            if not _is_transient(status, code):
                 break
         raise failure
+
+    def delete(self, bucket: str, keys: list[str]) -> None:
+        """Deletes objects in any order, with `DeleteObjects` where possible."""
+        # XML cannot carry most control characters.
+        batched = [key for key in keys if key.isprintable()]
+        for start in range(0, len(batched), _MAX_DELETE_KEYS):
+            self._delete_batch(bucket, batched[start : start + _MAX_DELETE_KEYS])
+        for key in keys:
+            if not key.isprintable():
+                self.request("DELETE", f"{bucket}/{key}")
+
+    def _delete_batch(self, bucket: str, keys: list[str]) -> None:
+        document = ElementTree.Element("Delete")
+        ElementTree.SubElement(document, "Quiet").text = "true"
+        for key in keys:
+            ElementTree.SubElement(ElementTree.SubElement(document, "Object"), "Key").text = key
+        body = ElementTree.tostring(document, encoding="utf-8")
+        result = self.request("POST", bucket, {"delete": ""}, body=body).xml()
+        for error in result.iterfind("{*}Error"):
+            name, code = f"{bucket}/{error.findtext('{*}Key')}", error.findtext("{*}Code", "")
+            status = _STATUS_OF_CODE.get(code, 200)
+            # The gateway refuses only once to delete a version that its client has not seen.
+            if not _is_transient(status, code):
+                raise self._refusal(name, {}, status, code, error.findtext("{*}Message", ""))
+            self.request("DELETE", name)
 
     def _exchange(
         self, method: str, target: str, headers: Mapping[str, str], body: bytes
@@ -179,8 +207,12 @@ class Client:
         return OSError(number, text or f"{os.strerror(number)} ({status})", f"forebay://{name}")
 
 
+def _is_transient(status: int, code: str) -> bool:
+    return status in _TRANSIENT_STATUSES or code in _TRANSIENT_CODES
+
+
 def _is_success(method: str, response: Response, has_result: bool) -> bool:
-    # Copies and multipart uploads can fail after the status was sent.
+    # Copies, multipart uploads and batches of deletions can fail after the status was sent.
     if has_result:
         try:
             return response.status == 200 and response.xml().tag.endswith("Result")
