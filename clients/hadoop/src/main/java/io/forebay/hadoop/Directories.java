@@ -18,6 +18,15 @@ import org.apache.hadoop.fs.permission.FsPermission;
 
 /** Lists, creates and deletes directories while other programs do the same. */
 final class Directories {
+  /** Setting it deletes the files that it names, each followed by a NUL. */
+  private static final String UNLINK_ATTRIBUTE = "user.forebay.unlink";
+
+  /** Names of 255 bytes then fill the 64 KiB of an extended attribute. */
+  private static final int UNLINK_NAMES = 256;
+
+  /** Up to this many files of a directory are not worth a second listing. */
+  private static final int FEW_FILES = 4;
+
   private Directories() {}
 
   /** The entries of a directory, sorted by name as in HDFS, without unfinished replacements. */
@@ -59,6 +68,8 @@ final class Directories {
           if (!entry.isRoot()) {
             return Files.deleteIfExists(entry.local);
           }
+          // The kernel may still know names that were deleted in a batch.
+          entry.mount.catchUp();
           if (!list(entry.local).isEmpty()) {
             throw new DirectoryNotEmptyException(entry.local.toString());
           }
@@ -85,7 +96,7 @@ final class Directories {
   private static void deleteBelow(Path path) throws IOException {
     List<Path> children;
     try {
-      children = lstat(path).isDirectory() ? list(path) : Collections.emptyList();
+      children = lstat(path).isDirectory() ? unlinkFiles(path) : Collections.emptyList();
     } catch (NoSuchFileException e) {
       return;
     }
@@ -93,6 +104,29 @@ final class Directories {
       deleteBelow(child);
       Files.deleteIfExists(child);
     }
+  }
+
+  /** Asks the FUSE host to delete the files of a directory in batches. Returns what is left. */
+  private static List<Path> unlinkFiles(Path directory) throws IOException {
+    List<Path> children = list(directory);
+    List<String> files = new ArrayList<>();
+    for (Path child : children) {
+      if (!Files.isDirectory(child, LinkOption.NOFOLLOW_LINKS)) {
+        files.add(child.getFileName().toString());
+      }
+    }
+    if (files.size() <= FEW_FILES) {
+      return children;
+    }
+    for (int start = 0; start < files.size(); start += UNLINK_NAMES) {
+      List<String> batch = files.subList(start, Math.min(start + UNLINK_NAMES, files.size()));
+      byte[] names = Libc.bytes(String.join("\0", batch));
+      // Older FUSE hosts refuse. After any other failure, unlink reports the file and the reason.
+      if (Libc.replaceAttribute(directory, UNLINK_ATTRIBUTE, names) != 0) {
+        break;
+      }
+    }
+    return list(directory);
   }
 
   private static BasicFileAttributes lstat(Path path) throws IOException {

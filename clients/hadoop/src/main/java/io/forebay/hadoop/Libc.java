@@ -23,6 +23,7 @@ final class Libc {
   private static final int AT_FDCWD = -100;
   private static final int RENAME_NOREPLACE = 1;
   private static final int W_OK = 2;
+  private static final int XATTR_REPLACE = 2;
 
   /** Buffers for an extended attribute: one for most values, and the largest that Linux allows. */
   private static final int[] ATTRIBUTE_SIZES = {1 << 10, 64 << 10};
@@ -73,6 +74,12 @@ final class Libc {
     return null;
   }
 
+  /** Sets an extended attribute, but never creates one. */
+  static int replaceAttribute(Path path, String name, byte[] value) {
+    NativeLong size = new NativeLong(value.length);
+    return errno(() -> lsetxattr(bytes(path), bytes(name), value, size, XATTR_REPLACE));
+  }
+
   static int probeWriting(Path path) {
     return errno(() -> access(bytes(path), W_OK));
   }
@@ -111,6 +118,9 @@ final class Libc {
 
   private static native NativeLong getxattr(
       byte[] path, byte[] name, byte[] value, NativeLong size) throws LastErrorException;
+
+  private static native int lsetxattr(
+      byte[] path, byte[] name, byte[] value, NativeLong size, int flags) throws LastErrorException;
 
   private static native int access(byte[] path, int mode) throws LastErrorException;
 
