@@ -10,7 +10,7 @@ use super::{
 use crate::{Result, Upload, writer::PROBE_PREFIX};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, StatusCode};
+use http::{HeaderMap, HeaderName, StatusCode, header::CONTENT_ENCODING};
 use std::time::{Duration, Instant};
 
 pub(crate) const CRC32C: HeaderName = HeaderName::from_static("x-amz-checksum-crc32c");
@@ -39,7 +39,8 @@ pub(super) enum Checksum {
 #[derive(Debug, Default)]
 pub(super) struct Checksums {
     found: Option<(Checksum, Instant)>,
-    uploaded: u64,
+    /// Bytes that it has accepted since the last probe.
+    pub(super) uploaded: u64,
 }
 
 impl Checksums {
@@ -51,8 +52,7 @@ impl Checksums {
         {
             return Some(found);
         }
-        self.uploaded += bytes;
-        if self.uploaded < PROBE_AFTER {
+        if self.uploaded + bytes < PROBE_AFTER {
             return Some(Checksum::Md5);
         }
         self.set(Checksum::Md5, now);
@@ -89,9 +89,13 @@ impl Chunks {
         }
     }
 
-    /// Without `Content-Encoding`, which some stores would keep with the object.
     pub(super) fn announce(&self, request: Draft) -> Result<Draft> {
+        let encoding = match request.headers.get(CONTENT_ENCODING) {
+            Some(own) => format!("aws-chunked,{}", String::from_utf8_lossy(own.as_bytes())),
+            None => "aws-chunked".to_owned(),
+        };
         request
+            .with_header(CONTENT_ENCODING, &encoding)?
             .with_header(TRAILER, CRC32C.as_str())?
             .with_header(DECODED_LENGTH, &self.length.to_string())
     }
@@ -139,20 +143,24 @@ impl Chunks {
     }
 }
 
+/// The bytes of a change that need a checksum.
+pub(super) fn checked_bytes(change: &Change<'_>) -> u64 {
+    match change {
+        Change::Put { content, .. }
+        | Change::UploadPart {
+            content,
+            has_checksum: true,
+            ..
+        } => content.len() as u64,
+        Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
+            content.length()
+        }
+        _ => 0,
+    }
+}
+
 impl Bucket {
-    pub(super) async fn checksum_for(&self, change: &Change<'_>) -> Checksum {
-        let bytes = match change {
-            Change::Put { content, .. }
-            | Change::UploadPart {
-                content,
-                has_checksum: true,
-                ..
-            } => content.len() as u64,
-            Change::PutLarge { content, .. } | Change::UploadLargePart { content, .. } => {
-                content.length()
-            }
-            _ => 0,
-        };
+    pub(super) async fn checksum_for(&self, bytes: u64) -> Checksum {
         if bytes <= SMALL || !self.route().writes().may_verify_crc() {
             return Checksum::Md5;
         }
@@ -285,7 +293,10 @@ mod tests {
     fn one_upload_probes_and_the_result_expires() {
         let (mut known, now) = (Checksums::default(), Instant::now());
         assert_eq!(
-            [(); 3].map(|()| known.choose(PROBE_AFTER / 2, now)),
+            [0, PROBE_AFTER / 2, PROBE_AFTER].map(|uploaded| {
+                known.uploaded = uploaded;
+                known.choose(PROBE_AFTER / 2, now)
+            }),
             [Some(Checksum::Md5), None, Some(Checksum::Md5)]
         );
         known.set(Checksum::Trailer, now);

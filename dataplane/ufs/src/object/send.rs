@@ -3,7 +3,7 @@
 use super::{
     bucket::{Bucket, MAX_ERROR_DOCUMENT},
     change::Change,
-    checksum::{Checksum, Chunks, with_crc},
+    checksum::{Checksum, Chunks, checked_bytes, with_crc},
     refusal::Operation,
     request::Draft,
     xml::{self, change_document},
@@ -115,8 +115,10 @@ impl Bucket {
         key: &Bytes,
         change: &Change<'_>,
     ) -> Result<Option<Written>, Failure> {
-        self.send_change(key, change, self.checksum_for(change).await)
+        let bytes = checked_bytes(change);
+        self.send_change(key, change, self.checksum_for(bytes).await)
             .await
+            .inspect(|_| self.checksums.lock().uploaded += bytes)
     }
 
     pub(super) async fn send_change(
