@@ -32,6 +32,8 @@ fn only_the_named_files_of_the_directory_are_removed() {
                 .keys()
                 .into_iter()
                 .filter(|key| !key.ends_with('/'))
+                .collect::<std::collections::BTreeSet<_>>()
+                .into_iter()
                 .eq(["d/stays", "d/sub/f", "outside"]),
             "{store}: {:?}",
             store.keys()

@@ -21,7 +21,7 @@ use forebay_cache::Store;
 use forebay_client::{DraftRecord, Error, Result, Upload};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Fingerprint, Ranges, ShownMount};
-use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore};
+use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore, UploadId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
 use large_part::FilePart;
@@ -292,7 +292,7 @@ impl Uploads {
             let stored = writer.put(&to.key, bytes, &condition).await;
             return stored.map_err(|error| from_ufs(&error));
         }
-        let (mut attempts, mut edits, mut condition) = (0, to.edits.as_ref(), condition);
+        let (mut attempts, mut edits) = (0, to.edits.as_ref());
         loop {
             attempts += 1;
             let started = self.start_upload(writer, to.mount, &to.key).await?;
@@ -310,10 +310,6 @@ impl Uploads {
                 )
                 .await
             {
-                // The store has ignored the ranges of the parts to copy.
-                Ok(stored) if stored.size != size && edits.take().is_some() => {
-                    condition = Precondition::Version(stored);
-                }
                 Err(error)
                     if !error.code.is_transient()
                         && error.code != Code::Stale
@@ -338,7 +334,8 @@ impl Uploads {
         (size, part_size): (u64, u64),
         (condition, edits): (&Precondition, Option<&Ranges>),
     ) -> Result<Fingerprint> {
-        let (upload, is_refused) = (&started.upload, &AtomicBool::new(false));
+        let (upload, [has_reused, is_refused]) =
+            (&started.upload, &[false; 2].map(AtomicBool::new));
         let starts = (0..size).step_by(part_size as usize).skip(parts.len());
         let rest = stream::iter(starts).map(|start| {
             let (number, range) = (
@@ -352,7 +349,10 @@ impl Uploads {
                     && !is_refused.load(Relaxed)
                 {
                     match writer.reuse_part(upload, number, old, range.clone()).await {
-                        Ok(part) => return Ok(part),
+                        Ok(part) => {
+                            has_reused.store(true, Relaxed);
+                            return Ok(part);
+                        }
                         Err(_) => is_refused.store(true, Relaxed),
                     }
                 }
@@ -362,6 +362,12 @@ impl Uploads {
         });
         let stored = async {
             parts.append(&mut rest.buffered(self.parts).try_collect().await?);
+            if has_reused.load(Relaxed) && listed_bytes(writer, upload).await != Some(size) {
+                return Err(Error::new(
+                    Code::Unsupported,
+                    "the store does not confirm the sizes of the parts that it has copied",
+                ));
+            }
             let completed = writer
                 .complete_upload(&started.upload, &parts, condition)
                 .await;
@@ -404,6 +410,19 @@ impl Uploads {
         let permits = bytes.div_ceil(PERMIT) as u32;
         self.room.acquire_many(permits).await.ok()
     }
+}
+
+/// The size of all parts. A store that ignores the range of a copy would make a wrong object of them.
+async fn listed_bytes(writer: &dyn StoreWriter, upload: &forebay_ufs::Upload) -> Option<u64> {
+    let parts = writer
+        .object_api()?
+        .list_parts(UploadId {
+            key: &upload.key,
+            id: &upload.id,
+        })
+        .await
+        .ok()?;
+    Some(parts.iter().map(|part| part.size).sum())
 }
 
 pub(crate) fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {

@@ -379,7 +379,7 @@ impl S3 for Service {
         let input = req.input;
         self.admit(Op::Put, &input.key).await?;
         Ok(S3Response::new(CreateMultipartUploadOutput {
-            upload_id: Some(self.uploads.start(input.metadata)),
+            upload_id: Some(self.uploads.start(input.key, input.metadata)),
             ..CreateMultipartUploadOutput::default()
         }))
     }
@@ -401,6 +401,51 @@ impl S3 for Service {
         Ok(S3Response::new(UploadPartOutput {
             e_tag: Some(ETag::Strong(format!("part-{number}"))),
             ..UploadPartOutput::default()
+        }))
+    }
+
+    async fn list_parts(
+        &self,
+        req: S3Request<s3s::dto::ListPartsInput>,
+    ) -> S3Result<S3Response<s3s::dto::ListPartsOutput>> {
+        self.admit(Op::List, &req.input.key).await?;
+        let sizes = self
+            .uploads
+            .sizes(&req.input.upload_id)
+            .ok_or(S3ErrorCode::NoSuchUpload)?;
+        let part = |(number, size): (i32, u64)| s3s::dto::Part {
+            part_number: Some(number),
+            size: Some(size.cast_signed()),
+            e_tag: Some(ETag::Strong(format!("part-{number}"))),
+            ..Default::default()
+        };
+        Ok(S3Response::new(s3s::dto::ListPartsOutput {
+            parts: Some(sizes.into_iter().map(part).collect()),
+            is_truncated: Some(false),
+            ..Default::default()
+        }))
+    }
+
+    async fn list_multipart_uploads(
+        &self,
+        req: S3Request<s3s::dto::ListMultipartUploadsInput>,
+    ) -> S3Result<S3Response<s3s::dto::ListMultipartUploadsOutput>> {
+        let prefix = req.input.prefix.unwrap_or_default();
+        self.admit(Op::List, &prefix).await?;
+        let below = self
+            .uploads
+            .all()
+            .into_iter()
+            .filter(|(key, _)| key.starts_with(&prefix));
+        let uploads = below.map(|(key, id)| s3s::dto::MultipartUpload {
+            key: Some(key),
+            upload_id: Some(id),
+            ..Default::default()
+        });
+        Ok(S3Response::new(s3s::dto::ListMultipartUploadsOutput {
+            uploads: Some(uploads.collect()),
+            is_truncated: Some(false),
+            ..Default::default()
         }))
     }
 

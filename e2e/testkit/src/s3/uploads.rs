@@ -13,6 +13,7 @@ use std::{
 /// An upload that is not finished.
 #[derive(Debug, Default)]
 pub(super) struct Upload {
+    key: String,
     pub(super) metadata: Option<Metadata>,
     /// By number.
     parts: BTreeMap<i32, Bytes>,
@@ -74,9 +75,10 @@ pub(super) struct Uploads {
 
 impl Uploads {
     /// Returns the id of a new upload.
-    pub(super) fn start(&self, metadata: Option<Metadata>) -> String {
+    pub(super) fn start(&self, key: String, metadata: Option<Metadata>) -> String {
         let id = self.ids.fetch_add(1, Ordering::Relaxed).to_string();
         let upload = Upload {
+            key,
             metadata,
             ..Upload::default()
         };
@@ -98,6 +100,33 @@ impl Uploads {
             .get_mut(id)
             .map(|upload| upload.copied.insert(number, part))
             .is_some()
+    }
+
+    /// The sizes of the parts by their numbers.
+    pub(super) fn sizes(&self, id: &str) -> Option<BTreeMap<i32, u64>> {
+        let started = self.started.lock();
+        let Upload { parts, copied, .. } = started.get(id)?;
+        let copied = copied
+            .iter()
+            .map(|(number, (_, range))| (*number, range.end - range.start));
+        Some(
+            copied
+                .chain(
+                    parts
+                        .iter()
+                        .map(|(number, part)| (*number, part.len() as u64)),
+                )
+                .collect(),
+        )
+    }
+
+    /// Keys and ids.
+    pub(super) fn all(&self) -> std::collections::BTreeSet<(String, String)> {
+        self.started
+            .lock()
+            .iter()
+            .map(|(id, upload)| (upload.key.clone(), id.clone()))
+            .collect()
     }
 
     pub(super) fn incomplete(&self) -> usize {

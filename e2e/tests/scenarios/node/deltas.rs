@@ -6,6 +6,7 @@ use super::{
     write_back::{RECOVERY, SOON, start, start_with},
 };
 use crate::world::eventually;
+use forebay_testkit::s3::{Effect, Fault, Op};
 use rustix::process::Signal;
 use std::{fs, path::Path};
 
@@ -181,6 +182,17 @@ fn the_store_gets_the_parts_that_have_changed() {
             "{change}"
         );
     }
+    // Copies whose sizes the store does not confirm are not used.
+    let (refusal, before) = (
+        node.world
+            .server
+            .inject(Fault::new(Effect::AccessDenied).on(Op::List).below("x/f")),
+        node.world.server.stats(),
+    );
+    program.run("fds = reopen(); put(32 * M, 1); both(os.close)");
+    node.await_clean();
+    assert_eq!((node.world.server.stats() - before).part_bytes, 34 * MIB);
+    refusal.lift();
     // While it stays open, the draft continues in a copy.
     program.run("fds = reopen(); put(3, 1); both(os.fsync)");
     node.await_clean();
