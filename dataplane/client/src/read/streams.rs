@@ -11,8 +11,8 @@ const SLACK: u64 = 2 << 20;
 const FIRST: u64 = 1 << 20;
 /// After so many reads of others, a stream has ended. Its pages would keep their memory from those.
 const IDLE: u64 = 256;
-/// The largest window.
-const LARGEST: u64 = 32 << 20;
+/// The largest window: a request for each connection to a worker.
+const LARGEST: u64 = 64 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
 struct Stream {
@@ -101,10 +101,10 @@ mod tests {
     #[test]
     fn a_sequential_stream_is_fetched_ever_further_ahead() {
         let mut streams = Streams::default();
-        let ahead: Vec<u64> = (0..8)
+        let ahead: Vec<u64> = (0..9)
             .map(|i| streams.observe(&(i * MIB..(i + 1) * MIB)) / MIB)
             .collect();
-        assert_eq!(ahead, [0, 1, 2, 4, 8, 16, 32, 32]);
+        assert_eq!(ahead, [0, 1, 2, 4, 8, 16, 32, 64, 64]);
         assert!(streams.wants(&(20 * MIB..21 * MIB)));
         assert!(!streams.wants(&(0..MIB)));
     }
