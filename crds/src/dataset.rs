@@ -146,8 +146,8 @@ pub struct Write {
     /// that enforces conditional uploads. Defaults to `local`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locks: Option<LockScope>,
-    /// What a reader sees of later writes on its node. `current`: all of them. `snapshot`: none, and it reads at the speed of
-    /// the disk, which suits checkpoints and tables. Defaults to `current`.
+    /// What a reader sees of later writes on its node. `current`: all of them. `snapshot`: it may keep its version, and
+    /// reads at the speed of the disk, which suits checkpoints and tables. Defaults to `current`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readers: Option<Readers>,
     /// Glob patterns of logs, relative to each mount, such as `**/*.log`: at most 16. In either mode, these files are
@@ -193,7 +193,7 @@ pub enum LockScope {
 pub enum Readers {
     /// All of them.
     Current,
-    /// None.
+    /// None, unless it opens the file during a write or seconds after one.
     Snapshot,
 }
 

@@ -1184,9 +1184,18 @@ spec:
                       rule: >-
                         self.matches('^[1-9][0-9]*([.][0-9]{1,9})?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$')
                         && quantity(self).compareTo(quantity('8Ei')) < 0
+                  readers:
+                    description: What a reader sees of later writes on its node.
+                    enum:
+                    - current
+                    - snapshot
+                    type: string
                 required:
                 - mode
                 type: object
+                x-kubernetes-validations:
+                - message: "readers: snapshot cannot be used with locks: cluster, because a lock must show the latest version"
+                  rule: "!(has(self.readers) && self.readers == 'snapshot' && has(self.locks) && self.locks == 'cluster')"
             required:
             - mounts
             type: object

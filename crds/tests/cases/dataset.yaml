@@ -132,6 +132,9 @@ spec: {isolated: true}
 refused: "spec: write.mode must be through in an isolated Dataset, whose files stay on their nodes"
 spec: {isolated: true, write: {mode: back}}
 ---
+refused: "spec.write: readers: snapshot cannot be used with locks: cluster, because a lock must show the latest version"
+spec: {write: {mode: through, locks: cluster, readers: snapshot}}
+---
 refused: "spec.mounts[0].options.roleArn: must be the name of a cloud resource"
 spec: {mounts: [{uri: s3://a, auth: {serviceAccountName: s}, options: {roleArn: "my role"}}]}
 ---
