@@ -214,6 +214,12 @@ impl DirtyLog {
                     state.live.get(&inode).map(|it| it.name) == known.as_ref().map(|it| it.name)
                 })
                 .ok_or(io::ErrorKind::NotFound)?;
+            let previous = state
+                .live
+                .get(&inode)
+                .filter(|_| is_durable)
+                .map(|it| read(&log, &it.entry))
+                .transpose()?;
             log.write_all_at(&entry, state.end)?;
             let entry = state.end..state.end + entry.len() as u64;
             state.end = entry.end;
@@ -226,7 +232,12 @@ impl DirtyLog {
                 },
             );
             drop(state);
-            if is_durable { log.sync_data() } else { Ok(()) }
+            let synced = if is_durable { log.sync_data() } else { Ok(()) };
+            if let (Err(_), Some(previous)) = (&synced, previous) {
+                // The caller goes back to the content of that record, so a restart must not find this one.
+                self.keep(content, inode, &previous[HEADER..], false)?;
+            }
+            synced
         };
         append().inspect_err(|_| {
             if known.is_none() {
