@@ -70,10 +70,10 @@ impl Draft {
         };
         let record = DraftRecord::new(file, attr, Xattrs::default(), place);
         let progress = Progress::unchanged(Custody::Own).after(Event::Wrote);
-        let mut draft = Draft::new(context, id, record, Arc::new(content), progress);
+        let draft = Draft::new(context, id, record, Arc::new(content), progress);
         if let Some(claim) = claim {
             claim.keep();
-            draft.state.get_mut().is_claimed = true;
+            draft.state.lock().is_claimed = true;
         }
         Ok(draft)
     }

@@ -1,6 +1,6 @@
 //! What all drafts of a volume share.
 
-use super::{directory_times::DirectoryTimes, held::Held};
+use super::{directory_times::DirectoryTimes, held::Held, name_index::NameIndex};
 use crate::vfs::Vfs;
 use async_trait::async_trait;
 use forebay_client::{Error, LocalWorker, Result};
@@ -37,6 +37,7 @@ pub(crate) struct Context {
     pub(crate) observer: Option<Weak<dyn Observer>>,
     /// Without one, other nodes can create the same name until it is published.
     pub(crate) locks: Option<Held>,
+    pub(crate) names: Arc<NameIndex>,
     pub(crate) times: DirectoryTimes,
     pub(crate) runtime: Handle,
 }

@@ -4,6 +4,7 @@ use super::{
     changes::{Edits, Forked, Tracker},
     context::{Context, DraftId, Place},
     disk::now_ns,
+    name_index::{Indexed, Named},
     progress::{Custody, Event, Progress, Revision, Stage},
     room::Room,
     streaming::Streaming,
@@ -27,7 +28,7 @@ pub(crate) struct Draft {
     pub(super) turn: Mutex<()>,
     /// Held while the worker learns of its dirty copy.
     pub(super) reporting: Mutex<()>,
-    pub(super) state: parking_lot::Mutex<State>,
+    pub(super) state: Indexed<State>,
 }
 
 pub(super) struct State {
@@ -129,6 +130,12 @@ impl Content {
     }
 }
 
+impl Named for State {
+    fn name(&self) -> Option<&Name> {
+        self.record.place.as_ref().map(|(_, name)| name)
+    }
+}
+
 impl State {
     pub(super) fn apply(&mut self, event: Event) {
         self.progress = self.progress.clone().after(event);
@@ -219,18 +226,22 @@ impl Draft {
             turn: Mutex::default(),
             is_stuck: AtomicBool::new(false),
             reporting: Mutex::default(),
-            state: parking_lot::Mutex::new(State {
-                record,
-                progress,
-                content: Content::new(file),
-                dirty: None,
-                unanswered: None,
-                is_claimed: false,
-                may_have_moved: false,
-                placed_in: Some(context.vfs.namespace().lost_below()),
-                writers: 0,
-                is_flushed: false,
-            }),
+            state: Indexed::new(
+                context.names.clone(),
+                id,
+                State {
+                    record,
+                    progress,
+                    content: Content::new(file),
+                    dirty: None,
+                    unanswered: None,
+                    is_claimed: false,
+                    may_have_moved: false,
+                    placed_in: Some(context.vfs.namespace().lost_below()),
+                    writers: 0,
+                    is_flushed: false,
+                },
+            ),
         }
     }
 
@@ -256,8 +267,8 @@ impl Draft {
             Some(file) => file,
             None => Arc::new(File::open("/dev/null")?),
         };
-        let mut draft = Draft::new(context, id, record.clone(), file, progress);
-        let state = draft.state.get_mut();
+        let draft = Draft::new(context, id, record.clone(), file, progress);
+        let mut state = draft.state.lock();
         state.placed_in = None;
         // What was announced may have changed.
         state.content.streaming = Streaming::Off;
@@ -273,6 +284,7 @@ impl Draft {
                 since_ns: dirty.since_ns,
             });
         }
+        drop(state);
         Ok(draft)
     }
 

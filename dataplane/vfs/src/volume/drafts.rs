@@ -1,7 +1,7 @@
 //! The drafts of a volume, by id and by name, and who uses them.
 
 use super::turns::Turns;
-use crate::draft::{Draft, DraftId};
+use crate::draft::{Draft, DraftId, NameIndex};
 use forebay_types::{Ino, Name};
 use parking_lot::Mutex;
 use std::{collections::HashMap, sync::Arc};
@@ -9,6 +9,7 @@ use std::{collections::HashMap, sync::Arc};
 #[derive(Default)]
 pub(super) struct Drafts {
     table: Mutex<HashMap<DraftId, Row>>,
+    pub(super) names: Arc<NameIndex>,
     /// Held while a writer opens a file, or saves it at its end.
     pub(super) openings: Turns<DraftId>,
 }
@@ -114,17 +115,44 @@ impl Drafts {
         Some(self.table.lock().get(&id)?.draft.clone())
     }
 
-    /// Of the matching drafts, one to which its name leads; with `or_read`, else one that is only read.
-    pub(super) fn find(&self, or_read: bool, is: impl Fn(&Draft) -> bool) -> Option<Arc<Draft>> {
+    /// Of the matching drafts with a name, one to which the name leads; with `or_read`, else one that is only read.
+    pub(super) fn find(
+        &self,
+        name: &Name,
+        or_read: bool,
+        is: impl Fn(&Draft) -> bool,
+    ) -> Option<Arc<Draft>> {
         let table = self.table.lock();
-        let found = table.values().filter(|row| is(&row.draft));
-        let best = found.max_by_key(|row| row.is_shown())?;
-        (best.is_shown() || (or_read && !best.is_abandoned)).then(|| best.draft.clone())
+        let mut ids = self.names.get(name);
+        loop {
+            let found = best(
+                ids.iter()
+                    .filter_map(|id| table.get(id))
+                    .filter(|row| is(&row.draft)),
+                or_read,
+            );
+            // A rename may have given the name to another draft meanwhile.
+            let before = std::mem::replace(&mut ids, self.names.get(name));
+            if found.is_some() || ids == before {
+                return found;
+            }
+        }
+    }
+
+    /// The same for a scratch file under any of its names.
+    pub(super) fn with_serial(&self, serial: Ino, or_read: bool) -> Option<Arc<Draft>> {
+        best(
+            self.table
+                .lock()
+                .values()
+                .filter(|row| row.draft.has_serial(serial)),
+            or_read,
+        )
     }
 
     /// The draft with a name, even if it is only read.
     pub(super) fn at(&self, dir: Ino, name: &Name) -> Option<Arc<Draft>> {
-        self.find(true, |draft| draft.is_at(dir, name))
+        self.find(name, true, |draft| draft.is_at(dir, name))
     }
 
     /// The drafts in a directory to which their names lead.
@@ -152,4 +180,9 @@ impl Drafts {
         let table = self.table.lock();
         table.values().map(|row| row.draft.clone()).collect()
     }
+}
+
+fn best<'a>(rows: impl Iterator<Item = &'a Row>, or_read: bool) -> Option<Arc<Draft>> {
+    let best = rows.max_by_key(|row| row.is_shown())?;
+    (best.is_shown() || (or_read && !best.is_abandoned)).then(|| best.draft.clone())
 }

@@ -207,6 +207,7 @@ impl Volume {
 
     /// The draft to which a name leads.
     pub(super) fn shown_at(&self, dir: Ino, name: &Name) -> Option<Arc<Draft>> {
-        self.drafts.find(false, |draft| draft.is_at(dir, name))
+        self.drafts
+            .find(name, false, |draft| draft.is_at(dir, name))
     }
 }

@@ -67,11 +67,11 @@ impl Volume {
         {
             found = self.vfs().lookup(dir, name).await?;
         }
-        let linked = found.value.filter(is_linked);
-        let is_it = |draft: &Draft| {
-            draft.is_at(dir, name) || linked.is_some_and(|file| draft.has_serial(file.serial))
+        let linked = || {
+            self.drafts
+                .with_serial(found.value.filter(is_linked)?.serial, false)
         };
-        if let Some(draft) = self.drafts.find(false, is_it) {
+        if let Some(draft) = self.shown_at(dir, name).or_else(linked) {
             return Ok(written(draft));
         }
         let value = found.value.map(|attr| Entry {
@@ -129,7 +129,7 @@ impl Volume {
     }
 
     fn of_serial(&self, serial: Ino) -> Option<Arc<Draft>> {
-        self.drafts.find(true, |draft| draft.has_serial(serial))
+        self.drafts.with_serial(serial, true)
     }
 
     /// Applies an operation that a program has asked for, which changes the times of `dirs`.
@@ -269,7 +269,7 @@ impl Volume {
     pub(super) fn opened_meanwhile(&self, file: &Named, at: (Ino, &Name)) -> Option<Arc<Draft>> {
         let ino = file.attr.filter(|_| file.draft.is_none())?.ino;
         let is_it = |draft: &Draft| draft.ino() == ino && draft.is_at(at.0, at.1);
-        self.drafts.find(true, is_it)
+        self.drafts.find(at.1, true, is_it)
     }
 
     /// To be called in the draft's turn.

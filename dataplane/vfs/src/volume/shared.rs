@@ -44,6 +44,7 @@ impl Volume {
             vfs,
             observer,
             locks: locks.map(Held::new),
+            names: drafts.names.clone(),
             times: DirectoryTimes::default(),
             runtime: Handle::current(),
         });

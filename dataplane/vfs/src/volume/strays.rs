@@ -15,8 +15,10 @@ impl Volume {
                 .is_some_and(|own| own < dir)
         };
         let matters = || {
-            name.is_some_and(|name| self.shown_at(dir, name).is_none())
-                && self.drafts.find(false, is_elsewhere).is_some()
+            name.is_some_and(|name| {
+                self.shown_at(dir, name).is_none()
+                    && self.drafts.find(name, false, is_elsewhere).is_some()
+            })
         };
         let era = self.namespace().confirm_loss(matters).await;
         if era == Ino(0) || self.namespace().is_cut_off() {
