@@ -52,14 +52,14 @@ impl Change {
 
 impl Draft {
     /// A new file. `file`: where the under store gets it. Without a `place`, it is saved nowhere.
-    pub(crate) async fn create(
+    pub(crate) fn create(
         context: &Arc<Context>,
         id: DraftId,
         (file, place): (FileRef, Option<Place>),
+        content: File,
         (access, special): (Access, Option<Special>),
         claim: Option<Claim>,
-    ) -> Result<Draft> {
-        let content = context.worker()?.create_draft(file.mount).await?;
+    ) -> Draft {
         let attr = Attr {
             mode: access.mode,
             uid: access.uid,
@@ -75,7 +75,7 @@ impl Draft {
             claim.keep();
             draft.state.lock().is_claimed = true;
         }
-        Ok(draft)
+        draft
     }
 
     /// The draft of a published file, whose content is not fetched yet.

@@ -3,8 +3,13 @@
 use super::{drafts::Role, holder::Asking, shared::Volume, whole::Whole, writer::Writer};
 use crate::draft::{Draft, DraftId, Place, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
-use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Special, Xattrs};
-use std::sync::{Arc, atomic::Ordering};
+use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
+use futures::future::{OptionFuture, maybe_done};
+use std::{
+    fs::File,
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+};
 
 /// A file to create.
 #[derive(Clone, Debug)]
@@ -47,16 +52,44 @@ impl Volume {
                 None => Ok(None),
             }
         };
-        let (file, claim) = tokio::join!(self.leased_key(new.dir, &name), claim);
-        let ((file, asking), claim, is_named) = (file?, claim?, place.is_some());
+        let (file, claim) = tokio::join!(self.key_and_content(new.dir, &name), claim);
+        let ((file, content, asking), claim, is_named) = (file?, claim?, place.is_some());
         let kind = (new.access, new.special);
-        let draft = Draft::create(&self.context, id, (file, place), kind, claim).await?;
+        let draft = Draft::create(&self.context, id, (file, place), content, kind, claim);
         if is_named {
             self.context.times.touch(new.dir, now_ns());
         }
         let draft = self.add(draft, moves);
         asking.end_in(new.dir);
         Ok(Writer::local(self, draft))
+    }
+
+    /// What a new file needs of the leader and of the worker. Both are asked at once if the mount can be guessed.
+    async fn key_and_content(&self, dir: Ino, name: &Name) -> Result<(FileRef, File, Asking<'_>)> {
+        let create = |mount| async move { self.context.worker()?.create_draft(mount).await };
+        let guess = self
+            .last_created
+            .lock()
+            .filter(|(last, _)| *last == dir)
+            .map(|(_, mount)| mount);
+        let mut early = pin!(maybe_done(OptionFuture::from(guess.map(create))));
+        let mut key = pin!(self.leased_key(dir, name));
+        let (file, asking) = tokio::select! {
+            biased;
+            key = &mut key => key,
+            () = &mut early => key.await,
+        }?;
+        *self.last_created.lock() = Some((dir, file.mount));
+        let mut content = None;
+        if guess == Some(file.mount) {
+            early.as_mut().await;
+            content = early.take_output().flatten();
+        }
+        let content = match content {
+            Some(content) => content,
+            None => create(file.mount).await,
+        }?;
+        Ok((file, content, asking))
     }
 
     /// Adds a draft with its first writer. `moves`: the count before its key was asked for.

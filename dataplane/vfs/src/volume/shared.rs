@@ -7,7 +7,8 @@ use crate::{
     vfs::Vfs,
 };
 use forebay_client::LockSession;
-use forebay_types::MountId;
+use forebay_types::{Ino, MountId};
+use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::sync::{Arc, Weak, atomic::AtomicU64};
 use tokio::runtime::Handle;
@@ -25,6 +26,8 @@ pub struct Volume {
     pub(super) holder: Arc<Holder>,
     /// Counts the starts and ends of renames of directories, which change keys.
     pub(super) moves: Arc<AtomicU64>,
+    /// The directory and mount of the last new file.
+    pub(super) last_created: Arc<Mutex<Option<(Ino, MountId)>>>,
     /// Held while a request of a lock owner is handled.
     pub(super) owners: Arc<Turns<u64>>,
     /// Whether a mount has `locks=cluster`.
@@ -54,6 +57,7 @@ impl Volume {
             drafts,
             quotas,
             moves: Arc::default(),
+            last_created: Arc::default(),
             holder: Arc::new(Holder::new(None)),
             owners: Arc::default(),
             cluster_locks: Arc::new(Cache::new(MOUNTS)),
