@@ -282,6 +282,11 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
+    /// Whether the worker is in this process, whose successor continues with [`LocalWorker::kept_drafts`].
+    fn is_embedded(&self) -> bool {
+        false
+    }
+
     /// What a former process has kept, in the order in which it was written.
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
         Ok(Vec::new())

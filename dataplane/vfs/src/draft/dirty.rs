@@ -5,7 +5,7 @@ use super::{
     file::{DirtyCopy, Draft},
     progress::{Custody, Event, Stage},
 };
-use forebay_client::{Changes, Error, Keep, Result};
+use forebay_client::{Changes, DraftRecord, Error, Keep, Result};
 use forebay_types::ContentId;
 use std::{fs::File, sync::Arc};
 
@@ -70,7 +70,24 @@ impl Draft {
         let unmodified = before
             .as_ref()
             .filter(|before| before.revision == revision && Arc::ptr_eq(&before.file, &file));
-        if unmodified.is_some_and(|before| before.record == record) && is_durable == was_durable {
+        // Only an embedded worker has to know of an upload. A FUSE host assumes one for each dirty file of its predecessor.
+        let is_embedded = self
+            .context
+            .worker()
+            .is_ok_and(|worker| worker.is_embedded());
+        let is_known = |before: &DirtyCopy| {
+            let maybe_stored = if is_embedded {
+                record.maybe_stored
+            } else {
+                before.record.maybe_stored
+            };
+            before.record
+                == DraftRecord {
+                    maybe_stored,
+                    ..record.clone()
+                }
+        };
+        if unmodified.is_some_and(is_known) && is_durable == was_durable {
             return true;
         }
         let since_ns = before.as_ref().map_or_else(now_ns, |it| it.since_ns);

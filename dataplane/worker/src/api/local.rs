@@ -117,6 +117,10 @@ impl LocalWorker for LocalSession {
         self.engine.dirty.check_successor(lost, present).await
     }
 
+    fn is_embedded(&self) -> bool {
+        true
+    }
+
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
         self.engine.dirty.kept_drafts().await
     }
