@@ -1,6 +1,6 @@
 //! What all drafts of a volume share.
 
-use super::{directory_times::DirectoryTimes, held::Held, name_index::NameIndex};
+use super::{batch::Batches, directory_times::DirectoryTimes, held::Held, name_index::NameIndex};
 use crate::vfs::Vfs;
 use async_trait::async_trait;
 use forebay_client::{Error, LocalWorker, Result};
@@ -38,6 +38,7 @@ pub(crate) struct Context {
     /// Without one, other nodes can create the same name until it is published.
     pub(crate) locks: Option<Held>,
     pub(crate) names: Arc<NameIndex>,
+    pub(crate) batches: Batches,
     pub(crate) times: DirectoryTimes,
     pub(crate) runtime: Handle,
 }

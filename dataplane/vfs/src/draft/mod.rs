@@ -2,6 +2,7 @@
 //! states and locks, and decides when which step is taken.
 
 mod attributes;
+mod batch;
 mod changes;
 mod commit;
 pub(crate) mod compat;
@@ -23,6 +24,7 @@ mod spool;
 mod stray;
 mod streaming;
 
+pub(crate) use batch::Batches;
 pub(crate) use commit::Steps;
 pub(crate) use context::Context;
 pub use context::{DraftId, Observer, Place};

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use forebay_client::{
     DraftRecord, Error, Result, StreamEvent, Upload, commit::is_erased, session::Author,
 };
-use forebay_types::{Access, Code, Fingerprint, Ino, Op, SetAttr, object::Receipt};
+use forebay_types::{Access, Code, Fingerprint, Ino, Op, PAGE_SIZE, SetAttr, object::Receipt};
 use std::{fs::File, sync::Arc};
 
 /// How often an upload reports attributes that a program has set meanwhile.
@@ -54,10 +54,18 @@ impl Steps for Version<'_> {
     type Published = Ino;
 
     async fn upload(&mut self) -> Result<Receipt> {
-        let content = self.draft.upload(self.record, self.file.clone()).await?;
-        let mut state = self.draft.state.lock();
-        state.record.stored = Some(content.clone());
-        state.apply(Event::Uploaded(self.revision));
+        let draft = self.draft;
+        let is_batched = draft.is_dirty() && draft.writers() == 0 && draft.attr().size <= PAGE_SIZE;
+        let member = is_batched.then(|| draft.context.batches.join());
+        let content = draft.upload(self.record, self.file.clone()).await?;
+        {
+            let mut state = draft.state.lock();
+            state.record.stored = Some(content.clone());
+            state.apply(Event::Uploaded(self.revision));
+        }
+        if let Some(member) = member {
+            member.uploaded().await;
+        }
         Ok(content.into())
     }
 

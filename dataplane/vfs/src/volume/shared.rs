@@ -2,7 +2,7 @@
 
 use super::{drafts::Drafts, holder::Holder, queue::Queue, quota::Quotas, turns::Turns};
 use crate::{
-    draft::{Context, DirectoryTimes, Held, Observer},
+    draft::{Batches, Context, DirectoryTimes, Held, Observer},
     namespace::Namespace,
     vfs::Vfs,
 };
@@ -48,6 +48,7 @@ impl Volume {
             observer,
             locks: locks.map(Held::new),
             names: drafts.names.clone(),
+            batches: Batches::default(),
             times: DirectoryTimes::default(),
             runtime: Handle::current(),
         });
