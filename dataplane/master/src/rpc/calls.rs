@@ -161,7 +161,10 @@ impl Calls {
             match operation_from_wire(operation) {
                 Ok((request, op)) => {
                     self.metrics.call(op.kind());
-                    let dir = directory_of(&op).filter(|_| with_directory);
+                    let extras = Extras {
+                        dir: directory_of(&op).filter(|_| with_directory),
+                        has_file: matches!(op, Op::Publish { .. }),
+                    };
                     if let Some(through) = self.source.through(&op, origin) {
                         let (source, hub) = (self.source.clone(), self.hub.clone());
                         let may_rekey = with_directory && matches!(op, Op::Rename { .. });
@@ -173,14 +176,14 @@ impl Calls {
                                         ..v1::Applied::default()
                                     })))
                                 }
-                                reply => reply.and_then(|reply| outcome(reply, dir, &source)),
+                                reply => reply.and_then(|reply| outcome(reply, extras, &source)),
                             };
                             to_answer(call.id, answer)
                         };
                         self.slow.push(answer.boxed());
                         continue;
                     }
-                    ids.push((call.id, dir));
+                    ids.push((call.id, extras));
                     commands.push((Some(request), Command::Op(op)));
                 }
                 Err(status) => answers.push(refused(call.id, &status)),
@@ -198,11 +201,11 @@ impl Calls {
             let (proposer, source) = (self.proposer.clone(), self.source.clone());
             let outcomes = async move {
                 let replies = proposer.propose_all(commands).await;
-                let answer = |(at, (id, dir))| match &replies {
+                let answer = |(at, (id, extras))| match &replies {
                     Ok(replies) => {
                         let lost = || Error::new(Code::Internal, "an operation without an outcome");
                         let reply = replies.get::<usize>(at).cloned().ok_or_else(lost);
-                        to_answer(id, reply.and_then(|reply| outcome(reply, dir, &source)))
+                        to_answer(id, reply.and_then(|reply| outcome(reply, extras, &source)))
                     }
                     Err(error) => to_answer(id, Err(error.clone())),
                 };
@@ -389,9 +392,16 @@ fn directory_of(op: &Op) -> Option<Ino> {
     }
 }
 
-/// The answer to an operation, with the attributes of `dir` if they can be read at once.
-fn outcome(reply: Reply, dir: Option<Ino>, source: &Source) -> Result<Response> {
-    let attr = match reply {
+/// What a client would ask for after an operation: the attributes of its directory, and the reference of its file.
+#[derive(Clone, Copy)]
+struct Extras {
+    dir: Option<Ino>,
+    has_file: bool,
+}
+
+/// The answer to an operation, with the extras if they can be read at once.
+fn outcome(reply: Reply, Extras { dir, has_file }: Extras, source: &Source) -> Result<Response> {
+    let attr: Option<v1::Attr> = match reply {
         Reply::Attr(attr) => Some(attr.into()),
         Reply::Done => None,
         Reply::Refused { code, reason } => return Err(Error::new(code, reason)),
@@ -409,6 +419,10 @@ fn outcome(reply: Reply, dir: Option<Ino>, source: &Source) -> Result<Response> 
             directory,
             index,
             rekeyed: 0,
+            file: attr
+                .filter(|_| has_file)
+                .and_then(|attr| namespace.file(Ino(attr.ino), false).ok())
+                .map(Into::into),
         })));
     }
     Ok(attr.map_or(Response::Done(v1::Done {}), Response::Attr))

@@ -109,6 +109,9 @@ impl Namespace {
             }
         }
         let applied = applied?;
+        if let Some(Ok(file)) = applied.file.map(FileRef::try_from) {
+            self.view.put_file(file, None, mark, asked);
+        }
         let attr = applied.attr.map(Attr::from);
         if let Some(attr) = attr.filter(|_| is_rename) {
             // It has another key now.
