@@ -33,6 +33,8 @@ pub(super) use misses::{BATCH, Miss, PREFETCHED};
 
 /// Changing directories of which absent names (up to 300 KB each) and the journal index are remembered.
 const CHANGING: usize = 16;
+/// Most names of a listing that are kept when one is removed.
+const MAX_UNFOLDED: usize = 4_096;
 
 /// The lease of what never changes.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
@@ -203,6 +205,33 @@ impl MetaCache {
             },
             trust,
         )
+    }
+
+    /// Keeps the entries of a listing one by one, so that they outlast it. A program that removes a name often removes the others.
+    pub(super) fn unfold(&self, dir: Ino, now: Instant) {
+        let mut order = self.order.lock();
+        let Some(Cached {
+            value,
+            until,
+            epoch,
+        }) = self.listings.get(dir, None)
+        else {
+            return;
+        };
+        if until <= now || epoch != order.epoch || value.names.len() > MAX_UNFOLDED {
+            return;
+        }
+        for entry in value
+            .entries(0)
+            .map_while(Result::ok)
+            .filter(|entry| entry.attr.kind == FileKind::File)
+        {
+            let lease = Lease { until, epoch };
+            self.attrs.insert(entry.attr.ino, lease.on(entry.attr));
+            self.entries
+                .insert((dir, entry.name), lease.on(Some(entry.attr.ino)));
+        }
+        self.lend(&mut order);
     }
 
     /// Drops the listing of a directory in which a name has changed, but remembers which others are absent.

@@ -86,6 +86,9 @@ impl Namespace {
         let is_rename = matches!(op, Op::Rename { .. });
         let cache = &self.view.cache;
         let (mark, asked) = (cache.mark(), Instant::now());
+        if let Op::Remove { parent, .. } = op {
+            cache.unfold(parent, asked);
+        }
         let applied = session.apply_with_directory(op, author).await;
         if let Ok(v1::Applied {
             directory: Some(directory),
