@@ -74,14 +74,21 @@ impl Store {
     }
 
     /// Makes a file of [`Store::create_draft`], whose content does not change any more, a cached file. Fails with
-    /// `Busy` if that exists, and with `NoSpace` if the tier would have to evict others at once.
-    pub fn adopt(&self, content: &File, reference: &FileRef, now_s: u32) -> Result<(), Error> {
+    /// `Busy` if that exists, and with `NoSpace` if the tier would have to evict others at once. The file is read for its
+    /// checksums, unless `known` has the CRC32C of each page.
+    pub fn adopt(
+        &self,
+        content: &File,
+        reference: &FileRef,
+        known: Vec<u32>,
+        now_s: u32,
+    ) -> Result<(), Error> {
         let FileRef { id, mount, .. } = *reference;
         let tier = self
             .usable(mount)
             .find(|tier| tier.device().is_beside(content));
         let tier = tier.ok_or(Error::Unknown(id))?;
-        let checked = checksums(content).map_err(|error| tier.fail(error, 0));
+        let checked = checksums(content, known).map_err(|error| tier.fail(error, 0));
         let (size, checksums) = checked?;
         if let Ok(metadata) = content.metadata() {
             // It counts as cached from now on.
@@ -163,8 +170,11 @@ impl Store {
 }
 
 /// The size of a file, and the CRC32C of each page.
-fn checksums(content: &File) -> io::Result<(u64, Vec<u32>)> {
+fn checksums(content: &File, known: Vec<u32>) -> io::Result<(u64, Vec<u32>)> {
     let size = content.metadata()?.len();
+    if known.len() == page_count(size) as usize {
+        return Ok((size, known));
+    }
     let mut buffer = vec![0; PAGE_SIZE.min(size) as usize];
     let mut checksums = Vec::with_capacity(page_count(size) as usize);
     for offset in (0..size).step_by(PAGE_SIZE as usize) {

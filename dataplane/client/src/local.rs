@@ -293,8 +293,13 @@ pub trait LocalWorker: Send + Sync + 'static {
     }
 
     /// Keeps content in the cache that was uploaded as `file` and does not change any more. Otherwise it would be fetched
-    /// for the next reader.
-    async fn adopt(&self, _content: Arc<File>, _file: &FileRef) -> Result<()> {
+    /// for the next reader. With `changes`, the worker need not read the pages again that it has replicated.
+    async fn adopt(
+        &self,
+        _content: Arc<File>,
+        _file: &FileRef,
+        _changes: Option<Changes>,
+    ) -> Result<()> {
         Err(cannot_write())
     }
 

@@ -288,6 +288,7 @@ impl SocketWorker {
     fn tell(&self, socket: Arc<Socket>, call: Call) {
         let packet = LocalRequest {
             id: u64::MAX,
+            changes: None,
             call: Some(call),
         }
         .encode_to_vec();
@@ -336,6 +337,17 @@ impl SocketWorker {
 
     /// Makes a call, which passes the descriptor of `content`.
     async fn call(&self, call: Call, content: Option<&File>) -> Result<Answer> {
+        self.request(
+            LocalRequest {
+                call: Some(call),
+                ..LocalRequest::default()
+            },
+            content,
+        )
+        .await
+    }
+
+    async fn request(&self, request: LocalRequest, content: Option<&File>) -> Result<Answer> {
         let (answered, answer) = oneshot::channel();
         let (socket, id) = {
             let mut connection = self.connection.lock();
@@ -349,11 +361,7 @@ impl SocketWorker {
             (socket, id)
         };
         let waiting = Waiting { worker: self, id };
-        let packet = LocalRequest {
-            id,
-            call: Some(call),
-        }
-        .encode_to_vec();
+        let packet = LocalRequest { id, ..request }.encode_to_vec();
         let content = content.map(AsFd::as_fd);
         if let Err(error) = socket.send(&packet, content).await {
             if matches!(

@@ -83,7 +83,9 @@ fn what_was_written_is_adopted_without_a_copy() {
         let store = fixture.open();
         let draft = store.create_draft(MountId(1)).unwrap();
         draft.write_all_at(&content(id(1), 0..size), 0).unwrap();
-        store.adopt(&draft, &reference(1, "key", 0), 1).unwrap();
+        store
+            .adopt(&draft, &reference(1, "key", 0), Vec::new(), 1)
+            .unwrap();
         let file = store.get(id(1)).unwrap();
         assert!(file.is_whole() && file.is_verified());
         let inode = |path| std::fs::metadata(path).unwrap().ino();
@@ -91,11 +93,15 @@ fn what_was_written_is_adopted_without_a_copy() {
             inode(fixture.path(0, id(1))),
             draft.metadata().unwrap().ino()
         );
-        let again = store.adopt(&draft, &reference(1, "key", 0), 1).unwrap_err();
+        let again = store
+            .adopt(&draft, &reference(1, "key", 0), Vec::new(), 1)
+            .unwrap_err();
         assert_eq!(again.code(), Code::Busy);
         let large = store.create_draft(MountId(1)).unwrap();
         large.set_len(65 * MIB).unwrap();
-        let refused = store.adopt(&large, &reference(2, "key", 0), 1).unwrap_err();
+        let refused = store
+            .adopt(&large, &reference(2, "key", 0), Vec::new(), 1)
+            .unwrap_err();
         assert_eq!(refused.code(), Code::NoSpace);
         assert_eq!((store.tiers()[0].used, store.tiers()[0].files), (size, 1));
         // As where files cannot be created without a name.
@@ -106,7 +112,7 @@ fn what_was_written_is_adopted_without_a_copy() {
         unlinked.set_len(1).unwrap();
         std::fs::remove_file(named).unwrap();
         let refused = store
-            .adopt(&unlinked, &reference(3, "key", 0), 1)
+            .adopt(&unlinked, &reference(3, "key", 0), Vec::new(), 1)
             .unwrap_err();
         assert_eq!(refused.code(), Code::NotFound);
         assert!(store.tiers()[0].fault.is_none());

@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{
     DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalPutAhead,
-    LocalRescue, LocalReserve, LocalSendAhead, LocalStream, LocalSuccessor, LocalTagged,
-    local_request::Call,
+    LocalRequest, LocalRescue, LocalReserve, LocalSendAhead, LocalStream, LocalSuccessor,
+    LocalTagged, local_request::Call,
 };
 use forebay_types::{
     Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt,
@@ -208,9 +208,18 @@ impl LocalWorker for SocketWorker {
         }
     }
 
-    async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
-        let call = Call::Adopt(file.clone().into());
-        self.call(call, Some(&content)).await.map(drop)
+    async fn adopt(
+        &self,
+        content: Arc<File>,
+        file: &FileRef,
+        changes: Option<Changes>,
+    ) -> Result<()> {
+        let request = LocalRequest {
+            id: 0,
+            call: Some(Call::Adopt(file.clone().into())),
+            changes: changes.map(Into::into),
+        };
+        self.request(request, Some(&content)).await.map(drop)
     }
 
     async fn rescue(

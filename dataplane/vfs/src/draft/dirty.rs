@@ -129,7 +129,7 @@ impl Draft {
     }
 
     /// What the worker has yet to learn of a content. To be called while [`Draft::reporting`] is held.
-    fn changes(&self, file: &Arc<File>) -> Option<Changes> {
+    pub(super) fn changes(&self, file: &Arc<File>) -> Option<Changes> {
         let worker = self.context.worker().ok().filter(|_| {
             file.metadata()
                 .is_ok_and(|file| file.len() > Changes::SMALL_FILE)

@@ -437,7 +437,11 @@ impl Draft {
         if is_wanted {
             // First: a successor must not write into what the cache has.
             self.context.changed(self.id).await;
-            self.context.adopt(file, ino).await;
+            let changes = {
+                let _alone = self.reporting.lock().await;
+                self.is_dirty().then(|| self.changes(&file)).flatten()
+            };
+            self.context.adopt(file, ino, changes).await;
         }
         self.end_dirty().await;
     }

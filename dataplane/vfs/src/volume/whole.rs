@@ -129,7 +129,7 @@ impl Steps for Whole {
                 if entry.ino != 0 && entry.size > 0 {
                     self.volume
                         .context
-                        .adopt(spool.file.clone(), Ino(entry.ino))
+                        .adopt(spool.file.clone(), Ino(entry.ino), None)
                         .await;
                 }
                 Ok(Some(entry))

@@ -133,8 +133,19 @@ impl LocalWorker for LocalSession {
         self.engine.drafts.reserve(content, wanted).await
     }
 
-    async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
-        self.engine.drafts.adopt(content, file).await
+    async fn adopt(
+        &self,
+        content: Arc<File>,
+        file: &FileRef,
+        changes: Option<Changes>,
+    ) -> Result<()> {
+        let known = self
+            .engine
+            .dirty
+            .holders
+            .checksums(changes, file.size())
+            .await;
+        self.engine.drafts.adopt(content, file, known).await
     }
 
     async fn rescue(

@@ -205,7 +205,7 @@ impl Connection {
             Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::MakeRoom(bytes)) => self.make_room(bytes, passed).await,
             Some(Call::Reserve(wanted)) => self.reserve(wanted, passed).await,
-            Some(Call::Adopt(file)) => self.adopt(file, passed).await,
+            Some(Call::Adopt(file)) => self.adopt(file, request.changes, passed).await,
             Some(Call::Rescue(rescue)) => {
                 self.rescue(rescue.file.unwrap_or_default(), rescue.reason, passed)
                     .await
@@ -363,9 +363,16 @@ impl Connection {
         Ok((response, None))
     }
 
-    async fn adopt(&self, file: v1::FileRef, passed: Option<OwnedFd>) -> Result<Answer> {
+    async fn adopt(
+        &self,
+        file: v1::FileRef,
+        changes: Option<v1::LocalChanges>,
+        passed: Option<OwnedFd>,
+    ) -> Result<Answer> {
         let file = file_ref(file)?;
-        self.session.adopt(content(passed)?, &file).await?;
+        self.session
+            .adopt(content(passed)?, &file, changes.map(Into::into))
+            .await?;
         Ok((LocalResponse::default(), None))
     }
 

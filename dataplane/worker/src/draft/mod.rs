@@ -103,13 +103,18 @@ impl Drafts {
         self.disk.start(move || store.prepare_draft(mount));
     }
 
-    /// Makes what was written a cached file.
-    pub(crate) async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
+    /// Makes what was written a cached file; see [`Store::adopt`].
+    pub(crate) async fn adopt(
+        &self,
+        content: Arc<File>,
+        file: &FileRef,
+        checksums: Vec<u32>,
+    ) -> Result<()> {
         let (store, file) = (self.store.clone(), file.clone());
         let adopted = self
             .disk
             .sized(file.size(), move || {
-                store.adopt(&content, &file, crate::clock::now_s())
+                store.adopt(&content, &file, checksums, crate::clock::now_s())
             })
             .await;
         adopted.map_err(|error| Error::new(error.code(), chain(&error)))

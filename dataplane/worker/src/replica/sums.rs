@@ -14,7 +14,7 @@ static SHIFT: LazyLock<[u32; 32]> = LazyLock::new(|| {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sum {
     length: u32,
-    crc: u32,
+    pub(super) crc: u32,
     hash: u64,
 }
 
