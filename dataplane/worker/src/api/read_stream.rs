@@ -2,13 +2,12 @@
 //! directly from a source.
 
 use crate::{
-    disk::Disk,
     draft::unreadable,
     engine::{Engine, step},
     fill::{Access, FillHandle, Pattern},
     source::{Fetch, Reach, schedule::Urgency},
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use forebay_cache::{CachedFile, Lease};
 use forebay_client::{Ensured, Error, Result};
 use forebay_types::{Code, FileRef, page::pages_of};
@@ -134,7 +133,7 @@ impl ReadStream {
         if let Origin::Scratch(file) = &self.origin {
             let piece = self.range.start..step(self.range.start, self.range.end, CHUNK);
             self.range.start = piece.end;
-            let bytes = read(&self.engine.disk, &file.clone()?, piece).await;
+            let bytes = read(&self.engine, &file.clone()?, piece).await;
             return bytes.map(Some).map_err(|error| unreadable(&error));
         }
         if let Origin::Held { file, lease } = &self.origin {
@@ -153,7 +152,7 @@ impl ReadStream {
                 return Err(not_cached());
             }
             self.range.start = piece.end;
-            let bytes = read(&self.engine.disk, file, piece).await;
+            let bytes = read(&self.engine, file, piece).await;
             return bytes.map(Some).map_err(|_| not_cached());
         }
         if let Origin::Cache { fill, file, .. } = &self.origin {
@@ -164,7 +163,7 @@ impl ReadStream {
             };
             let piece = self.range.start..step(self.range.start, self.range.end, chunk);
             if fill.ensure(piece.clone(), self.access).await? == Ensured::Present {
-                match read(&self.engine.disk, file, piece.clone()).await {
+                match read(&self.engine, file, piece.clone()).await {
                     Ok(bytes) => {
                         self.range.start = piece.end;
                         return Ok(Some(bytes));
@@ -233,11 +232,11 @@ fn past_the_cache(
 
 /// Reads bytes that are in the file: inline what is in the page cache, the rest on a thread that
 /// may block.
-async fn read(disk: &Disk, file: &Arc<File>, range: Range<u64>) -> io::Result<Bytes> {
-    let mut bytes = BytesMut::zeroed((range.end - range.start) as usize);
+async fn read(engine: &Engine, file: &Arc<File>, range: Range<u64>) -> io::Result<Bytes> {
+    let mut buffer = engine.drafts.buffers.take(range.end - range.start);
     let mut done = 0;
-    while done < bytes.len() {
-        let mut slices = [IoSliceMut::new(&mut bytes[done..])];
+    while done < buffer.bytes.len() {
+        let mut slices = [IoSliceMut::new(&mut buffer.bytes[done..])];
         match preadv2(
             file,
             &mut slices,
@@ -248,13 +247,13 @@ async fn read(disk: &Disk, file: &Arc<File>, range: Range<u64>) -> io::Result<By
             Ok(n) => done += n,
         }
     }
-    if done == bytes.len() {
-        return Ok(bytes.freeze());
+    if done == buffer.bytes.len() {
+        return Ok(Bytes::from_owner(buffer));
     }
     let file = file.clone();
     let rest = move || {
-        file.read_exact_at(&mut bytes[done..], range.start + done as u64)?;
-        Ok(bytes.freeze())
+        file.read_exact_at(&mut buffer.bytes[done..], range.start + done as u64)?;
+        Ok(Bytes::from_owner(buffer))
     };
-    disk.blocking(rest).await
+    engine.disk.blocking(rest).await
 }

@@ -1,35 +1,44 @@
-//! Reuses the memory of parts. The allocator returns blocks of that size to the kernel at once, so each new one would
-//! cost thousands of page faults.
+//! Reuses the memory of pages and parts. A new block of that size has to be zeroed, and costs hundreds of page faults.
 
+use forebay_types::PAGE_SIZE;
 use forebay_ufs::PART_SIZE;
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 
-/// The memory of the last part that has ended. It lives as long as any other part is in memory.
-type Spare = Mutex<Option<Vec<u8>>>;
+/// Most bytes of idle buffers of one size.
+const IDLE: u64 = PART_SIZE;
 
-/// A pool that keeps at most one idle buffer, in addition to the memory that [`Uploads::upload_room`](crate::upload::Uploads::upload_room) limits.
+type Spares = Mutex<Vec<Vec<u8>>>;
+
 #[derive(Default)]
-pub(crate) struct Buffers(Mutex<Weak<Spare>>);
+pub(crate) struct Buffers {
+    pages: Arc<Spares>,
+    /// They live as long as any part is in memory.
+    parts: Mutex<Weak<Spares>>,
+}
 
 /// Memory that may still have the bytes of another file: all of it has to be overwritten.
 pub(crate) struct Buffer {
     pub(crate) bytes: Vec<u8>,
-    spare: Option<Arc<Spare>>,
+    spares: Option<Arc<Spares>>,
 }
 
 impl Buffers {
-    /// A buffer of `length` bytes. Only those of [`PART_SIZE`] are reused.
+    /// A buffer of `length` bytes.
     pub(crate) fn take(&self, length: u64) -> Buffer {
-        let spare = (length == PART_SIZE).then(|| {
-            let mut known = self.0.lock();
-            let spare = known.upgrade().unwrap_or_default();
-            *known = Arc::downgrade(&spare);
-            spare
-        });
-        let reused = spare.as_ref().and_then(|spare| spare.lock().take());
+        let spares = match length {
+            PAGE_SIZE => Some(self.pages.clone()),
+            PART_SIZE => {
+                let mut known = self.parts.lock();
+                let spares = known.upgrade().unwrap_or_default();
+                *known = Arc::downgrade(&spares);
+                Some(spares)
+            }
+            _ => None,
+        };
+        let reused = spares.as_ref().and_then(|spares| spares.lock().pop());
         let bytes = reused.unwrap_or_else(|| vec![0; length as usize]);
-        Buffer { bytes, spare }
+        Buffer { bytes, spares }
     }
 }
 
@@ -41,8 +50,10 @@ impl AsRef<[u8]> for Buffer {
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        if let Some(spare) = &self.spare {
-            *spare.lock() = Some(std::mem::take(&mut self.bytes));
+        if let Some(mut spares) = self.spares.as_ref().map(|spares| spares.lock())
+            && spares.len() * self.bytes.len() < IDLE as usize
+        {
+            spares.push(std::mem::take(&mut self.bytes));
         }
     }
 }
@@ -60,6 +71,13 @@ mod tests {
         assert_eq!(buffers.take(2).bytes, [0, 0]);
         assert_eq!(buffers.take(PART_SIZE).bytes[0], 1);
         drop(second);
-        assert!(buffers.0.lock().upgrade().is_none());
+        assert!(buffers.parts.lock().upgrade().is_none());
+    }
+
+    #[test]
+    fn sixteen_pages_stay() {
+        let buffers = Buffers::default();
+        drop([PAGE_SIZE; 20].map(|length| buffers.take(length)));
+        assert_eq!(buffers.pages.lock().len(), 16);
     }
 }
