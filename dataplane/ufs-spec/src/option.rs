@@ -180,7 +180,7 @@ pub(crate) const IDLE_TIMEOUT: StoreOption = StoreOption::new(
 pub(crate) const CONNECTIONS: StoreOption = StoreOption::new(
     "connections",
     ValueType::Number(1, 10_000),
-    DefaultValue::Value("128"),
+    DefaultValue::Value("256"),
     "Maximum number of concurrent requests per process and mount",
 );
 

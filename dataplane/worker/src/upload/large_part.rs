@@ -1,16 +1,17 @@
-//! Parts of files that are too large for the usual ones: they are read while they are sent.
+//! Parts of files that are read while they are sent.
 
 use crate::draft::Drafts;
 use bytes::Bytes;
-use forebay_ufs::{Error, LargePart, PART_SIZE, Result};
+use forebay_types::PAGE_SIZE;
+use forebay_ufs::{Error, LargePart, Result};
 use futures::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
 use std::{fs::File, ops::Range, sync::Arc};
 
-/// Bytes that are read at once. The few that are on their way to the socket take no more than a usual part.
-const PIECE: u64 = PART_SIZE / 8;
+/// Bytes of the pages of one part that are on their way to the socket.
+pub(super) const MEMORY: u64 = 4 * PAGE_SIZE;
 
 pub(super) struct FilePart<'a> {
     pub(super) drafts: &'a Drafts,
@@ -24,9 +25,9 @@ impl LargePart for FilePart<'_> {
     }
 
     fn pieces(&self) -> BoxStream<'_, Result<Bytes>> {
-        let starts = stream::iter(self.range.clone().step_by(PIECE as usize));
+        let starts = stream::iter(self.range.clone().step_by(PAGE_SIZE as usize));
         let pieces = starts.then(move |start| async move {
-            let range = start..self.range.end.min(start + PIECE);
+            let range = start..self.range.end.min(start + PAGE_SIZE);
             let piece = self.drafts.part(self.content, range).await;
             piece.map_err(|error| Error::new(error.code, error.message))
         });

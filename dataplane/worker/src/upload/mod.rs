@@ -21,7 +21,7 @@ use forebay_cache::Store;
 use forebay_client::{DraftRecord, Error, Result, Upload};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Fingerprint, Ranges, ShownMount};
-use forebay_ufs::{PART_SIZE, Part, Precondition, StoreWriter, UnderStore, UploadId};
+use forebay_ufs::{Limits, PART_SIZE, Part, Precondition, StoreWriter, UnderStore, UploadId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
 use large_part::FilePart;
@@ -61,7 +61,7 @@ pub(crate) struct Uploads {
     records: PathBuf,
     /// What all uploads together may have in memory: a quarter of the budget, and at least one part.
     room: Semaphore,
-    /// Parts of one upload that are under way at the same time.
+    /// Parts of one upload that may be in memory at the same time.
     pub(crate) parts: usize,
 }
 
@@ -361,7 +361,7 @@ impl Uploads {
             }
         });
         let stored = async {
-            parts.append(&mut rest.buffered(self.parts).try_collect().await?);
+            parts.append(&mut rest.buffered(self.parts_for(writer)).try_collect().await?);
             if has_reused.load(Relaxed) && listed_bytes(writer, upload).await != Some(size) {
                 return Err(Error::new(
                     Code::Unsupported,
@@ -389,12 +389,13 @@ impl Uploads {
         (number, range): (u32, Range<u64>),
     ) -> Result<Part> {
         let length = range.end - range.start;
-        let _room = self.upload_room(length.min(PART_SIZE)).await;
-        let part = if length <= PART_SIZE {
+        let part = if length <= large_part::MEMORY || !takes_streams(writer) {
+            let _room = self.upload_room(length).await;
             writer
                 .upload_part(upload, number, self.drafts.part(content, range).await?)
                 .await
         } else {
+            let _room = self.upload_room(large_part::MEMORY).await;
             let part = FilePart {
                 drafts: &self.drafts,
                 content,
@@ -403,6 +404,16 @@ impl Uploads {
             writer.upload_large_part(upload, number, &part).await
         };
         part.map_err(|error| from_ufs(&error))
+    }
+
+    /// Parts of one file that are under way at the same time.
+    fn parts_for(&self, writer: &dyn StoreWriter) -> usize {
+        let times = if takes_streams(writer) {
+            PART_SIZE / large_part::MEMORY
+        } else {
+            1
+        };
+        (self.parts * times as usize).min(PARTS[1] as usize)
     }
 
     /// Waits until so many bytes, at most [`PART_SIZE`], may be in memory.
@@ -423,6 +434,11 @@ async fn listed_bytes(writer: &dyn StoreWriter, upload: &forebay_ufs::Upload) ->
         .await
         .ok()?;
     Some(parts.iter().map(|part| part.size).sum())
+}
+
+/// Whether a part can be read while it is sent. Stores that limit the number of parts need that for large ones.
+fn takes_streams(writer: &dyn StoreWriter) -> bool {
+    writer.limits() != Limits::NONE
 }
 
 pub(crate) fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {

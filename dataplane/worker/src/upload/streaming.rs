@@ -133,7 +133,7 @@ impl Uploads {
             biased;
             () = done.closed() => Ok(None),
             () = stop.cancelled() => Ok(None),
-            parts = parts.try_buffered(self.parts).try_collect() => parts.map(Some),
+            parts = parts.try_buffered(self.parts_for(writer)).try_collect() => parts.map(Some),
         };
         let (unwanted, result) = match parts {
             Ok(Some(parts)) => match done.send(Multipart { started, parts }) {
