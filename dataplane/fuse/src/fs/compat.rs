@@ -1,6 +1,13 @@
-//! Drafts that the kernel writes by itself, because a FUSE host of version 0.2 has opened them in passthrough. That cannot be
-//! undone while they are open.
+//! What a mount needs beside version 0.2. Its FUSE hosts have opened drafts in passthrough, so the kernel writes those by itself
+//! until they are closed.
 
+use super::{
+    file_system::Fs,
+    open_drafts::{OpenDrafts, id},
+};
+use crate::inodes::Backing;
+use forebay_types::{Ino, Level};
+use forebay_vfs::{Durability, Writer};
 use std::{fs::File, io, os::fd::AsRawFd as _, time::Duration};
 use tokio::time::sleep;
 
@@ -17,9 +24,34 @@ pub(super) struct SharedContent<B> {
     pub(super) is_mappable: bool,
 }
 
+impl<B: Backing> Fs<B> {
+    /// Whether a FUSE host of version 0.2 may take the mount over; see [`Nodes`](super::nodes::Nodes).
+    pub(super) fn may_be_rolled_back(&self) -> bool {
+        self.drafts.log.is_some() && self.namespace().level() < Level::V0_3
+    }
+
+    /// At that level, a rename gives a file another inode, but the kernel would move the old one with its lease.
+    pub(super) fn renames_change_inodes(&self) -> bool {
+        self.namespace().level() < Level::V0_3
+    }
+}
+
+impl<B: Backing> OpenDrafts<B> {
+    /// Saves such a draft when its last writer ends, and waits until no mapping can change it.
+    pub(super) async fn await_mappings(&self, node: Ino, writer: &Writer) {
+        let is_mappable = self.shared(node, false).is_some_and(|it| it.is_mappable);
+        if is_mappable && self.writer(node).is_none() {
+            let _ = writer.sync(Durability::Crash).await;
+            if let Some(content) = self.volume.snapshot(id(node)).and_then(|it| it.content) {
+                unmapped(&content).await;
+            }
+        }
+    }
+}
+
 /// Waits until nothing but this descriptor and its duplicates has a file open or mapped. Only then does the kernel grant a
 /// lease.
-pub(super) async fn unmapped(content: &File) {
+async fn unmapped(content: &File) {
     while lease(content).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
         sleep(INTERVAL).await;
     }

@@ -188,11 +188,6 @@ impl<B: Backing> Fs<B> {
         self.writing.as_ref().is_some_and(|it| it.has_cluster_locks)
     }
 
-    /// Whether a FUSE host of version 0.2 may take the mount over; see [`Nodes`].
-    pub(super) fn may_be_rolled_back(&self) -> bool {
-        self.drafts.log.is_some() && self.namespace().level() < Level::V0_3
-    }
-
     pub(crate) fn ownership(&self) -> Ownership {
         *self.ownership.read()
     }
@@ -348,8 +343,7 @@ impl<B: Backing> Fs<B> {
         node: Ino,
         valid: Duration,
     ) -> Duration {
-        // At the level of version 0.2, a rename gives the file another inode, but the kernel moves the old one with its lease.
-        let may_lease = !self.has_cluster_locks() && self.namespace().level() >= Level::V0_3;
+        let may_lease = !self.has_cluster_locks() && !self.renames_change_inodes();
         let Some(writing) = self.writing.as_ref().filter(|_| may_lease) else {
             return Duration::ZERO;
         };

@@ -4,7 +4,7 @@
 //! same, which lasts until that reader has closed the file, too.
 
 use super::{
-    compat::{SharedContent, unmapped},
+    compat::SharedContent,
     draft_log::{Counts, DraftLog, Left, Noted},
     nodes::Nodes,
     reading::Reading,
@@ -14,7 +14,7 @@ use crate::inodes::Backing;
 use async_trait::async_trait;
 use forebay_client::LockSession;
 use forebay_types::Ino;
-use forebay_vfs::{DraftId, Durability, Observer, Reader, Vfs, Volume, Writer};
+use forebay_vfs::{DraftId, Observer, Reader, Vfs, Volume, Writer};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use std::{
@@ -212,13 +212,7 @@ impl<B: Backing> OpenDrafts<B> {
 
     /// No program waits for this: `close` has returned, with the error if there was one.
     async fn close(&self, node: Ino, writer: &Writer) {
-        let is_mappable = self.shared(node, false).is_some_and(|it| it.is_mappable);
-        if is_mappable && self.writer(node).is_none() {
-            let _ = writer.sync(Durability::Crash).await;
-            if let Some(content) = self.volume.snapshot(id(node)).and_then(|it| it.content) {
-                unmapped(&content).await;
-            }
-        }
+        self.await_mappings(node, writer).await;
         let _ = writer.close().await;
     }
 

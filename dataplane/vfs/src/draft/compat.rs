@@ -1,4 +1,4 @@
-//! What drafts need for version 0.2: for its workers, which have no queue, and for what its FUSE hosts leave behind.
+//! What drafts need for version 0.2: for its renames, and for what its FUSE hosts leave behind.
 //!
 //! Such a host leaves files that the kernel writes by itself, and large writes that it has acknowledged but only queued.
 //!
@@ -12,13 +12,9 @@ use super::{
     progress::{Custody, Event},
     turns,
 };
-use forebay_client::{Keep, Result};
-use forebay_types::ContentId;
-use std::{fs::File, future::ready, io, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
-
-/// How often a worker without a queue, and so without backoff, is asked, and how long an open file waits then.
-pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
-const OPEN_REST: Duration = Duration::from_secs(15);
+use forebay_client::{Error, Keep, Result};
+use forebay_types::{Code, ContentId, Ino, Name};
+use std::{fs::File, future::ready, io, os::unix::fs::FileExt as _, sync::Arc};
 
 const SLOT: u64 = 1 << 20;
 const HEADER: u64 = 5 * size_of::<u64>() as u64;
@@ -116,6 +112,26 @@ impl Draft {
         true
     }
 
+    /// Takes its new key after a rename that gave the directory the new inode `dir`, as clusters at the level of version 0.2 do.
+    /// `start`: the length of the old key prefix.
+    pub(crate) async fn follow_into(&self, dir: Ino, start: usize) -> Result<()> {
+        let (vfs, record) = (&self.context.vfs, self.record());
+        let Some((_, name)) = record.place else {
+            return Ok(());
+        };
+        let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
+        let mut parent = dir;
+        let directories = record.key[start..].split(|byte| *byte == b'/');
+        let depth = directories.clone().count() - 1;
+        for directory in directories.take(depth) {
+            let directory = Name::new(directory.to_vec()).map_err(|_| gone())?;
+            let found = vfs.lookup(parent, &directory).await?.value;
+            parent = found.ok_or_else(gone)?.ino;
+        }
+        let attr = vfs.lookup(parent, &name).await?.value.ok_or_else(gone)?;
+        self.settle((parent, name), attr.ino).await
+    }
+
     /// Counts what the kernel may have written by itself as a change.
     pub(crate) fn expect_unseen_writes(&self) {
         let mut state = self.state.lock();
@@ -123,27 +139,4 @@ impl Draft {
             state.change(Event::Wrote);
         }
     }
-}
-
-/// Whether a draft that is dirty since `since_ns` is due, if the worker has no queue. Only the oldest can be a marker.
-pub(crate) fn is_due(draft: &Draft, since_ns: i64, is_oldest: bool, is_urgent: bool) -> bool {
-    let rest = if draft.writers() > 0 {
-        OPEN_REST
-    } else {
-        INTERVAL
-    };
-    (is_urgent || !(0..rest.as_nanos() as i64).contains(&(now_ns() - since_ns)))
-        && (is_oldest || draft.attr().size > 0)
-}
-
-/// Persists the data that precedes a marker, which such a worker does not see to.
-pub(crate) async fn persist_before(marker: &Draft, dirty: Vec<Arc<Draft>>) -> Result<()> {
-    if marker.is_changed() && marker.attr().size == 0 {
-        for other in dirty {
-            if other.record().mount == marker.record().mount && other.attr().size > 0 {
-                other.persist_dirty().await?;
-            }
-        }
-    }
-    Ok(())
 }

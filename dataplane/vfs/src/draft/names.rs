@@ -8,7 +8,7 @@ use super::{
     progress::Custody,
 };
 use forebay_client::{DraftRecord, Error, Result, Upload};
-use forebay_types::{Attr, Code, FileKind, Ino, Name};
+use forebay_types::{Attr, Code, FileKind, Ino};
 use std::sync::Arc;
 use tokio::sync::MutexGuard;
 
@@ -233,26 +233,6 @@ impl Draft {
         }
         self.state.lock().may_have_moved = false;
         Ok(())
-    }
-
-    /// The same after a rename that gave the directory the new inode `dir`, as clusters at the level of version 0.2 do.
-    /// `start`: the length of the old key prefix.
-    pub(crate) async fn follow_into(&self, dir: Ino, start: usize) -> Result<()> {
-        let (vfs, record) = (&self.context.vfs, self.record());
-        let Some((_, name)) = record.place else {
-            return Ok(());
-        };
-        let gone = || Error::new(Code::Stale, format!("'{name}' was removed"));
-        let mut parent = dir;
-        let directories = record.key[start..].split(|byte| *byte == b'/');
-        let depth = directories.clone().count() - 1;
-        for directory in directories.take(depth) {
-            let directory = Name::new(directory.to_vec()).map_err(|_| gone())?;
-            let found = vfs.lookup(parent, &directory).await?.value;
-            parent = found.ok_or_else(gone)?.ino;
-        }
-        let attr = vfs.lookup(parent, &name).await?.value.ok_or_else(gone)?;
-        self.settle((parent, name), attr.ino).await
     }
 
     /// Takes a name that its scratch inode has now; `false` if there is none.

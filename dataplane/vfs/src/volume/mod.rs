@@ -51,6 +51,7 @@
 //! down. Without a successor, the worker commits the dirty files, and other drafts are lost; nobody was promised more.
 
 mod attributes;
+mod compat;
 mod drafts;
 mod files;
 mod holder;

@@ -1,15 +1,12 @@
 //! Commits the dirty files of a volume when the worker's queue gives them their turn.
 
-use super::drafts::Drafts;
-use crate::draft::{Context, Draft, DraftId, compat};
+use super::{compat::MissingQueue, drafts::Drafts};
+use crate::draft::{Context, Draft, DraftId};
 use forebay_client::{Due, OwnedFile, Result};
 use forebay_types::{Code, ContentId};
 use std::{
     collections::{HashMap, HashSet},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use tokio::{
@@ -28,8 +25,7 @@ pub(super) struct Queue {
     drafts: Arc<Drafts>,
     /// A draft has become dirty.
     pub(super) grown: Notify,
-    /// The worker is of version 0.2.
-    is_missing: AtomicBool,
+    missing: MissingQueue,
 }
 
 /// A dirty draft, what the worker knows it as, and since when.
@@ -41,7 +37,7 @@ impl Queue {
             context,
             drafts,
             grown: Notify::new(),
-            is_missing: AtomicBool::new(false),
+            missing: MissingQueue::default(),
         }
     }
 
@@ -91,8 +87,7 @@ impl Queue {
                 return;
             }
             // Each question names all dirty files, so several commits end between two.
-            let is_old = self.is_missing.load(Ordering::Relaxed);
-            let ask_at = Instant::now() + if is_old { compat::INTERVAL } else { INTERVAL };
+            let ask_at = Instant::now() + self.missing.interval().unwrap_or(INTERVAL);
             let enough = running.len() / 2;
             loop {
                 let (id, committed) = tokio::select! {
@@ -139,31 +134,27 @@ impl Queue {
         ask.files = files.collect();
         let (most, is_urgent) = (ask.most, ask.is_urgent);
         let due = async { self.context.worker()?.due(ask).await }.await;
-        let is_missing = matches!(&due, Err(error) if error.code == Code::Unsupported);
-        self.is_missing.store(is_missing, Ordering::Relaxed);
+        self.missing.note(&due);
 
         let is_due = |(draft, id, since_ns): &Waiting| match &due {
             Ok(due) => due.contains(id),
-            Err(_) => {
-                is_missing && compat::is_due(draft, *since_ns, Some(draft.id) == oldest, is_urgent)
-            }
+            Err(_) => self
+                .missing
+                .is_due(draft, *since_ns, Some(draft.id) == oldest, is_urgent),
         };
         let due = waiting.into_iter().filter(is_due).take(most);
         due.map(|(draft, ..)| draft).collect()
     }
 
-    /// Commits a draft ahead of the queue. If it is a marker, the worker first sees to its data; one of version 0.2 does not.
+    /// Commits a draft ahead of the queue. If it is a marker, its data is uploaded first.
     pub(super) async fn commit_now(&self, draft: &Arc<Draft>) -> Result<()> {
-        if self.is_missing.load(Ordering::Relaxed) {
-            compat::persist_before(
-                draft,
-                self.waiting()
-                    .into_iter()
-                    .map(|(draft, ..)| draft)
-                    .collect(),
-            )
-            .await?;
-        }
+        let dirty = || {
+            self.waiting()
+                .into_iter()
+                .map(|(draft, ..)| draft)
+                .collect()
+        };
+        self.missing.persist_before(draft, dirty).await?;
         draft.persist().await
     }
 }

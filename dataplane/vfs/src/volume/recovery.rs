@@ -2,13 +2,12 @@
 
 use super::{drafts::Role, shared::Volume, writer::Writer};
 use crate::draft::{
-    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot,
-    compat::{apply_queued, recover_scratch},
+    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot, compat::recover_scratch,
 };
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
 use forebay_types::{Code, Ino};
-use std::{fs::File, io, sync::Arc};
+use std::{io, sync::Arc};
 
 impl Volume {
     /// The state of a draft; `None` once it has ended.
@@ -24,11 +23,6 @@ impl Volume {
         self.holder.asked.notify_one();
         let joined = (0..writers).filter_map(|_| self.drafts.join(id, Role::Writer));
         Ok(joined.map(|draft| Writer::local(self, draft)).collect())
-    }
-
-    /// Applies the writes that a FUSE host of version 0.2 has left in `queue` to the drafts that were resumed.
-    pub async fn resume_writes(&self, queue: &File) -> Result<()> {
-        apply_queued(queue, &self.drafts.all()).await
     }
 
     /// Continues with the dirty files that a worker in this process has had since its last start; `next_id` names them.
