@@ -39,41 +39,46 @@ fn close_uploads_only_the_rest_of_a_large_file() {
     assert_eq!(store.world.server.stats().put, 3 + 2);
 }
 
-#[test]
-fn parts_that_became_wrong_are_aborted() {
+/// Each case has its own process, because the probe for checksums after 128 MiB would add requests.
+fn assert_aborted(
+    change: impl FnOnce(&Store, &File),
+    expected: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
+) {
     let [store, _] = Store::both(THROUGH);
     let _local = store.mount();
     let bytes = noise(1, SIZE);
-
-    let file = start(&store, "header", &bytes);
-    file.write_all_at(b"late", 0).unwrap();
-    drop(file);
-    store.assert_has("header", [b"late", &bytes[4..]].concat());
-
-    let file = start(&store, "truncated", &bytes);
-    file.set_len(4).unwrap();
-    file.set_len(SIZE as u64).unwrap();
-    drop(file);
-    store.assert_has("truncated", [&bytes[..4], &vec![0; SIZE - 4]].concat());
-
-    let file = start(&store, "hole", &bytes);
-    fallocate(
-        &file,
-        FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
-        0,
-        4,
-    )
-    .unwrap();
-    drop(file);
-    store.assert_has("hole", [&[0; 4], &bytes[4..]].concat());
-
-    let file = start(&store, "removed", &bytes);
-    fs::remove_file(store.world.at("removed")).unwrap();
-    drop(file);
-    assert_eq!(store.get("removed"), None);
-    eventually("all are aborted", PATIENCE, || {
-        store.world.server.stats().delete == 4
+    change(&store, &start(&store, "file", &bytes));
+    match expected(&bytes) {
+        Some(expected) => store.assert_has("file", expected),
+        None => assert_eq!(store.get("file"), None),
+    }
+    eventually("it is aborted", PATIENCE, || {
+        store.world.server.stats().delete == 1
     });
+}
+
+#[test]
+fn parts_that_became_wrong_are_aborted() {
+    assert_aborted(
+        |_, file| file.write_all_at(b"late", 0).unwrap(),
+        |bytes| Some([b"late", &bytes[4..]].concat()),
+    );
+    assert_aborted(
+        |_, file| {
+            file.set_len(4).unwrap();
+            file.set_len(SIZE as u64).unwrap();
+        },
+        |bytes| Some([&bytes[..4], &vec![0; SIZE - 4]].concat()),
+    );
+    let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    assert_aborted(
+        |_, file| fallocate(file, punch, 0, 4).unwrap(),
+        |bytes| Some([&[0; 4], &bytes[4..]].concat()),
+    );
+    assert_aborted(
+        |store, _| fs::remove_file(store.world.at("file")).unwrap(),
+        |_| None,
+    );
 }
 
 #[test]
