@@ -314,6 +314,23 @@ impl<B: Backing> Fs<B> {
         saved.map_err(Failure::of_saving)
     }
 
+    /// Saves a file of which `opener` has closed its last descriptor. The kernel may release that after the next `open`.
+    pub(crate) async fn save_at_close(&self, node: Ino, opener: u32) -> Result<()> {
+        let writers = self.drafts.writers(node, Some(opener));
+        self.save(node, Durability::Crash).await?;
+        for writer in writers {
+            writer.set_finished(true);
+        }
+        Ok(())
+    }
+
+    /// Has the release of a file save it: a mapping has written, or another descriptor of an `opener`.
+    pub(crate) fn save_at_release(&self, node: Ino, opener: Option<u32>) {
+        for writer in self.drafts.writers(node, opener) {
+            writer.set_finished(false);
+        }
+    }
+
     /// Counts the close of a draft. `process`: of the writer, if it is one. `false`: it is a reader of the published
     /// version, and [`Fs::release`] has to follow.
     pub(crate) async fn release_draft(

@@ -36,7 +36,7 @@ pub(super) struct OpenDrafts<B> {
 struct Entry<B> {
     /// Set while the node is open in any way.
     reader: Option<Arc<Reader>>,
-    /// One for each open, with the process that made it; 0 if that is not known.
+    /// One for each open in their order, with the process that made it; 0 if that is not known.
     writers: Vec<(u32, Arc<Writer>)>,
     counts: Counts,
     shared: Option<SharedContent<B>>,
@@ -189,7 +189,7 @@ impl<B: Backing> OpenDrafts<B> {
             let writers = &mut table.get_mut(&node)?.writers;
             let own = writers.iter().position(|(opener, _)| *opener == process);
             let at = own.or(writers.len().checked_sub(1))?;
-            Some(writers.swap_remove(at).1)
+            Some(writers.remove(at).1)
         });
         if let Some(writer) = &writer {
             self.close(node, writer).await;
@@ -237,6 +237,18 @@ impl<B: Backing> OpenDrafts<B> {
     /// Any of the writers of a node.
     pub(super) fn writer(&self, node: Ino) -> Option<Arc<Writer>> {
         Some(self.table.lock().get(&node)?.writers.last()?.1.clone())
+    }
+
+    /// The writers of a node that a process has opened, or all.
+    pub(super) fn writers(&self, node: Ino, process: Option<u32>) -> Vec<Arc<Writer>> {
+        let table = self.table.lock();
+        let all = table
+            .get(&node)
+            .into_iter()
+            .flat_map(|entry| &entry.writers);
+        all.filter(|(opener, _)| process.is_none_or(|process| *opener == process))
+            .map(|(_, writer)| writer.clone())
+            .collect()
     }
 
     /// The drafts that a process may be writing.

@@ -24,6 +24,7 @@ pub struct Writer {
     volume: Volume,
     sink: Sink,
     has_ended: AtomicBool,
+    is_finished: AtomicBool,
 }
 
 enum Sink {
@@ -47,6 +48,7 @@ impl Writer {
             volume: volume.clone(),
             sink,
             has_ended: AtomicBool::new(false),
+            is_finished: AtomicBool::new(false),
         }
     }
 
@@ -164,6 +166,11 @@ impl Writer {
         committed.map(|()| None)
     }
 
+    /// Says whether all that this writer will write is synced. If so, its [`Writer::close`] leaves later changes to their writers.
+    pub fn set_finished(&self, is_finished: bool) {
+        self.is_finished.store(is_finished, Ordering::Relaxed);
+    }
+
     /// Ends the writer, and saves what was written unless that is left to other writers. What the last one cannot save
     /// becomes an unsent file.
     pub async fn close(&self) -> Result<()> {
@@ -177,8 +184,9 @@ impl Writer {
         };
         let (volume, draft) = (self.volume.clone(), draft.clone());
         draft.count_writer(-1);
+        let is_finished = self.is_finished.load(Ordering::Relaxed);
         // It continues when the caller gives up.
-        let closed = tokio::spawn(async move { volume.close(&draft).await }).await;
+        let closed = tokio::spawn(async move { volume.close(&draft, is_finished).await }).await;
         closed.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?
     }
 
@@ -208,13 +216,14 @@ impl Drop for Writer {
 }
 
 impl Volume {
-    async fn close(&self, draft: &Arc<Draft>) -> Result<()> {
+    async fn close(&self, draft: &Arc<Draft>, is_finished: bool) -> Result<()> {
         // The kernel reports a `close` after it has returned, when the program may be opening the file again.
         let no_opening = self.drafts.openings.take(draft.id).await;
         let others = draft.writers();
         // Half of what another program is writing must not replace a whole file.
         let is_left = others > 0
-            && (!draft.is_changed()
+            && (is_finished
+                || !draft.is_changed()
                 || draft.is_dirty()
                 || draft.is_scratch()
                 || draft.is_emptied());

@@ -487,6 +487,20 @@ fn a_reader_that_closes_a_file_does_not_store_half_of_it() {
     assert_eq!(node.object("file"), None);
 }
 
+/// A descriptor in an unread message delays the kernel's last request about it.
+#[test]
+fn a_late_release_does_not_store_half_of_what_the_next_writer_writes() {
+    let node = Node::start();
+    let mut program = Program::start(&writable_volume(&node, "through"));
+    program.run("import socket; near, far = socket.socketpair(); first = open('file', 'wb', 0); first.write(b'old')");
+    program.run("socket.send_fds(near, [b'x'], [first.fileno()]); first.close()");
+    program.run("second = open('file', 'ab', 0); second.write(b', half'); far.close()");
+    program.run("for n in range(20): write('later', b'later')");
+    assert_eq!(node.object("file").unwrap(), b"old");
+    program.run("second.close()");
+    assert_eq!(node.object("file").unwrap(), b"old, half");
+}
+
 #[test]
 fn opening_with_o_trunc_sets_the_time() {
     let node = Node::start();

@@ -15,7 +15,7 @@ use crate::{
         features,
         protocol::{
             abi::{
-                FallocateIn, FlushIn, IoIn, OpenOut, RELEASE_FLOCK_UNLOCK, ReleaseIn,
+                FallocateIn, FlushIn, IoIn, OpenOut, RELEASE_FLOCK_UNLOCK, ReleaseIn, WRITE_CACHE,
                 WRITE_KILL_SUIDGID, capability, fopen,
             },
             notification::forget_attributes,
@@ -263,6 +263,9 @@ impl Adapter {
             Ok(writer) => writer,
             Err(failure) => return fail(&fs, Op::Write, &failure, reply),
         };
+        if write.io_flags & WRITE_CACHE != 0 {
+            fs.save_at_release(ino, None);
+        }
         // To copy the data takes longer than to write it.
         let attempt = writer
             .try_write(write.offset, bytes)
@@ -318,9 +321,10 @@ impl Adapter {
                 (Some(opener), Some(serial))
                     if mounter.stays_open(opener, thread, node, serial).await =>
                 {
+                    fs.save_at_release(node, Some(opener));
                     Ok(())
                 }
-                (Some(_), _) => fs.save(node, Durability::Crash).await,
+                (Some(opener), _) => fs.save_at_close(node, opener).await,
             };
             let unlocked = fs
                 .unlock_at_close(node, flush.lock_owner, || process_of(thread))

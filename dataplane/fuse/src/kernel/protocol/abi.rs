@@ -51,6 +51,8 @@ pub(crate) mod fattr {
 
 /// Flag of `fuse_open_in`: an unprivileged program truncates.
 pub(crate) const OPEN_KILL_SUIDGID: u32 = 1 << 0;
+/// Flag of [`IoIn`]: the kernel writes pages that a mapping has changed.
+pub(crate) const WRITE_CACHE: u32 = 1;
 /// Flag of [`IoIn`]: an unprivileged program writes.
 pub(crate) const WRITE_KILL_SUIDGID: u32 = 1 << 2;
 /// Flag of [`ReleaseIn`]: the file may have a `flock`.

@@ -90,7 +90,7 @@ fn flags_have_the_values_of_the_kernel() {
     constants!(checks, fattr, "FATTR_":
         MODE, UID, GID, SIZE, ATIME, MTIME, FH, ATIME_NOW, MTIME_NOW, KILL_SUIDGID);
     constants!(checks, abi, "FUSE_": OPEN_KILL_SUIDGID, WRITE_KILL_SUIDGID, RELEASE_FLOCK_UNLOCK,
-        LK_FLOCK, EXPIRE_ONLY, IOCTL_DIR);
+        LK_FLOCK, EXPIRE_ONLY, IOCTL_DIR, WRITE_CACHE);
     checks.constant("FUSE_UNIQUE_RESEND", !RequestId(u64::MAX).number());
     checks.constant("FUSE_ROOT_ID", forebay_types::Ino::ROOT.0);
     checks.run();
