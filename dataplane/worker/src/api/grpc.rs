@@ -21,7 +21,7 @@ use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{Code, FileId, FileRef, Principal, WorkerId, page::extents};
 use futures::{Stream, StreamExt, stream};
 use prost::Message as _;
-use std::{pin::Pin, sync::Arc};
+use std::{pin::Pin, sync::Arc, time::Instant};
 use tokio::sync::{Semaphore, mpsc};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -139,10 +139,12 @@ impl WorkerData for WorkerService {
         let worker = (request.worker != 0).then_some(WorkerId(request.worker));
         let member =
             if file.size() > BROADCAST_SIZE && (worker.is_some() || request.hops > 0) {
-                let member = self
-                    .engine
-                    .crowds
-                    .join((file.id, range.start / EXTENT_SIZE), worker);
+                let member = self.engine.crowds.join(
+                    (file.id, range.start / EXTENT_SIZE),
+                    worker,
+                    request.length,
+                    Instant::now(),
+                );
                 Some(member.ok_or_else(|| {
                     status(Code::Busy, "many workers read the file: use the tree")
                 })?)

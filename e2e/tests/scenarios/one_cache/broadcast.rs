@@ -97,7 +97,8 @@ fn a_crowd_of_readers_uses_the_tree() {
             scope.spawn(move || read(&mount, object));
         }
     });
-    assert_eq!(cluster.fetched(), 2 * SIZE);
     let sent = sent(&cluster);
+    println!("MiB sent: {sent:?}");
+    assert_eq!(cluster.fetched(), 2 * SIZE);
     assert!(sent[11] < 8 * 48, "the home sends to all: {sent:?}");
 }
