@@ -55,7 +55,10 @@ impl Steps for Version<'_> {
 
     async fn upload(&mut self) -> Result<Receipt> {
         let draft = self.draft;
-        let is_batched = draft.is_dirty() && draft.writers() == 0 && draft.attr().size <= PAGE_SIZE;
+        // An empty file may be a marker, which waits for the others.
+        let is_batched = draft.is_dirty()
+            && draft.writers() == 0
+            && (1..=PAGE_SIZE).contains(&draft.attr().size);
         let member = is_batched.then(|| draft.context.batches.join());
         let content = draft.upload(self.record, self.file.clone()).await?;
         {

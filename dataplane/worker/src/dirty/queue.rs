@@ -18,6 +18,9 @@ const RETRY: Duration = Duration::from_secs(1);
 /// … up to this.
 const MAX_RETRY: Duration = Duration::from_mins(1);
 
+/// How long a marker waits for the publication of uploaded data. The masters may be unreachable.
+const PUBLICATION: Duration = Duration::from_secs(2);
+
 /// The present, on both clocks. `wall_ns` counts from the Unix epoch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
@@ -32,6 +35,8 @@ pub(super) struct Turn {
     not_before: Option<Instant>,
     /// When its rest began, if that was later than it became dirty.
     rests_from_ns: i64,
+    /// When it was last uploaded.
+    pub(super) uploaded_at: Option<Instant>,
     /// Commits that have failed in a row.
     pub(super) failures: u32,
     /// A marker that a program waits for follows it.
@@ -72,6 +77,24 @@ impl Table {
                 && data.uploaded.is_none()
                 && (!data.row.is_replica || data.is_orphan)
                 // It may be an earlier content of the marker itself.
+                && data.key() != marker
+                && is_marked_by(data, mount, marker)
+        })
+    }
+
+    /// Whether data of a marker is uploaded, and may still wait for the rest of its batch. Its entry ends once it is published.
+    pub(super) fn is_publishing(
+        &self,
+        (mount, marker): (MountId, &[u8]),
+        since_ns: i64,
+        now: Instant,
+    ) -> bool {
+        self.unstored().any(|data| {
+            data.turn
+                .uploaded_at
+                .is_some_and(|at| now < at + PUBLICATION)
+                && data.row.since_ns <= since_ns
+                && data.size > 0
                 && data.key() != marker
                 && is_marked_by(data, mount, marker)
         })

@@ -29,7 +29,7 @@ impl Dirty {
         self.table.lock().due(ask, now())
     }
 
-    /// Gives the data of a marker that is about to be uploaded its turn, and waits until it is uploaded or has failed.
+    /// Gives the data of a marker that is about to be uploaded its turn, and waits until it is published or has failed.
     pub(crate) async fn await_data(&self, marker: &File, to: &Upload) -> Result<()> {
         let (started, id) = (now(), id_of(marker)?);
         let own = self.table.lock().entries.get(&id).map(|it| it.row.since_ns);
@@ -40,7 +40,9 @@ impl Dirty {
                 let mut table = self.table.lock();
                 let data = table.data_of((to.mount, &to.key), since_ns);
                 let data: Vec<_> = data.map(|entry| entry.content).collect();
-                if data.is_empty() {
+                if data.is_empty()
+                    && !table.is_publishing((to.mount, &to.key), since_ns, Instant::now())
+                {
                     return Ok(());
                 }
                 for id in data {
