@@ -135,6 +135,11 @@ impl Worker {
             engine.uploads.moves.ask(master.patient());
             engine.dirty.load().await?;
             registry.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
+            registry.register(
+                "forebay_worker_replica_bases",
+                "Uploaded replicas that are kept for the next edit of their files",
+                engine.drafts.bases.count.clone(),
+            );
             maintenance::start(engine.clone(), shutdown);
 
             let ready = Arc::new(AtomicBool::new(false));

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use forebay_types::MountId;
 use parking_lot::Mutex;
+use prometheus_client::metrics::gauge::Gauge;
 use std::{
     collections::VecDeque,
     fs::File,
@@ -20,7 +21,10 @@ pub(crate) type Name = (u64, MountId, Bytes);
 
 /// The latest first.
 #[derive(Default)]
-pub(crate) struct Bases(Mutex<VecDeque<Base>>);
+pub(crate) struct Bases {
+    all: Mutex<VecDeque<Base>>,
+    pub(crate) count: Gauge,
+}
 
 struct Base {
     name: Name,
@@ -34,25 +38,27 @@ impl Bases {
     pub(crate) fn add(&self, name: Name, content: Arc<File>, size: u64, tier: u64) {
         self.take(&name);
         if size <= tier / SHARE {
-            self.0.lock().push_front(Base {
+            self.all.lock().push_front(Base {
                 name,
                 content,
                 size,
                 since: Instant::now(),
             });
+            self.count.inc();
             self.trim(tier);
         }
     }
 
     pub(crate) fn take(&self, name: &Name) -> Option<Arc<File>> {
-        let mut bases = self.0.lock();
+        let mut bases = self.all.lock();
         let at = bases.iter().position(|base| base.name == *name)?;
+        self.count.dec();
         Some(bases.remove(at)?.content)
     }
 
     /// Drops what is too old, or too much for a tier of so many bytes.
     pub(crate) fn trim(&self, tier: u64) {
-        let (mut bases, mut total) = (self.0.lock(), 0);
+        let (mut bases, mut total) = (self.all.lock(), 0);
         let stay = bases
             .iter()
             .take(MAX_FILES)
@@ -62,6 +68,7 @@ impl Bases {
             })
             .count();
         let dropped = bases.split_off(stay);
+        self.count.dec_by(dropped.len() as i64);
         drop((bases, dropped));
     }
 }

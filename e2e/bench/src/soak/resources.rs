@@ -52,6 +52,7 @@ impl Resources {
                 all.unnamed += used.saturating_sub(files(disk).count() as u64);
             }
         }
+        all.unnamed = all.unnamed.saturating_sub(stage.bases());
         for directory in stage.master_directories() {
             let sizes = files(&directory).filter_map(|file| Some(file.metadata().ok()?.blocks()));
             all.masters_disk += sizes.sum::<u64>() * 512;

@@ -15,6 +15,7 @@ use forebay_proto::v1::{
 use forebay_rpc::Dialer;
 use forebay_testkit::{
     daemon::Daemon,
+    http::{get, metric},
     interrupt::Entered,
     node::{self, NodeFiles},
     process::{Forebay, Playground, detach, wait_for_end},
@@ -96,7 +97,7 @@ struct Cluster {
     workers: Vec<Daemon>,
     addresses: String,
     sockets: Vec<PathBuf>,
-    _playground: Playground,
+    playground: Playground,
     // After the processes that write there.
     disks: Vec<Disk>,
 }
@@ -326,6 +327,18 @@ impl Stage {
         all
     }
 
+    /// The files without a name that workers keep on purpose (decision 73).
+    pub(super) fn bases(&self) -> u64 {
+        let workers = self
+            .clusters
+            .iter()
+            .flat_map(|cluster| cluster.playground.role("worker"));
+        workers
+            .filter_map(|worker| get(&worker.http, "/metrics"))
+            .map(|(_, all)| metric(&all, "forebay_worker_replica_bases") as u64)
+            .sum()
+    }
+
     /// The disks of the workers.
     pub(super) fn disks(&self) -> impl Iterator<Item = &Path> {
         let disks = self.clusters.iter().flat_map(|cluster| &cluster.disks);
@@ -500,7 +513,7 @@ fn start_cluster(dir: &Path, cluster: usize) -> anyhow::Result<Cluster> {
         sockets: (0..NODES)
             .map(|node| dir.join(format!("w{node}.sock")))
             .collect(),
-        _playground: playground,
+        playground,
         disks,
     })
 }
