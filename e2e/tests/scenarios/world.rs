@@ -152,7 +152,10 @@ pub(crate) fn assert_same(path: &Path, content: &Content) {
         file.read_exact_at(got, offset)
             .unwrap_or_else(|error| panic!("{} at {offset}: {error}", path.display()));
         let want = content.bytes(offset..offset + len).unwrap();
-        if let Some(at) = got.iter().zip(&want).position(|(a, b)| a != b) {
+        // Slices are compared much faster than bytes, because tests are not optimized.
+        if *got != want[..]
+            && let Some(at) = got.iter().zip(&want).position(|(a, b)| a != b)
+        {
             panic!("{} differs at byte {}", path.display(), offset + at as u64);
         }
         offset += len;
