@@ -24,6 +24,8 @@ pub struct Metrics {
     pub bytes_from_peers: Counter,
     /// Bytes of dirty files that were sent to each of their holders.
     pub bytes_replicated: Counter,
+    /// Requests on the socket of this node.
+    pub socket_calls: Counter,
     /// Bytes received from under stores.
     pub bytes_from_ufs: Counter,
     /// Opens of completely cached files.
@@ -111,6 +113,11 @@ impl Metrics {
             "opens_absent",
             "Opens of files that were not cached",
             &self.opens_absent,
+        );
+        count(
+            "socket_calls",
+            "Requests of FUSE hosts and gateways on the socket of this node",
+            &self.socket_calls,
         );
         count(
             "ufs_requests",

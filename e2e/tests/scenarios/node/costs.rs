@@ -1,0 +1,136 @@
+//! The calls and commits that small files cost (decision 76). Heartbeats and reports of leases come on top.
+
+use super::{
+    Node,
+    program::Program,
+    write_back::{RECOVERY, start},
+};
+use crate::{releases::run, world::eventually};
+use forebay_proto::v1::ResolveRequest;
+use forebay_testkit::{
+    http::{get, metric},
+    s3::{Effect, Fault, Op},
+};
+
+const FILES: u64 = 256;
+
+/// Counters of the leader, and of the worker of the writing node.
+#[derive(Debug)]
+struct Costs {
+    lookups: u64,
+    opens: u64,
+    syncs: u64,
+    socket_calls: u64,
+}
+
+fn costs(node: &Node, work: impl FnOnce()) -> Costs {
+    let read = || {
+        let all = get(
+            &node.playground.role("master").next().unwrap().http,
+            "/metrics",
+        )
+        .unwrap()
+        .1;
+        let count = |name: &str| metric(&all, &format!("forebay_master_{name}")) as u64;
+        let calls = |method| count(&format!("calls_total{{method=\"{method}\"}}"));
+        [
+            calls("Lookup") + calls("GetAttr"),
+            calls("OpenFile"),
+            count("raft_syncs_total"),
+            node.gauge(0, "socket_calls_total"),
+        ]
+    };
+    let before = read();
+    work();
+    let after = read();
+    let [lookups, opens, syncs, socket_calls] = std::array::from_fn(|n| after[n] - before[n]);
+    let costs = Costs {
+        lookups,
+        opens,
+        syncs,
+        socket_calls,
+    };
+    println!("{costs:?}");
+    costs
+}
+
+#[test]
+fn a_new_file_takes_two_calls_of_the_leader_and_shares_its_commit() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("os.mkdir('d'); write('d/first', b'x')");
+    node.await_clean();
+    program.run("os.listdir('d')");
+    let (before, begun) = (node.world.server.stats(), std::time::Instant::now());
+    let costs = costs(&node, || {
+        // So that the sizes of the batches do not depend on the speed of the program.
+        let held = node
+            .world
+            .server
+            .inject(Fault::new(Effect::Hold).on(Op::Put));
+        program.run(&format!(
+            "for n in range({FILES}): write(f'd/{{n}}', bytes(4096))"
+        ));
+        eventually("a batch is under way", RECOVERY, || held.hits() >= 64);
+        drop(held);
+        node.await_clean();
+    });
+    // Until the worker knows that the store enforces conditions, it repeats each 16th PUT (decision 33).
+    assert!((FILES..=FILES + FILES / 16).contains(&(node.world.server.stats() - before).put));
+    assert!((FILES..FILES + FILES / 8).contains(&costs.opens));
+    assert!(costs.lookups <= FILES / 8);
+    assert!(costs.syncs <= FILES / 6);
+    // A draft, its record, the upload, the adoption and the end. The queue is asked ten times a second, and for each batch.
+    assert!(costs.socket_calls <= 5 * FILES + FILES / 4 + begun.elapsed().as_millis() as u64 / 100);
+}
+
+#[test]
+fn a_tree_is_removed_without_lookups_and_shares_commits() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    for dir in ["one", "all"] {
+        for n in 0..FILES {
+            node.world.put_bytes(&format!("x/{dir}/{n}"), b"x");
+        }
+    }
+    let masters = node.master.addresses().to_string();
+    run(&masters, "fs sync -r /ns/x");
+    let one_by_one = costs(&node, || {
+        program.run("for name in os.listdir('one'): os.remove('one/' + name)")
+    });
+    let together = costs(&node, || drop(run(&masters, "fs rm -r /ns/x/all")));
+    assert!(one_by_one.lookups <= FILES / 8 && together.lookups <= FILES / 8);
+    assert!(together.syncs <= FILES / 2);
+    assert_eq!([node.object("one/7"), node.object("all/7")], [None, None]);
+}
+
+#[test]
+fn a_marker_is_not_published_while_its_data_waits_for_a_batch() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    let held = node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Put).below("x/slow"));
+    program.run("os.mkdir('d'); write('slow', b'x')");
+    eventually("a batch is under way", RECOVERY, || held.hits() > 0);
+    program.run("write('d/part', b'x'); os.mknod('d/_SUCCESS')");
+    drop(held);
+    node.await_clean();
+    let [part, marker] = ["/ns/x/d/part", "/ns/x/d/_SUCCESS"].map(|path| {
+        let request = ResolveRequest {
+            path: path.into(),
+            ino: 0,
+        };
+        node.runtime
+            .block_on(async { node.master.calls().resolve(request).await })
+            .unwrap()
+            .attr
+            .unwrap()
+            .ino
+    });
+    assert!(
+        part < marker,
+        "inodes are numbered in the order of their publication"
+    );
+}
