@@ -13,7 +13,7 @@ use std::{fs, path::Path};
 const MIB: u64 = 1 << 20;
 
 /// A program whose `both` makes a call for `f` in the volume, and for a model on a disk.
-fn writer(node: &Node, at: &Path) -> Program {
+pub(super) fn writer(node: &Node, at: &Path) -> Program {
     let mut program = Program::start(at);
     program.run(&format!(
         "import random; random.seed(7); M = 1 << 20; paths = 'f', '{}/model'",
@@ -24,7 +24,7 @@ fn writer(node: &Node, at: &Path) -> Program {
     program
 }
 
-fn model(node: &Node) -> Vec<u8> {
+pub(super) fn model(node: &Node) -> Vec<u8> {
     fs::read(node.world.dir.path().join("model")).unwrap()
 }
 
@@ -199,4 +199,27 @@ fn the_store_gets_the_parts_that_have_changed() {
     program.run("put(20 * M, 1); both(os.close)");
     node.await_clean();
     assert!(node.object("f") == Some(model(&node)));
+}
+
+#[test]
+fn the_cache_gets_the_checksums_of_the_last_change() {
+    let (node, at) = start();
+    let mut program = writer(&node, &at);
+    program.run("put(0, 20 * M + 5); both(os.fsync); put(M, 9); both(os.ftruncate, 18 * M - 1); both(os.close)");
+    node.await_clean();
+    // The next process verifies the pages.
+    node.signal_worker(0, Signal::KILL);
+    let _worker = node.restart_worker(0);
+    node.await_workers();
+    program.run("fds = [os.open(path, os.O_RDONLY) for path in paths]; both(os.posix_fadvise, 0, 0, os.POSIX_FADV_DONTNEED)");
+    program.run("assert len(set(both(os.read, 20 * M))) == 1");
+    assert_eq!(
+        [
+            "corrupt_pages_total",
+            "from_ufs_bytes_total",
+            "from_peers_bytes_total"
+        ]
+        .map(|name| node.gauge(0, name)),
+        [0; 3]
+    );
 }
