@@ -85,19 +85,24 @@ def append(trial: Trial) -> None:
 
 
 def put(trial: Trial) -> None:
-    count, size, connections = trial.scale.count(16), 16 * MIB, 4
-    require_disk(trial.bed, 3 * trial.rounds * count * size)
+    total, connections = trial.scale.count(4) * 64 * MIB, 4
+    require_disk(trial.bed, 6 * trial.rounds * total)
     store = trial.bed.proxy(trial.minio.endpoint, STORE_DELAY_MS)
     pair, key_file = Pair(trial.bed), trial.bed.directory("key") / "key"
     trial.mount(pair, "lake", "write=through", store=store)
     port = pair.add_gateway(key_file=key_file)
     gateway = Service(f"http://127.0.0.1:{port}", *key_in(key_file.read_text()))
 
-    def rate(service: Service) -> float:
-        return puts_per_second(client(service), count, size, connections) * size / MIB
+    def measure(size: int) -> None:
+        def rate(service: Service) -> float:
+            return puts_per_second(client(service), total // size, size, connections) * size / MIB
 
-    test = f"PUTs of 16 MiB through the gateway, store at {STORE_DELAY_MS} ms"
-    trial.compare(test, "MiB/s", 0.9, lambda _: rate(gateway), lambda _: rate(store))
+        test = f"PUTs of {size // MIB} MiB through the gateway, store at {STORE_DELAY_MS} ms"
+        trial.compare(test, "MiB/s", 0.9, lambda _: rate(gateway), lambda _: rate(store))
+
+    measure(16 * MIB)
+    # Only larger bodies are uploaded while they arrive.
+    measure(64 * MIB)
 
 
 def remove(trial: Trial) -> None:
