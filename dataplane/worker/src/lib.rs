@@ -31,7 +31,7 @@ use forebay_service::{Shutdown, data_dir::DataDir, http};
 use forebay_types::Address;
 use forebay_ufs::UnderStores;
 use futures::{FutureExt as _, future::BoxFuture};
-use metrics::{Metrics, dirty::DirtyGauges};
+use metrics::Metrics;
 use prometheus_client::registry::Registry;
 use registration::{
     Registration,
@@ -134,19 +134,14 @@ impl Worker {
             );
             engine.uploads.moves.ask(master.patient());
             engine.dirty.load().await?;
-            registry.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
-            registry.register(
-                "forebay_worker_replica_bases",
-                "Uploaded replicas that are kept for the next edit of their files",
-                engine.drafts.bases.count.clone(),
-            );
+            metrics::dirty::register(registry, &engine);
             maintenance::start(engine.clone(), shutdown);
 
             let ready = Arc::new(AtomicBool::new(false));
             if let Some(listen) = config.http {
                 let (mut own, ready) = (Registry::default(), ready.clone());
                 metrics.register(&mut own, &store);
-                own.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
+                metrics::dirty::register(&mut own, &engine);
                 dialer.transport().register(&mut own);
                 let readiness: http::Readiness = Arc::new(move || {
                     let waits = !ready.load(Ordering::Acquire);

@@ -1,17 +1,27 @@
 //! Gauges of the files that wait for their under store.
 
-use crate::dirty::table::Table;
+use crate::{dirty::table::Table, engine::Engine};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric as _},
     metrics::gauge::ConstGauge,
+    registry::Registry,
 };
 use std::{fmt, sync::Arc};
 
+pub(crate) fn register(registry: &mut Registry, engine: &Engine) {
+    registry.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
+    registry.register(
+        "forebay_worker_replica_bases",
+        "Uploaded replicas that are kept for the next edit of their files",
+        engine.drafts.bases.count.clone(),
+    );
+}
+
 #[derive(Debug)]
-pub(crate) struct DirtyGauges(pub(crate) Arc<Mutex<Table>>);
+struct DirtyGauges(Arc<Mutex<Table>>);
 
 impl Collector for DirtyGauges {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
