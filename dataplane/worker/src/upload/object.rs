@@ -2,12 +2,15 @@
 //!
 //! The client owns these uploads: they have no record here, and nothing aborts them.
 
-use super::{large_part::FilePart, writer_of};
+use super::{
+    large_part::{FilePart, MEMORY},
+    writer_of,
+};
 use crate::{draft::size, source::from_ufs, upload::Uploads};
 use forebay_client::{Error, Result};
 use forebay_proto::v1::{LocalPut, local_put::What};
 use forebay_types::{Code, MountId, object::Receipt};
-use forebay_ufs::{Content, Description, NewObject, PART_SIZE, Precondition, UnderStore, UploadId};
+use forebay_ufs::{Content, Description, NewObject, Precondition, UnderStore, UploadId};
 use std::{fs::File, sync::Arc};
 
 impl Uploads {
@@ -17,9 +20,9 @@ impl Uploads {
             return Ok(stored);
         }
         let (store, size) = (self.writable_store(&to).await?, size(&content)?);
-        let _room = self.upload_room(size.min(PART_SIZE)).await;
+        let _room = self.upload_room(size.min(MEMORY)).await;
         let (whole, large);
-        let content = if size <= PART_SIZE {
+        let content = if size <= MEMORY {
             whole = self.drafts.part(&content, 0..size).await?;
             Content::Whole(&whole)
         } else {
