@@ -1,7 +1,7 @@
-//! The calls and commits that small files cost (decision 76). Heartbeats and reports of leases come on top.
+//! The calls, commits and copies that files cost (decision 76). Heartbeats and reports of leases come on top.
 
 use super::{
-    Node,
+    Node, PATIENCE,
     program::Program,
     write_back::{RECOVERY, start},
 };
@@ -11,6 +11,7 @@ use forebay_testkit::{
     http::{get, metric},
     s3::{Effect, Fault, Op},
 };
+use std::fs;
 
 const FILES: u64 = 256;
 
@@ -133,4 +134,24 @@ fn a_marker_is_not_published_while_its_data_waits_for_a_batch() {
         part < marker,
         "inodes are numbered in the order of their publication"
     );
+}
+
+#[test]
+fn large_reads_of_a_writable_mount_are_not_copied_by_the_fuse_host() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("data = os.urandom(16 << 20); write('f', data)");
+    node.await_clean();
+    let read = || {
+        let all = fs::read_to_string(format!("/proc/{}/io", node.process.pid())).unwrap();
+        all.lines()
+            .find_map(|line| line.strip_prefix("rchar: ")?.parse::<u64>().ok())
+            .unwrap()
+    };
+    // The draft ends a moment after the file is clean.
+    eventually("the bytes are spliced", PATIENCE, || {
+        let before = read();
+        program.run("f = open('f', 'rb', 0); os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED); assert f.read() == data; f.close()");
+        read() - before < 1 << 20
+    });
 }
