@@ -491,7 +491,7 @@ spec:
                           anyOf:
                           - {}
                           - {}
-                          description: Maximum number of concurrent requests per process and mount. Defaults to `128`.
+                          description: Maximum number of concurrent requests per process and mount. Defaults to `256`.
                           maximum: 10000.0
                           minimum: 1.0
                           pattern: ^[0-9]{1,7}$
@@ -789,7 +789,7 @@ spec:
                               anyOf:
                               - {}
                               - {}
-                              description: Maximum number of concurrent requests per process and mount. Defaults to `128`.
+                              description: Maximum number of concurrent requests per process and mount. Defaults to `256`.
                               maximum: 10000.0
                               minimum: 1.0
                               pattern: ^[0-9]{1,7}$
