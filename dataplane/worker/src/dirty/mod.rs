@@ -192,10 +192,14 @@ impl Dirty {
     /// Removes a dirty file and its replicas: the under store has it, or nobody wants it.
     pub(crate) async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
         let entry = self.table.lock().entries.get(&id_of(&content)?).cloned();
-        if let Some(entry) = entry {
-            self.holders
+        if let Some(entry) = entry
+            && !self
+                .holders
                 .remove(&entry.row, entry.uploaded.is_some())
-                .await;
+                .await
+            && entry.row.incarnation != self.table.lock().incarnation
+        {
+            self.holders.remove_later(&entry.row);
         }
         self.remove(content).await
     }

@@ -15,6 +15,7 @@ use forebay_proto::v1::{
 use forebay_types::{Address, MountId, PAGE_SIZE, WorkerId};
 use futures::future::join_all;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::{
     collections::HashMap,
     sync::Arc,
@@ -28,6 +29,9 @@ use tonic::{Response, Status, transport::Channel};
 
 /// Further drafts are summed up anew for each seal.
 const MAX_SHIPMENTS: usize = 4096;
+/// Unconfirmed removals that are remembered, and how often each is repeated. A holder with a later content keeps that.
+const MAX_UNCONFIRMED: usize = 8192;
+const REMOVALS: u8 = 10;
 
 type Shared<T> = Arc<tokio::sync::Mutex<T>>;
 
@@ -39,6 +43,8 @@ pub(crate) struct Holders {
     links: Mutex<HashMap<u64, Shared<Option<Arc<Link>>>>>,
     /// By their series, with the last use.
     shipments: Mutex<HashMap<u64, (Shared<Shipment>, Instant)>>,
+    /// See [`Holders::remove_later`]; with the attempts that are left.
+    unconfirmed: Cache<u64, (PendingFile, u8)>,
     /// The streams and files that are being offered to holders.
     pub(super) announced: Mutex<Vec<u64>>,
 }
@@ -66,6 +72,7 @@ impl Holders {
             links: Mutex::default(),
             shipments: Mutex::default(),
             announced: Mutex::default(),
+            unconfirmed: Cache::new(MAX_UNCONFIRMED),
         }
     }
 
@@ -160,8 +167,8 @@ impl Holders {
         Ok(link.clone())
     }
 
-    /// Removes the replicas of a file. A holder that misses this learns of it from its next check.
-    pub(crate) async fn remove(&self, row: &PendingFile, is_stored: bool) {
+    /// Removes the replicas of a file, and returns whether all holders have confirmed that. The others learn of it from their next check.
+    pub(crate) async fn remove(&self, row: &PendingFile, is_stored: bool) -> bool {
         let request = RemoveReplicaRequest {
             id: row.id,
             number: row.number,
@@ -175,7 +182,34 @@ impl Holders {
                 }
             })
         };
-        join_all(row.holders.iter().copied().map(remove)).await;
+        join_all(row.holders.iter().copied().map(remove))
+            .await
+            .iter()
+            .all(|answer| matches!(answer, Ok(Ok(()))))
+    }
+
+    /// Remembers an unconfirmed removal of a file from before the last restart. Its holder would take the file for lost, and store it.
+    pub(crate) fn remove_later(&self, row: &PendingFile) {
+        let row = PendingFile {
+            id: row.id,
+            number: row.number,
+            holders: row.holders.clone(),
+            ..PendingFile::default()
+        };
+        self.unconfirmed.insert(row.id, (row, REMOVALS));
+    }
+
+    /// Repeats such a removal for a holder that asks for the file. Returns whether there is one.
+    pub(super) fn repeat_removal(self: &Arc<Self>, id: u64) -> bool {
+        let Some((row, left @ 1..)) = self.unconfirmed.get(&id) else {
+            return false;
+        };
+        self.unconfirmed.insert(id, (row.clone(), left - 1));
+        let holders = self.clone();
+        self.drafts
+            .disk
+            .spawn(async move { holders.remove(&row, false).await });
+        true
     }
 
     /// Asks a worker what has become of files. `None`: it is unreachable.

@@ -289,7 +289,9 @@ impl Replication for Service {
             kept: ids
                 .iter()
                 .copied()
-                .filter(|id| table.has_id(*id) || announced.contains(id))
+                .filter(|id| {
+                    table.has_id(*id) || announced.contains(id) || dirty.holders.repeat_removal(*id)
+                })
                 .collect(),
             recovered: table
                 .recovered

@@ -97,7 +97,7 @@ fn a_tree_is_removed_without_lookups_and_shares_commits() {
     let masters = node.master.addresses().to_string();
     run(&masters, "fs sync -r /ns/x");
     let one_by_one = costs(&node, || {
-        program.run("for name in os.listdir('one'): os.remove('one/' + name)")
+        program.run("for name in os.listdir('one'): os.remove('one/' + name)");
     });
     let together = costs(&node, || drop(run(&masters, "fs rm -r /ns/x/all")));
     assert!(one_by_one.lookups <= FILES / 8 && together.lookups <= FILES / 8);

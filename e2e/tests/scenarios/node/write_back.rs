@@ -479,6 +479,21 @@ fn an_origin_that_a_power_cut_has_set_back_does_not_remove_a_later_replica() {
 }
 
 #[test]
+fn a_holder_that_has_missed_a_removal_by_a_restarted_origin_does_not_bring_the_file_back() {
+    let (node, at) = start();
+    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    program.run("write('file', b'one')");
+    node.signal_worker(1, Signal::KILL);
+    node.signal_worker(0, Signal::KILL);
+    let _origin = node.restart_worker(0);
+    program.run("os.remove('file')");
+    refusal.lift();
+    let _holder = node.restart_worker(1);
+    node.await_clean();
+    assert_eq!(node.object("file"), None);
+}
+
+#[test]
 fn a_reader_that_closes_a_file_does_not_store_half_of_it() {
     let node = Node::start();
     let mut program = Program::start(&writable_volume(&node, "through"));
