@@ -14,6 +14,8 @@ const MAX_READERS: usize = 8;
 
 /// A stream ends when the buffers of its connection have its bytes, which may be this much earlier than they arrive.
 const IN_TRANSIT: Duration = Duration::from_secs(5);
+/// How long a crowd counts as too large. Its streams may all end for a moment, while relays serve those that were refused.
+const CROWDED: Duration = Duration::from_mins(1);
 /// Extents whose recent readers are remembered.
 const REMEMBERED: usize = 1024;
 
@@ -26,8 +28,35 @@ pub(crate) struct Crowds {
     recent: Arc<Cache<Extent, Recent>>,
 }
 
-/// The workers that have read ahead in an extent, and when. At most one more than [`MAX_READERS`].
-type Recent = HashMap<WorkerId, Instant>;
+/// What outlasts the streams of an extent. It concerns only requests that read ahead.
+#[derive(Clone, Debug, Default)]
+struct Recent {
+    /// Their workers, with the time of the last one.
+    readers: HashMap<WorkerId, Instant>,
+    crowded_until: Option<Instant>,
+}
+
+impl Recent {
+    fn crowded(now: Instant) -> Recent {
+        Recent {
+            readers: HashMap::new(),
+            crowded_until: Some(now + CROWDED),
+        }
+    }
+
+    fn admit(&mut self, worker: WorkerId, now: Instant) -> bool {
+        if self.crowded_until.is_some_and(|until| now < until) {
+            return false;
+        }
+        self.readers.retain(|_, asked| now < *asked + IN_TRANSIT);
+        self.readers.insert(worker, now);
+        let is_admitted = self.readers.len() <= MAX_READERS;
+        if !is_admitted {
+            *self = Recent::crowded(now);
+        }
+        is_admitted
+    }
+}
 
 impl Default for Crowds {
     fn default() -> Crowds {
@@ -74,13 +103,9 @@ impl Crowds {
         let mut crowds = self.present.lock();
         if let Some(worker) = worker.filter(|_| bytes > PAGE_SIZE) {
             let mut recent = self.recent.get(&extent).unwrap_or_default();
-            recent.retain(|_, asked| now.saturating_duration_since(*asked) < IN_TRANSIT);
-            if recent.len() <= MAX_READERS {
-                recent.insert(worker, now);
-            }
-            let is_too_large = recent.len() > MAX_READERS;
+            let is_admitted = recent.admit(worker, now);
             self.recent.insert(extent, recent);
-            if is_too_large {
+            if !is_admitted {
                 return None;
             }
         }
@@ -88,6 +113,7 @@ impl Crowds {
         crowd.is_too_large |= worker.is_none()
             || crowd.streams.len() >= MAX_READERS && !crowd.streams.contains_key(&worker);
         if crowd.is_too_large && worker.is_some() {
+            self.recent.insert(extent, Recent::crowded(now));
             return None;
         }
         *crowd.streams.entry(worker).or_default() += 1;
@@ -133,6 +159,11 @@ mod tests {
         assert!(join(0, 0).is_none());
         drop(relay);
         assert!(join(0, 0).is_some());
+        let ahead = crowds.join((file, 0), Some(WorkerId(0)), 8 * PAGE_SIZE, Instant::now());
+        assert!(
+            ahead.is_none(),
+            "the first eight would read on from the home"
+        );
         assert!(crowds.present.lock().is_empty());
     }
 
@@ -154,6 +185,6 @@ mod tests {
         );
         assert!((0..8).all(|worker| is_served(worker, 8 * PAGE_SIZE, start)));
         assert!(!is_served(8, 8 * PAGE_SIZE, start) && !is_served(0, 8 * PAGE_SIZE, start));
-        assert!(is_served(8, 8 * PAGE_SIZE, start + IN_TRANSIT));
+        assert!(is_served(8, 8 * PAGE_SIZE, start + CROWDED));
     }
 }
