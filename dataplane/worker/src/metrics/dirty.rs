@@ -6,22 +6,20 @@ use parking_lot::Mutex;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric as _},
-    metrics::gauge::ConstGauge,
+    metrics::gauge::{ConstGauge, Gauge},
     registry::Registry,
 };
 use std::{fmt, sync::Arc};
 
 pub(crate) fn register(registry: &mut Registry, engine: &Engine) {
-    registry.register_collector(Box::new(DirtyGauges(engine.dirty.table.clone())));
-    registry.register(
-        "forebay_worker_replica_bases",
-        "Uploaded replicas that are kept for the next edit of their files",
+    registry.register_collector(Box::new(DirtyGauges(
+        engine.dirty.table.clone(),
         engine.drafts.bases.count.clone(),
-    );
+    )));
 }
 
 #[derive(Debug)]
-struct DirtyGauges(Arc<Mutex<Table>>);
+struct DirtyGauges(Arc<Mutex<Table>>, Gauge);
 
 impl Collector for DirtyGauges {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
@@ -35,6 +33,11 @@ impl Collector for DirtyGauges {
                 "files",
                 "Files that the under store does not have yet",
                 dirty.files as i64,
+            ),
+            (
+                "bases",
+                "Uploaded replicas that are kept for the next edit of their files",
+                self.1.get(),
             ),
             ("bytes", "Size of the dirty files", dirty.bytes as i64),
             (

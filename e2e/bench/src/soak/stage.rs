@@ -335,7 +335,7 @@ impl Stage {
             .flat_map(|cluster| cluster.playground.role("worker"));
         workers
             .filter_map(|worker| get(&worker.http, "/metrics"))
-            .map(|(_, all)| metric(&all, "forebay_worker_replica_bases") as u64)
+            .map(|(_, all)| metric(&all, "forebay_worker_dirty_bases") as u64)
             .sum()
     }
 
