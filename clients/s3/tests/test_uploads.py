@@ -98,7 +98,7 @@ def key():
 
 
 def test_md5_is_used_until_the_store_has_refused_wrong_crcs(site):
-    assert site.checksums("filler") == [{"md5"}] * 8 + [{"header"}]
+    assert site.checksums("filler") == [{"md5"}] * 8 + [{"trailer"}]
     assert site.probes() == [400, 200, 400] * 2
 
 
@@ -124,13 +124,13 @@ def test_an_object_has_one_checksum(site, key, size, way):
 def test_the_parts_of_an_upload_may_have_different_checksums(site, key):
     parts = [LARGE, LARGE[: 5 * MIB], b"end"]
     site.put_in_parts(key, parts)
-    assert site.checksums(key) == [{"trailer"}, {"header"}, {"md5"}]
+    assert site.checksums(key) == [{"trailer"}, {"trailer"}, {"md5"}]
     site.assert_has(key, b"".join(parts))
 
 
 def test_a_mount_sends_crcs_and_only_the_parts_that_have_changed(site, key):
     (site.mount / key).write_bytes(LARGE)
-    assert site.checksums(key) == [{"header"}] * 2
+    assert sorted(map(sorted, site.checksums(key))) == [["header"], ["trailer"]]
     site.assert_has(key, LARGE)
     with (site.mount / key).open("ab") as file:
         file.write(b"end")
