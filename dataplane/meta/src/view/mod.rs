@@ -216,8 +216,13 @@ impl Meta {
 
     /// Whether a directory has no other name than this one, which it has.
     pub fn is_only_name(&self, dir: Ino, name: &Name) -> Result<bool> {
+        self.has_few_others(dir, name, 0)
+    }
+
+    /// Whether a directory has at most `others` names beside this one, which it has.
+    pub fn has_few_others(&self, dir: Ino, name: &Name, others: usize) -> Result<bool> {
         // Later names first: a program that empties a directory leaves deleted keys before its position.
-        Ok(self.has_at_most(dir, Some(name), 0)? && self.is_shorter(dir, 1)?)
+        Ok(self.has_at_most(dir, Some(name), others)? && self.is_shorter(dir, others + 1)?)
     }
 
     fn has_at_most(&self, dir: Ino, after: Option<&Name>, names: usize) -> Result<bool> {

@@ -503,11 +503,11 @@ impl WriteThrough {
         let may_end_under_writer = self.leases.may_have_files(dir) && {
             let state = self.directory(dir)?;
             // Each operation that is under way may take a name.
-            self.meta.is_shorter(
-                dir,
-                self.keys
-                    .count((Self::mount(&state)?, state.prefix.to_vec())),
-            )?
+            let under_way = self
+                .keys
+                .count((Self::mount(&state)?, state.prefix.to_vec()));
+            self.meta
+                .has_few_others(dir, name, under_way.saturating_sub(1))?
         };
         if may_end_under_writer || self.meta.is_only_name(dir, name)? {
             self.mark_directory(dir).await?;
