@@ -35,7 +35,7 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Most pages asked for in one request of read-ahead.
-const RUN: u32 = 8;
+const RUN: u32 = 4;
 /// The most files with read-ahead; beyond, the least recently read one is dropped.
 const FILES: usize = 1_024;
 /// How long the homes are retried, with a fresh topology each time: long enough for a restart of the only worker.

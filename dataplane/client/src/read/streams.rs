@@ -11,7 +11,7 @@ const SLACK: u64 = 2 << 20;
 const FIRST: u64 = 1 << 20;
 /// After so many reads of others, a stream has ended. Its pages would keep their memory from those.
 const IDLE: u64 = 256;
-/// The largest window: a request for each connection to a worker.
+/// The largest window: two requests for each connection to a worker, so that none idles while the reader waits for another.
 const LARGEST: u64 = 64 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
