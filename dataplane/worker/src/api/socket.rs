@@ -129,7 +129,9 @@ impl Connection {
 
     /// Handles a request, which may have passed the descriptor of content. `None`: it has no response.
     async fn answer(&self, request: LocalRequest, passed: Option<OwnedFd>) -> Option<Answer> {
-        self.session.engine.metrics.socket_calls.inc();
+        if !matches!(request.call, Some(Call::Due(_))) {
+            self.session.engine.metrics.socket_calls.inc();
+        }
         let id = request.id;
         let outcome = match request.call {
             Some(Call::Release(lease)) => {

@@ -116,7 +116,7 @@ impl Metrics {
         );
         count(
             "socket_calls",
-            "Requests of FUSE hosts and gateways on the socket of this node",
+            "Requests on the socket of this node, without polls of the upload queue",
             &self.socket_calls,
         );
         count(

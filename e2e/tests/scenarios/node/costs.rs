@@ -4,14 +4,16 @@ use super::{
     Node, PATIENCE,
     program::Program,
     write_back::{RECOVERY, start},
+    writing::writable_volume,
 };
 use crate::{releases::run, world::eventually};
 use forebay_proto::v1::ResolveRequest;
 use forebay_testkit::{
     http::{get, metric},
+    process::{Forebay, forebay},
     s3::{Effect, Fault, Op},
 };
-use std::fs;
+use std::{fs, path::PathBuf, process::Command};
 
 const FILES: u64 = 256;
 
@@ -24,14 +26,44 @@ struct Costs {
     socket_calls: u64,
 }
 
+/// Changes share a sync when they arrive during the previous one. On the machine's own disk, their number would depend on its speed.
+fn start_with_slow_journal() -> (Node, PathBuf) {
+    let dir = tempfile::tempdir().unwrap();
+    let library = dir.path().join("slow_journal.so");
+    let compiler = Command::new("cc")
+        .args([
+            "-shared",
+            "-fPIC",
+            "tests/scenarios/node/slow_journal.c",
+            "-o",
+        ])
+        .arg(&library)
+        .status();
+    assert!(compiler.unwrap().success());
+    let playground = Forebay::new("playground")
+        .unwrap()
+        .env("LD_PRELOAD", library.to_str().unwrap());
+    let node = Node::around(playground, &forebay().unwrap(), 1, 2);
+    let at = writable_volume(&node, "back");
+    node.await_workers();
+    (node, at)
+}
+
 fn costs(node: &Node, work: impl FnOnce()) -> Costs {
     let read = || {
-        let all = get(
-            &node.playground.role("master").next().unwrap().http,
-            "/metrics",
-        )
-        .unwrap()
-        .1;
+        let (master, mut all) = (
+            node.playground.role("master").next().unwrap(),
+            String::new(),
+        );
+        let index = node
+            .runtime
+            .block_on(node.master.report())
+            .unwrap()
+            .journal_index;
+        eventually("the metrics of Raft are sampled", PATIENCE, || {
+            all = get(&master.http, "/metrics").unwrap().1;
+            metric(&all, "forebay_master_raft_applied") as u64 >= index
+        });
         let count = |name: &str| metric(&all, &format!("forebay_master_{name}")) as u64;
         let calls = |method| count(&format!("calls_total{{method=\"{method}\"}}"));
         [
@@ -57,12 +89,12 @@ fn costs(node: &Node, work: impl FnOnce()) -> Costs {
 
 #[test]
 fn a_new_file_takes_two_calls_of_the_leader_and_shares_its_commit() {
-    let (node, at) = start();
+    let (node, at) = start_with_slow_journal();
     let mut program = Program::start(&at);
     program.run("os.mkdir('d'); write('d/first', b'x')");
     node.await_clean();
     program.run("os.listdir('d')");
-    let (before, begun) = (node.world.server.stats(), std::time::Instant::now());
+    let before = node.world.server.stats();
     let costs = costs(&node, || {
         // So that the sizes of the batches do not depend on the speed of the program.
         let held = node
@@ -81,28 +113,37 @@ fn a_new_file_takes_two_calls_of_the_leader_and_shares_its_commit() {
     assert!((FILES..FILES + FILES / 8).contains(&costs.opens));
     assert!(costs.lookups <= FILES / 8);
     assert!(costs.syncs <= FILES / 6);
-    // A draft, its record, the upload, the adoption and the end. The queue is asked ten times a second, and for each batch.
-    assert!(costs.socket_calls <= 5 * FILES + FILES / 4 + begun.elapsed().as_millis() as u64 / 100);
+    // A draft, its record, the upload, the adoption and the end.
+    assert!(costs.socket_calls <= 5 * FILES + FILES / 4);
+}
+
+fn remove_tree(node: &Node, remove: impl FnOnce(&str)) -> Costs {
+    for n in 0..FILES {
+        node.world.put_bytes(&format!("x/tree/{n}"), b"x");
+    }
+    let masters = node.master.addresses().to_string();
+    run(&masters, "fs sync -r /ns/x");
+    let costs = costs(node, || remove(&masters));
+    assert!(costs.lookups <= FILES / 8);
+    assert_eq!(node.object("tree/7"), None);
+    costs
+}
+
+#[test]
+fn listed_names_are_removed_without_lookups() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    remove_tree(&node, |_| {
+        program.run("for name in os.listdir('tree'): os.remove('tree/' + name)");
+    });
 }
 
 #[test]
 fn a_tree_is_removed_without_lookups_and_shares_commits() {
-    let (node, at) = start();
-    let mut program = Program::start(&at);
-    for dir in ["one", "all"] {
-        for n in 0..FILES {
-            node.world.put_bytes(&format!("x/{dir}/{n}"), b"x");
-        }
-    }
-    let masters = node.master.addresses().to_string();
-    run(&masters, "fs sync -r /ns/x");
-    let one_by_one = costs(&node, || {
-        program.run("for name in os.listdir('one'): os.remove('one/' + name)");
-    });
-    let together = costs(&node, || drop(run(&masters, "fs rm -r /ns/x/all")));
-    assert!(one_by_one.lookups <= FILES / 8 && together.lookups <= FILES / 8);
-    assert!(together.syncs <= FILES / 2);
-    assert_eq!([node.object("one/7"), node.object("all/7")], [None, None]);
+    let (node, _at) = start_with_slow_journal();
+    assert!(
+        remove_tree(&node, |masters| drop(run(masters, "fs rm -r /ns/x/tree"))).syncs <= FILES / 2
+    );
 }
 
 #[test]

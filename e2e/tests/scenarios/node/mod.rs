@@ -104,12 +104,22 @@ impl Node {
 
     /// The same with another program.
     fn of(program: &Path, masters: u8, workers: u8, more: &[&str]) -> Node {
+        Node::around(
+            Forebay::at(program, "playground").args(more),
+            program,
+            masters,
+            workers,
+        )
+    }
+
+    /// The same with any command that starts a playground.
+    fn around(playground: Forebay, program: &Path, masters: u8, workers: u8) -> Node {
         let world = World::new();
         let dir = world.dir.path();
         let key = dir.join("key");
         fs::write(&key, forebay_seal::generate().unwrap()).unwrap();
         // No credentials in the environment: the mounts bring theirs.
-        let command = Forebay::at(program, "playground")
+        let command = playground
             .env("FOREBAY_SEAL_KEY", key.to_str().unwrap())
             .arg(dir.join("pg"))
             .args([
@@ -119,8 +129,7 @@ impl Node {
                 &workers.to_string(),
                 "--mounts",
                 "0",
-            ])
-            .args(more);
+            ]);
         let playground = Playground::start(command).unwrap();
         let addresses = playground.role("master").filter_map(|m| m.address.clone());
         let addresses = addresses.collect::<Vec<_>>().join(",");
