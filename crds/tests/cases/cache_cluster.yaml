@@ -208,3 +208,21 @@ spec: {masters: {backup: {uri: "s3://backups", schedule: {cron: "0 3 * * *"}, au
 ---
 refused: "spec.masters.backup: auth is required for a bucket"
 spec: {masters: {backup: {uri: "s3://backups", schedule: {cron: "0 3 * * *"}}}}
+---
+refused: "spec.masters.backup: uri must name a bucket or HDFS"
+spec: {masters: {backup: {uri: "pvc://nfs/backups", schedule: {cron: "0 3 * * *"}, auth: {secretRef: {name: keys}}}}}
+---
+refused: "spec.masters.backup: uri must name a bucket or HDFS"
+spec: {masters: {backup: {uri: "hf://org/model", schedule: {cron: "0 3 * * *"}, auth: {secretRef: {name: keys}}}}}
+---
+accepted: claims as under stores
+spec: {claims: [{name: nfs.v4}, {name: lustre, access: {namespaces: [team-a]}, writable: true, group: 2000}]}
+---
+refused: "spec.claims[0].name: must be the name of a PersistentVolumeClaim, such as shared-data"
+spec: {claims: [{name: ../nfs}]}
+---
+refused: "spec.claims: duplicate value"
+spec: {claims: [{name: nfs}, {name: nfs, writable: true}]}
+---
+refused: "spec.claims.0.group: 0 is less than the minimum of 1.0"
+spec: {claims: [{name: nfs, group: 0}]}

@@ -38,13 +38,13 @@ spec: {mounts: [{path: /models/, uri: s3://a, secretRef: {name: s}}]}
 refused: "spec.mounts[0].path: must be an absolute path without . and .., such as / or /models/llama"
 spec: {mounts: [{path: /models/.., uri: s3://a, secretRef: {name: s}}]}
 ---
-refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or hdfs://namenode:8020/directory, without user, password and '?'"
+refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
 spec: {mounts: [{uri: "file:///etc", secretRef: {name: s}}]}
 ---
-refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or hdfs://namenode:8020/directory, without user, password and '?'"
+refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
 spec: {mounts: [{uri: "s3://key:secret@bucket", secretRef: {name: s}}]}
 ---
-refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or hdfs://namenode:8020/directory, without user, password and '?'"
+refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
 spec: {mounts: [{uri: "s3://bucket/a?X-Amz-Signature=1", secretRef: {name: s}}]}
 ---
 accepted: a prefix is literal
@@ -200,7 +200,7 @@ spec:
     secondary: {uri: "s3://bucket/imagenet", options: {pathStyle: true}, auth: {secretRef: {name: minio-credentials}}}
     move: {to: primary, olderThan: 90d, include: ["logs/**"], bandwidth: 200Mi, deleteSourceAfter: 0s}
 ---
-refused: "spec.mounts[0].secondary.uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or hdfs://namenode:8020/directory, without user, password and '?'"
+refused: "spec.mounts[0].secondary.uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
 spec: {mounts: [{uri: "s3://a", secondary: {uri: "file:///data"}}]}
 ---
 refused: "spec.mounts[0].secondary: supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid, gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
@@ -223,3 +223,102 @@ spec: {write: {mode: through}, mounts: [{uri: "s3://a", secondary: {uri: "s3://b
 ---
 refused: "spec.mounts[0].move: include cannot have ';' in a pattern: use ? in its place"
 spec: {write: {mode: through}, mounts: [{uri: "s3://a", secondary: {uri: "s3://b"}, move: {to: secondary, include: ["a;**"]}}]}
+---
+accepted: a whole claim
+spec: {mounts: [{uri: "pvc://nfs"}]}
+---
+accepted: names in a claim may start with dots
+spec: {mounts: [{uri: "pvc://nfs.v4/.hidden/..data/", options: {uid: 1000}}]}
+---
+accepted: files move from a claim to a bucket
+spec: {write: {mode: through}, mounts: [{uri: "s3://a", secondary: {uri: "pvc://nfs/old"}, move: {to: primary}}]}
+---
+refused: "spec.mounts[0].uri: must have no empty name, . or .. in its path"
+spec: {mounts: [{uri: "pvc://nfs/../other"}]}
+---
+refused: "spec.mounts[0].uri: must have no empty name, . or .. in its path"
+spec: {mounts: [{uri: "pvc://nfs/a/."}]}
+---
+refused: "spec.mounts[0].uri: must have no empty name, . or .. in its path"
+spec: {mounts: [{uri: "pvc://nfs//a"}]}
+---
+refused: "spec.mounts[0].uri: must have no empty name, . or .. in its path"
+spec: {mounts: [{uri: "hf://org/model/.."}]}
+---
+refused: "spec.mounts[0].secondary.uri: must have no empty name, . or .. in its path"
+spec: {mounts: [{uri: "s3://a", secondary: {uri: "pvc://nfs/.."}}]}
+---
+refused: "spec.mounts[0]: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid"
+spec: {mounts: [{uri: "pvc://nfs", options: {region: eu}}]}
+---
+refused: "spec.mounts[0].options.claimPath: unknown field"
+spec: {mounts: [{uri: "pvc://nfs", options: {claimPath: /etc}}]}
+---
+refused: "spec: isolated cannot be used with pvc://, because every worker mounts the claim"
+spec: {isolated: true, mounts: [{uri: "pvc://nfs"}]}
+---
+refused: "spec: isolated cannot be used with pvc://, because every worker mounts the claim"
+spec: {isolated: true, mounts: [{uri: "s3://a", secondary: {uri: "pvc://nfs"}}]}
+---
+accepted: a public model
+spec: {mounts: [{uri: "hf://org/model"}]}
+---
+accepted: a frozen branch of a mirror
+spec: {mounts: [{uri: "hf://org/model@main", frozen: v1, options: {endpoint: "https://mirror.example"}, auth: {secretRef: {name: hub}}}]}
+---
+accepted: a directory of a dataset at a revision with slashes
+spec: {mounts: [{uri: "hf://datasets/org/name@refs/convert/parquet/en"}]}
+---
+refused: "spec.mounts[0]: uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"
+spec: {mounts: [{uri: "hf://gpt2"}]}
+---
+refused: "spec.mounts[0]: uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"
+spec: {mounts: [{uri: "hf://datasets/squad"}]}
+---
+refused: "spec.mounts[0]: uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"
+spec: {mounts: [{uri: "hf://spaces/org/name"}]}
+---
+refused: "spec.mounts[0]: uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"
+spec: {mounts: [{uri: "hf://org/model@"}]}
+---
+refused: "spec.mounts[0]: supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget"
+spec: {mounts: [{uri: "hf://org/model", options: {region: eu}}]}
+---
+refused: "spec.mounts[0].options.commit: unknown field"
+spec: {mounts: [{uri: "hf://org/model", options: {commit: abc}}]}
+---
+refused: "spec.mounts[0].secondary: a hub cannot be a secondary store: give it a mount of its own"
+spec: {mounts: [{uri: "s3://a", secondary: {uri: "hf://org/model"}}]}
+---
+refused: "spec.mounts[0]: secondary and events cannot be used with frozen or hf://, whose files do not change"
+spec: {mounts: [{uri: "hf://org/model", events: {feed: {}}}]}
+---
+refused: "spec.mounts[0]: secondary and events cannot be used with frozen or hf://, whose files do not change"
+spec: {mounts: [{uri: "s3://a", frozen: v1, secondary: {uri: "s3://b"}}]}
+---
+refused: "spec: write cannot be used with frozen or hf://, which are read-only: write to another Dataset"
+spec: {write: {mode: through}, mounts: [{uri: "hf://org/model"}]}
+---
+refused: "spec: write cannot be used with frozen or hf://, which are read-only: write to another Dataset"
+spec: {write: {mode: through}, mounts: [{uri: "s3://a", frozen: v1}]}
+---
+accepted: a frozen bucket
+spec: {mounts: [{uri: "s3://a", frozen: Run_1.2-b, options: {listing: true}}]}
+---
+refused: "spec.mounts[0].frozen: must be letters, digits, '.', '_' and '-'"
+spec: {mounts: [{uri: "s3://a", frozen: "run 1"}]}
+---
+refused: "spec.mounts[0].frozen: must be letters, digits, '.', '_' and '-'"
+spec: {mounts: [{uri: "s3://a", frozen: ""}]}
+---
+refused: "spec.mounts[0]: frozen needs a listing: remove the option listing"
+spec: {mounts: [{uri: "s3://a", frozen: v1, options: {listing: false}}]}
+---
+refused: "spec.mounts: a frozen mount cannot contain another one: give them paths side by side"
+spec: {mounts: [{uri: "s3://a", frozen: v1}, {path: /b, uri: "s3://b"}]}
+---
+refused: "spec.mounts: a frozen mount cannot contain another one: give them paths side by side"
+spec: {mounts: [{path: /a, uri: "s3://a", frozen: v1}, {path: /a/b, uri: "s3://b"}]}
+---
+accepted: a frozen mount inside another one, and beside a path that only looks alike
+spec: {mounts: [{uri: "s3://r"}, {path: /a, uri: "s3://a", frozen: v1}, {path: /ab, uri: "s3://b"}]}

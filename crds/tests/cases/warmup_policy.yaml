@@ -63,3 +63,9 @@ spec: {placement: {everyNode: null, replicas: 0}}
 ---
 refused: "spec.limits.bandwidth: must be a size in bytes such as 512Mi, 10Gi or 1.5Ti, at least 1 and less than 8Ei"
 spec: {limits: {bandwidth: 200MB/s}}
+---
+accepted: a time limit for gated pods
+spec: {gateTimeout: 2h30m}
+---
+refused: "spec.gateTimeout: must be a duration such as 500ms, 30s, 5m, 1h30m or 14d"
+spec: {gateTimeout: 0s}
