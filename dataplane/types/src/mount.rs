@@ -3,9 +3,9 @@
 use crate::{
     Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
-        CACHE_PREFIX, COPIES, DIR_MODE, FILE_MODE, GID, ISOLATED, LINKS, LINKS_COPY, LIVE, LOCKS,
-        LOCKS_CLUSTER, QUOTA, READERS, READERS_SNAPSHOT, SECONDARY, UID, WRITE, WRITE_BACK,
-        WRITE_OFF, parse_mode,
+        CACHE_PREFIX, COMMIT, COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, ISOLATED, LINKS,
+        LINKS_COPY, LIVE, LOCKS, LOCKS_CLUSTER, QUOTA, READERS, READERS_SNAPSHOT, SECONDARY, UID,
+        WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -110,6 +110,19 @@ impl<C: PartialEq> MountSpec<C> {
     /// Whether any of its files can be dirty.
     pub fn has_dirty_files(&self) -> bool {
         self.writes_back() || self.live().is_some()
+    }
+
+    /// The name under which it is frozen.
+    pub fn frozen(&self) -> Option<&str> {
+        self.options
+            .get(FROZEN)
+            .map(String::as_str)
+            .filter(|name| !name.is_empty())
+    }
+
+    /// The commit of its repository.
+    pub fn commit(&self) -> Option<&str> {
+        self.options.get(COMMIT).map(String::as_str)
     }
 
     /// Whether `link` makes a copy.

@@ -35,6 +35,10 @@ pub const QUOTA: &str = "quota";
 pub const ISOLATED: &str = "isolated";
 /// Where a mount learns that its store has changed.
 pub const EVENTS: &str = "events";
+/// The name under which a mount keeps one listing of its store.
+pub const FROZEN: &str = "frozen";
+/// What the masters have resolved the revision of a repository to.
+pub const COMMIT: &str = "commit";
 
 /// URI of a second store, whose objects show where the first one has none.
 pub const SECONDARY: &str = "secondary";
@@ -109,6 +113,7 @@ pub fn is_of_whole_mount(key: &str) -> bool {
         QUOTA,
         ISOLATED,
         EVENTS,
+        FROZEN,
         SECONDARY,
         SYNC_REQUESTS,
     ]

@@ -27,8 +27,8 @@ const FORMS: [(&str, &[&str]); 6] = [
     ("pubsub:projects/P/subscriptions/S", &["gs"]),
     ("azure_queue:URL", &["az"]),
     ("inotify", &["file"]),
-    ("webhook", &["s3", "gs", "az", "hdfs", "file"]),
-    ("feed:PREFIX", &["s3", "gs", "az", "hdfs", "file"]),
+    ("webhook", &["s3", "gs", "az", "hdfs", "file", "pvc"]),
+    ("feed:PREFIX", &["s3", "gs", "az", "hdfs", "file", "pvc"]),
 ];
 
 /// A value of [`EVENTS`].

@@ -4,10 +4,10 @@ use crate::{
     events::EVENTS,
     moving,
     option::{
-        CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS,
-        LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT, RETRIES,
-        RETRY_BUDGET, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
-        cache,
+        CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, FROZEN, GID, IDLE_TIMEOUT,
+        ISOLATED, LINKS, LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT,
+        RETRIES, RETRY_BUDGET, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, UID, ValueType,
+        WRITE, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -51,6 +51,7 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        FROZEN,
         EVENTS,
         moving::SECONDARY,
         moving::TO,

@@ -11,8 +11,10 @@ mod option;
 mod store;
 
 pub mod azure;
+pub mod claim;
 pub mod gcs;
 pub mod hdfs;
+pub mod hub;
 pub mod local;
 pub mod s3;
 pub mod spelling;
@@ -36,6 +38,8 @@ pub static STORES: &[&StoreSpec] = &[
     &azure::STORE,
     &hdfs::STORE,
     &local::STORE,
+    &claim::STORE,
+    &hub::STORE,
 ];
 
 /// The under store that serves `uri`.
@@ -58,8 +62,7 @@ pub fn service_options(mount: &MountSpec) -> impl Iterator<Item = (&String, &Str
 
 /// The option of a mount that needs the highest feature level, if one needs more than `level`.
 pub fn option_above(mount: &MountSpec, level: Level) -> Option<&'static StoreOption> {
-    let store = store_of(&mount.uri)?;
-    let options = mount.options.keys().filter_map(|key| store.option(key));
+    let options = mount.options.keys().filter_map(|key| option_of(mount, key));
     options
         .filter(|option| option.level > level)
         .max_by_key(|option| option.level)

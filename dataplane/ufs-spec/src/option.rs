@@ -291,6 +291,15 @@ pub(crate) const SYMLINKS: StoreOption = StoreOption::new(
 )
 .since(Level::V0_4);
 
+pub(crate) const FROZEN: StoreOption = StoreOption::new(
+    mount_option::FROZEN,
+    ValueType::Text,
+    DefaultValue::Described("not frozen"),
+    "Lists a read-only mount once, and keeps those names and versions until this name changes",
+)
+.not_in_datasets()
+.since(Level::V0_4);
+
 /// Limits on what programs write. Masters read it.
 pub const QUOTA: StoreOption = StoreOption::new(
     mount_option::QUOTA,

@@ -6,7 +6,7 @@ use crate::{
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE,
         DefaultValue::{Described, Value},
-        FILE_MODE, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS,
+        FILE_MODE, FROZEN, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS,
         NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS,
         SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache,
         endpoint, identity, of_new_objects,
@@ -96,6 +96,7 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        FROZEN,
         EVENTS,
         moving::SECONDARY,
         moving::TO,
