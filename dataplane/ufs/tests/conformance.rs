@@ -24,7 +24,23 @@ async fn memory() {
 #[tokio::test]
 async fn local() {
     let dir = tempfile::tempdir().unwrap();
-    let root = dir.path().to_path_buf();
+    directory(dir.path().to_owned(), Arc::new(LocalStore::new(dir.path()))).await;
+}
+
+#[tokio::test]
+async fn claim() {
+    let claim = tempfile::tempdir().unwrap();
+    fs::create_dir(claim.path().join("own")).unwrap();
+    let options = [("claim_path".to_owned(), claim.path().display().to_string())];
+    directory(
+        claim.path().join("own"),
+        forebay_ufs::open("pvc://claim/own", &options.into()).unwrap(),
+    )
+    .await;
+}
+
+#[expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+async fn directory(root: std::path::PathBuf, store: Arc<dyn forebay_ufs::UnderStore>) {
     let put: Put = Arc::new(move |key: &str, content: Bytes| {
         let path = root.join(key);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -34,7 +50,7 @@ async fn local() {
         fs::rename(&fresh, &path).unwrap();
         std::future::ready(()).boxed()
     });
-    let store = Arc::new(LocalStore::new(dir.path()));
+
     conformance::run(store.clone(), put, Keys::Paths).await;
     conformance::pieces_are_bounded(&*store).await;
 }

@@ -4,7 +4,9 @@
 //! `NUMBER-MD5` for each part. Files have no content headers and no metadata.
 
 use super::{
+    root::Root,
     store::LocalStore,
+    threads::Held,
     writer::{TEMPORARY_PREFIX, at},
 };
 use crate::{
@@ -17,11 +19,12 @@ use crate::{
 };
 use async_trait::async_trait;
 use forebay_types::{
-    Code, Fingerprint,
+    Code, Fingerprint, input,
     object::{Receipt, is_encryption},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use md5::{Digest as _, Md5};
+use rustix::fs::OFlags;
 use std::{
     collections::BTreeMap,
     fs::{self, File},
@@ -38,13 +41,14 @@ type Record = (Vec<u8>, Headers);
 
 /// A file that is being written. It is removed when this is dropped, unless it has got another name.
 struct Temporary {
+    root: Root,
     path: PathBuf,
     file: File,
 }
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path);
+        let _ = self.root.remove_file(&self.path);
     }
 }
 
@@ -68,20 +72,36 @@ fn mtime_ns(metadata: &fs::Metadata) -> i64 {
     seconds.saturating_add(metadata.mtime_nsec())
 }
 
-fn read_record(directory: &Path) -> Option<Record> {
-    postcard::from_bytes(&fs::read(directory.join(RECORD)).ok()?).ok()
+fn read_record(root: &Root, directory: &Path) -> Option<Record> {
+    let mut record = Vec::new();
+    root.file(&directory.join(RECORD), OFlags::RDONLY)
+        .ok()?
+        .take(input::LIMIT)
+        .read_to_end(&mut record)
+        .ok()?;
+    postcard::from_bytes(&record).ok()
 }
 
-fn parts_in(directory: &Path) -> io::Result<Vec<ListedPart>> {
+fn remove_upload(root: &Root, directory: &Path) -> io::Result<()> {
+    for entry in root.entries(directory)? {
+        match root.remove_file(&entry?.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            removed => removed?,
+        }
+    }
+    root.remove_dir(directory)
+}
+
+fn parts_in(root: &Root, directory: &Path) -> io::Result<Vec<ListedPart>> {
     let mut parts = BTreeMap::<u32, ListedPart>::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let name = entry.file_name();
+    for entry in root.entries(directory)? {
+        let (path, _) = entry?;
+        let name = path.file_name().unwrap_or_default();
         let Some((number, etag)) = name.to_str().and_then(|name| name.split_once('-')) else {
             continue;
         };
         let Ok(number) = number.parse() else { continue };
-        let metadata = entry.metadata()?;
+        let metadata = root.metadata(&path)?;
         let part = ListedPart {
             number,
             etag: etag.to_owned(),
@@ -100,7 +120,7 @@ fn parts_in(directory: &Path) -> io::Result<Vec<ListedPart>> {
 
 impl LocalStore {
     fn uploads(&self) -> PathBuf {
-        self.root.join(format!("{TEMPORARY_PREFIX}parts"))
+        self.root.path.join(format!("{TEMPORARY_PREFIX}parts"))
     }
 
     /// The directory and the headers of an upload.
@@ -108,7 +128,10 @@ impl LocalStore {
         let (key, id) = (upload.key.to_vec(), upload.id.to_owned());
         let find = move |store: &LocalStore| {
             let directory = store.uploads().join(&id);
-            match is_digest(&id).then(|| read_record(&directory)).flatten() {
+            match is_digest(&id)
+                .then(|| read_record(&store.root, &directory))
+                .flatten()
+            {
                 Some((found, headers)) if found == key => Ok((directory, headers)),
                 _ => Err(Error::new(Code::NotFound, "no such upload")),
             }
@@ -117,11 +140,15 @@ impl LocalStore {
     }
 
     /// The hidden file beside an object.
-    async fn temporary(&self, key: &[u8]) -> Result<Arc<Temporary>> {
+    async fn temporary(&self, key: &[u8]) -> Result<Arc<Held<Temporary>>> {
         let key = key.to_vec();
         let start = move |store: &LocalStore| {
             let (_, path, file) = store.start(&key)?;
-            Ok(Arc::new(Temporary { path, file }))
+            Ok(Arc::new(store.threads.hold(Temporary {
+                root: store.root.clone(),
+                path,
+                file,
+            })))
         };
         self.change(start).await
     }
@@ -129,7 +156,7 @@ impl LocalStore {
     /// Writes piece by piece, because the time of each call is limited. Passes the pieces to `digest`.
     async fn fill(
         &self,
-        to: &Arc<Temporary>,
+        to: &Arc<Held<Temporary>>,
         content: Content<'_>,
         mut digest: Option<Md5>,
     ) -> Result<Option<Md5>> {
@@ -157,16 +184,20 @@ impl LocalStore {
         Ok(digest)
     }
 
-    async fn append(&self, to: &Arc<Temporary>, part: PathBuf) -> Result<()> {
-        let open = move |_: &LocalStore| {
+    async fn append(&self, to: &Arc<Held<Temporary>>, part: PathBuf) -> Result<()> {
+        let open = move |store: &LocalStore| {
             let unknown = |_| Error::new(Code::InvalidArgument, "a part was not uploaded");
-            File::open(&part).map(Arc::new).map_err(unknown)
+            store
+                .root
+                .file(&part, OFlags::RDONLY)
+                .map(|file| Arc::new(store.threads.hold(file)))
+                .map_err(unknown)
         };
         let part = self.change(open).await?;
         loop {
             let (to, part) = (to.clone(), part.clone());
             let copy = move |_: &LocalStore| {
-                let copied = io::copy(&mut (&*part).take(4 * PART_SIZE), &mut &to.file);
+                let copied = io::copy(&mut (&**part).take(4 * PART_SIZE), &mut &to.file);
                 let synced = copied.and_then(|bytes| to.file.sync_data().map(|()| bytes));
                 synced.map_err(|error| at("write", &to.path, &error))
             };
@@ -178,7 +209,7 @@ impl LocalStore {
 
     async fn finish(
         &self,
-        written: Arc<Temporary>,
+        written: Arc<Held<Temporary>>,
         key: &[u8],
         condition: Option<&Precondition>,
     ) -> Result<Fingerprint> {
@@ -205,8 +236,11 @@ impl ObjectApi for LocalStore {
             let id = new_id();
             let directory = store.uploads().join(&id);
             let write = || {
-                fs::create_dir_all(&directory)?;
-                fs::write(directory.join(RECORD), &record)
+                store.root.create_dir_all(&directory)?;
+                store
+                    .root
+                    .create_new(&directory.join(RECORD))?
+                    .write_all(&record)
             };
             // The hidden directory may be removed with the last other upload.
             let written = write().or_else(|_| write());
@@ -223,19 +257,26 @@ impl ObjectApi for LocalStore {
         content: Content<'_>,
     ) -> Result<Receipt> {
         let path = self.find(upload).await?.0.join(new_id());
-        let create = move |_: &LocalStore| {
-            let file = File::create_new(&path).map_err(|error| at("write", &path, &error))?;
-            Ok(Arc::new(Temporary { path, file }))
+        let create = move |store: &LocalStore| {
+            let file = store
+                .root
+                .create_new(&path)
+                .map_err(|error| at("write", &path, &error))?;
+            Ok(Arc::new(store.threads.hold(Temporary {
+                root: store.root.clone(),
+                path,
+                file,
+            })))
         };
         let to = self.change(create).await?;
         let digest = self.fill(&to, content, Some(Md5::new())).await?;
         let digest = u128::from_be_bytes(digest.unwrap_or_default().finalize().into());
-        let keep = move |_: &LocalStore| {
+        let keep = move |store: &LocalStore| {
             let path = to.path.with_file_name(format!("{number}-{digest:032x}"));
             let kept = to
                 .file
                 .sync_data()
-                .and_then(|()| fs::rename(&to.path, &path));
+                .and_then(|()| store.root.rename(&to.path, &path));
             kept.map_err(|error| at("write", &path, &error))
         };
         self.change(keep).await?;
@@ -270,9 +311,10 @@ impl ObjectApi for LocalStore {
     async fn drop_parts(&self, upload: UploadId<'_>) -> Result<()> {
         let (directory, _) = self.find(upload).await?;
         let remove = move |store: &LocalStore| {
-            fs::remove_dir_all(&directory).map_err(|error| at("delete", &directory, &error))?;
+            remove_upload(&store.root, &directory)
+                .map_err(|error| at("delete", &directory, &error))?;
             // It stays while it has other uploads.
-            let _ = fs::remove_dir(store.uploads());
+            let _ = store.root.remove_dir(&store.uploads());
             Ok(())
         };
         self.change(remove).await
@@ -280,8 +322,8 @@ impl ObjectApi for LocalStore {
 
     async fn list_parts(&self, upload: UploadId<'_>) -> Result<Vec<ListedPart>> {
         let (directory, _) = self.find(upload).await?;
-        let list = move |_: &LocalStore| {
-            parts_in(&directory).map_err(|error| at("list", &directory, &error))
+        let list = move |store: &LocalStore| {
+            parts_in(&store.root, &directory).map_err(|error| at("list", &directory, &error))
         };
         self.change(list).await
     }
@@ -289,17 +331,19 @@ impl ObjectApi for LocalStore {
     async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
         let prefix = prefix.to_vec();
         let list = move |store: &LocalStore| {
-            let entries = match fs::read_dir(store.uploads()) {
+            let all = store.uploads();
+            let entries = match store.root.entries(&all) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
                 entries => entries.map_err(|error| at("list", &store.uploads(), &error))?,
             };
             // Others end meanwhile.
-            let uploads = entries.flatten().filter_map(|entry| {
-                let (key, _) = read_record(&entry.path()).filter(|it| it.0.starts_with(&prefix))?;
+            let uploads = entries.flatten().filter_map(|(path, _)| {
+                let (key, _) =
+                    read_record(&store.root, &path).filter(|it| it.0.starts_with(&prefix))?;
                 Some(ListedUpload {
                     key: key.into(),
-                    id: entry.file_name().into_string().ok()?,
-                    started_ns: mtime_ns(&entry.path().join(RECORD).metadata().ok()?),
+                    id: path.file_name()?.to_str()?.to_owned(),
+                    started_ns: mtime_ns(&store.root.metadata(&path.join(RECORD)).ok()?),
                 })
             });
             let uploads: Vec<_> = uploads.take(MAX_LISTED + 1).collect();
@@ -313,9 +357,9 @@ impl ObjectApi for LocalStore {
 
     async fn prune(&self, prefix: &[u8]) -> Result<()> {
         let path = self.directory(prefix)?;
-        let remove = move |_: &LocalStore| {
+        let remove = move |store: &LocalStore| {
             // It has entries, is gone, or is a link or a mount point.
-            let _ = fs::remove_dir(path);
+            let _ = store.root.remove_dir(&path);
             Ok(())
         };
         self.change(remove).await

@@ -1,5 +1,6 @@
 //! Files and directories as the kernel describes them, and its errors.
 
+use super::root::{LISTING, NO_CLAIM, Root};
 use crate::{
     error::{Error, Result},
     under_store::Object,
@@ -7,21 +8,33 @@ use crate::{
 use forebay_types::{Code, Fingerprint};
 use rustix::{
     fd::{AsFd, OwnedFd},
-    fs::{AtFlags, CWD, FileType, Mode, OFlags, RawDir, Stat, StatxFlags},
+    fs::{AtFlags, FileType, Mode, OFlags, RawDir, Stat, StatxFlags},
     io::Errno,
 };
 use std::{mem::MaybeUninit, path::Path};
 
 /// Whether `root` is a directory that can be listed.
-pub(crate) fn usable(root: &Path) -> Result<()> {
-    let stat = rustix::fs::stat(root).map_err(|e| failed("use", root, e))?;
+pub(super) fn usable(root: &Root) -> Result<()> {
+    let refuse = |why| {
+        Err(Error::new(
+            Code::NotDirectory,
+            format!("{} {why}", root.path.display()),
+        ))
+    };
+    let stat = match root.enter(OFlags::PATH).and_then(rustix::fs::fstat) {
+        Err(Errno::LOOP) if root.claim.is_some() => {
+            return refuse(
+                "is or lies behind a symbolic link: name the directory that it leads to",
+            );
+        }
+        stat => stat.map_err(|e| failed("use", &root.path, e))?,
+    };
     if FileType::from_raw_mode(stat.st_mode) != FileType::Directory {
-        let root = root.display();
-        let text = format!("{root} is not a directory: mount a directory");
-        return Err(Error::new(Code::NotDirectory, text));
+        return refuse("is not a directory: mount a directory");
     }
-    let opened = open_directory(CWD, root);
-    opened.map(drop).map_err(|e| failed("list", root, e))
+    root.enter(LISTING)
+        .map(drop)
+        .map_err(|e| failed("list", &root.path, e))
 }
 
 /// Whether nothing is at a path.
@@ -38,6 +51,13 @@ pub(crate) fn failed(what: &str, path: &Path, errno: Errno) -> Error {
         Errno::NOTDIR => Code::NotDirectory,
         Errno::ACCESS | Errno::PERM => Code::PermissionDenied,
         Errno::STALE => Code::Stale,
+        NO_CLAIM => {
+            let text = format!(
+                "cannot {what} {}: the claim is not mounted here: wait until masters and workers have restarted with it",
+                path.display()
+            );
+            return Error::new(Code::Unavailable, text);
+        }
         Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM => Code::Unavailable,
         _ => Code::Internal,
     };

@@ -195,7 +195,7 @@ impl LocalStore {
 impl ChangeSource for LocalStore {
     async fn receive(&self, wait: bool) -> Result<Delivery> {
         let Some(inotify) = self.inotify.get() else {
-            let inotify = Inotify::new(self.root.clone()).map_err(|error| {
+            let inotify = Inotify::new(self.root.path.clone()).map_err(|error| {
                 let text = "cannot use inotify: raise fs.inotify.max_user_instances";
                 Error::caused(Code::Unavailable, text, error)
             })?;

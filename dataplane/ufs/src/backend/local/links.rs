@@ -1,6 +1,6 @@
 //! Finds the symbolic links of a directory store, which listings show as files and directories. Blocks.
 
-use super::writer::at;
+use super::{root::Root, writer::at};
 use crate::{
     error::{Error, Result},
     under_store::{Identity, Link},
@@ -8,7 +8,6 @@ use crate::{
 use bytes::Bytes;
 use forebay_types::Code;
 use std::{
-    fs,
     io::ErrorKind,
     os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::Path,
@@ -17,10 +16,11 @@ use std::{
 /// Most links of an answer.
 const MAX_LINKS: usize = 1_000_000;
 
-/// The links at and below `start`, and above it up to `root`.
-pub(super) fn find(root: &Path, start: &Path) -> Result<Vec<Link>> {
-    let real = root
-        .canonicalize()
+/// The links at and below `start`, and above it up to the root.
+pub(super) fn find(store: &Root, start: &Path) -> Result<Vec<Link>> {
+    let root = &*store.path;
+    let real = store
+        .canonicalize(root)
         .map_err(|error| at("find", root, &error))?;
     let key = |path: &Path, top: &Path| {
         Some(Bytes::copy_from_slice(
@@ -29,26 +29,29 @@ pub(super) fn find(root: &Path, start: &Path) -> Result<Vec<Link>> {
     };
     let link = |path: &Path| Link {
         key: key(path, root).unwrap_or_default(),
-        is_listed: path.is_file()
-            || path.is_dir()
+        is_listed: store.metadata(path).is_ok_and(|it| it.is_file())
+            || store.metadata(path).is_ok_and(|it| it.is_dir())
                 && !path
                     .ancestors()
                     .skip(1)
                     .take_while(|dir| dir.starts_with(root))
-                    .any(|dir| identity(dir) == identity(path)),
-        target: path.canonicalize().ok().and_then(|path| key(&path, &real)),
+                    .any(|dir| identity(store, dir) == identity(store, path)),
+        target: store
+            .canonicalize(path)
+            .ok()
+            .and_then(|path| key(&path, &real)),
     };
     let mut links: Vec<_> = start
         .ancestors()
         .take_while(|path| *path != root)
-        .filter(|path| path.is_symlink())
+        .filter(|path| store.is_link(path))
         .map(link)
         .collect();
     let mut waiting =
-        Vec::from_iter((start == root || !start.is_symlink()).then(|| start.to_owned()));
+        Vec::from_iter((start == root || !store.is_link(start)).then(|| start.to_owned()));
     while let Some(dir) = waiting.pop() {
         let failed = |error| at("list", &dir, &error);
-        let entries = match fs::read_dir(&dir) {
+        let entries = match store.entries(&dir) {
             Err(error)
                 if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
             {
@@ -57,12 +60,11 @@ pub(super) fn find(root: &Path, start: &Path) -> Result<Vec<Link>> {
             entries => entries.map_err(failed)?,
         };
         for entry in entries {
-            let entry = entry.map_err(failed)?;
-            let kind = entry.file_type().map_err(failed)?;
+            let (path, kind) = entry.map_err(failed)?;
             if kind.is_symlink() {
-                links.push(link(&entry.path()));
+                links.push(link(&path));
             } else if kind.is_dir() {
-                waiting.push(entry.path());
+                waiting.push(path);
             }
             if links.len() > MAX_LINKS {
                 let text = format!(
@@ -76,8 +78,8 @@ pub(super) fn find(root: &Path, start: &Path) -> Result<Vec<Link>> {
     Ok(links)
 }
 
-pub(super) fn identity(path: &Path) -> Option<Identity> {
-    let real = path.canonicalize().ok()?;
+pub(super) fn identity(store: &Root, path: &Path) -> Option<Identity> {
+    let real = store.canonicalize(path).ok()?;
     let (dir, name) = if real.is_dir() {
         (&*real, "".as_ref())
     } else {
@@ -88,7 +90,7 @@ pub(super) fn identity(path: &Path) -> Option<Identity> {
 }
 
 /// Refuses a rename after which the new name would not lead to the content.
-pub(super) fn check_rename(source: &Path, target: &Path) -> Result<()> {
+pub(super) fn check_rename(store: &Root, source: &Path, target: &Path) -> Result<()> {
     let refuse = |code, why| {
         Err(Error::new(
             code,
@@ -99,16 +101,18 @@ pub(super) fn check_rename(source: &Path, target: &Path) -> Result<()> {
             ),
         ))
     };
-    let link = source.read_link().ok();
-    if target.exists()
-        && identity(source) == identity(target)
-        && (link.is_some() || !target.is_symlink())
+    let link = store.read_link(source);
+    if store.stat(target).is_ok()
+        && identity(store, source) == identity(store, target)
+        && (link.is_some() || !store.is_link(target))
     {
         return refuse(Code::PermissionDenied, "a link makes them the same file");
     }
-    if link.is_some_and(|link| identity(&target.with_file_name(link)) != identity(source)) {
+    if link.is_some_and(|link| {
+        identity(store, &target.with_file_name(link)) != identity(store, source)
+    }) {
         // `mv` copies what is unsupported, and would then empty the linked directory.
-        let code = if source.is_dir() {
+        let code = if store.metadata(source).is_ok_and(|it| it.is_dir()) {
             Code::PermissionDenied
         } else {
             Code::Unsupported

@@ -9,10 +9,14 @@
 //! empty root proves only then that files were deleted when it is on the file system that held them.
 
 use crate::{
-    descriptor::Descriptor, error::Result, location::Location, options::Options,
+    descriptor::Descriptor,
+    error::{Error, Result},
+    location::Location,
+    options::Options,
     under_store::UnderStore,
 };
-use forebay_types::Credentials;
+use forebay_types::{Code, Credentials};
+use forebay_ufs_spec::claim;
 use std::sync::Arc;
 
 mod api;
@@ -21,6 +25,7 @@ mod inotify;
 mod links;
 mod modes;
 mod reading;
+mod root;
 mod store;
 mod threads;
 mod walk;
@@ -32,6 +37,27 @@ pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::local::STORE,
     open,
 };
+
+pub(crate) static CLAIM_DESCRIPTOR: Descriptor = Descriptor {
+    spec: &claim::STORE,
+    open: open_claim,
+};
+
+fn open_claim(
+    location: &Location,
+    options: &Options,
+    _: Option<&Credentials>,
+) -> Result<Arc<dyn UnderStore>> {
+    location.require_plain_path()?;
+    let mounted = options
+        .text(claim::PATH.key)
+        .filter(|path| path.starts_with('/'));
+    let mounted = mounted.ok_or_else(|| Error::new(Code::InvalidArgument, "pvc:// is for Datasets: name the directory itself, or set the option claim_path to an absolute path"))?;
+    Ok(Arc::new(LocalStore::in_claim(
+        mounted.as_ref(),
+        &location.prefix,
+    )))
+}
 
 #[expect(clippy::unnecessary_wraps, reason = "the signature of every store")]
 fn open(location: &Location, _: &Options, _: Option<&Credentials>) -> Result<Arc<dyn UnderStore>> {

@@ -1,8 +1,9 @@
 //! The mode, owner and time that a file passes on to its copies and to its next content. Blocks.
 
+use super::root::Root;
 use crate::description::Description;
 use std::{
-    fs::{self, File, Permissions},
+    fs::{File, Permissions},
     io::{self, ErrorKind},
     os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown},
     path::Path,
@@ -10,8 +11,8 @@ use std::{
 
 pub(super) const SERVICE: &str = "file";
 
-pub(super) fn describe(path: &Path) -> io::Result<Description> {
-    let found = fs::metadata(path)?;
+pub(super) fn describe(root: &Root, path: &Path) -> io::Result<Description> {
+    let found = root.metadata(path)?;
     // A file may get another owner, so it must not stay set-user-ID.
     let kept = if found.is_dir() { 0o3777 } else { 0o777 };
     Ok(Description {

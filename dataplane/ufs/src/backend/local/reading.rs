@@ -1,13 +1,13 @@
 //! A read of a file that fails as soon as the file changes.
 
-use super::file::{failed, fingerprint};
+use super::{
+    file::{failed, fingerprint},
+    root::Root,
+};
 use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use rustix::{
-    fs::{CWD, Mode, OFlags},
-    io::Errno,
-};
+use rustix::{fs::OFlags, io::Errno};
 use std::{
     fs::File,
     ops::Range,
@@ -27,10 +27,15 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    pub(crate) fn open(path: PathBuf, range: Range<u64>, expected: Fingerprint) -> Result<Reading> {
+    pub(super) fn open(
+        root: &Root,
+        path: PathBuf,
+        range: Range<u64>,
+        expected: Fingerprint,
+    ) -> Result<Reading> {
         // Not blocking: a FIFO that took the file's place must not hold the thread.
-        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-        let file = match rustix::fs::openat(CWD, &path, flags, Mode::empty()) {
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY;
+        let file = match root.open(&path, flags) {
             Ok(file) => File::from(file),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => return Err(stale(&path)),
             Err(errno) => return Err(failed("open", &path, errno)),

@@ -1,10 +1,11 @@
 //! A directory as an [`UnderStore`].
 
 use super::{
-    file::{failed, file_system, has_entries, is_absent, mount_of, object, open_directory, usable},
+    file::{failed, file_system, has_entries, is_absent, mount_of, object, usable},
     inotify::Inotify,
     links, modes,
     reading::Reading,
+    root::{LISTING, Root},
     threads::{Threads, ended_early},
     walk::Walk,
     writer::{at, is_upload},
@@ -21,10 +22,7 @@ use async_trait::async_trait;
 use forebay_types::{Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use parking_lot::Mutex;
-use rustix::{
-    fd::OwnedFd,
-    fs::{AtFlags, CWD, FileType},
-};
+use rustix::{fd::OwnedFd, fs::FileType};
 use std::{
     ffi::OsStr,
     ops::Range,
@@ -43,7 +41,7 @@ const QUEUE: usize = 2;
 /// A local directory. Clones share the counters.
 #[derive(Clone, Debug)]
 pub struct LocalStore {
-    pub(super) root: Arc<Path>,
+    pub(super) root: Root,
     pub(super) counter: Arc<Counter>,
     pub(super) threads: Threads,
     /// Held while a file takes its place.
@@ -59,10 +57,31 @@ pub struct LocalStore {
 impl LocalStore {
     /// The directory `root`, an absolute path.
     pub fn new(root: impl Into<PathBuf>) -> LocalStore {
+        LocalStore::at(
+            Root {
+                path: root.into().into(),
+                claim: None,
+            },
+            Threads::new(),
+        )
+    }
+
+    /// A directory of the claim that is mounted at `claim`.
+    pub(super) fn in_claim(claim: &Path, directory: &str) -> LocalStore {
+        LocalStore::at(
+            Root {
+                path: claim.join(directory.trim_end_matches('/')).into(),
+                claim: Some(claim.into()),
+            },
+            Threads::of_claim(claim),
+        )
+    }
+
+    fn at(root: Root, threads: Threads) -> LocalStore {
         LocalStore {
-            root: root.into().into(),
+            root,
             counter: Arc::default(),
-            threads: Threads::new(),
+            threads,
             publishing: Arc::default(),
             asking: Arc::new(Semaphore::new(1)),
             file_system: Arc::default(),
@@ -77,7 +96,7 @@ impl LocalStore {
         if key.contains(&0) || !key.split(|b| *b == b'/').all(plain) {
             return Err(self.missing(key));
         }
-        Ok(self.root.join(OsStr::from_bytes(key)))
+        Ok(self.root.path.join(OsStr::from_bytes(key)))
     }
 
     fn missing(&self, key: &[u8]) -> Error {
@@ -86,15 +105,15 @@ impl LocalStore {
             format!(
                 "no file '{}' in {}",
                 key.escape_ascii(),
-                self.root.display()
+                self.root.path.display()
             ),
         )
     }
 
     /// Opens the root, relative to which an answer is found, so that all of it is of one file system.
     fn open_root(&self) -> Result<OwnedFd> {
-        let opened = open_directory(CWD, &self.root);
-        opened.map_err(|errno| failed("open", &self.root, errno).into_unavailable())
+        let opened = self.root.enter(LISTING);
+        opened.map_err(|errno| failed("open", &self.root.path, errno).into_unavailable())
     }
 
     /// Blocks. Waking a thread costs more than a `stat`, so one looks for all keys.
@@ -110,7 +129,7 @@ impl LocalStore {
                 continue;
             }
             self.watch(&key);
-            match rustix::fs::statat(&root, OsStr::from_bytes(&key), AtFlags::empty()) {
+            match self.root.stat_from(&root, &path) {
                 Ok(stat) => match FileType::from_raw_mode(stat.st_mode) {
                     FileType::RegularFile => page.objects.push(object(key, &stat)),
                     FileType::Directory => page.prefixes.push([&key[..], b"/"].concat().into()),
@@ -139,7 +158,7 @@ impl LocalStore {
     /// As [`LocalStore::path`], with the root for the empty key.
     fn path_or_root(&self, key: &[u8]) -> Result<PathBuf> {
         if key.is_empty() {
-            Ok(self.root.to_path_buf())
+            Ok(self.root.path.to_path_buf())
         } else {
             self.path(key)
         }
@@ -147,7 +166,7 @@ impl LocalStore {
 
     /// Whether what was not found below `root` is deleted, not unmounted.
     fn prove(&self, root: &OwnedFd) -> Result<()> {
-        let failed = |errno| failed("list", &self.root, errno).into_unavailable();
+        let failed = |errno| failed("list", &self.root.path, errno).into_unavailable();
         let now = file_system(root).map_err(failed)?;
         let has_entries = has_entries(root).map_err(failed)?;
         let mut known = self.file_system.lock();
@@ -156,7 +175,7 @@ impl LocalStore {
         } else if known.as_ref().is_some_and(|known| *known != now) {
             let text = format!(
                 "{} is empty and on another file system than before: mount the disk or share with the data, or create a file there to accept the new one",
-                self.root.display()
+                self.root.path.display()
             );
             return Err(Error::new(Code::Unavailable, text));
         }
@@ -169,7 +188,7 @@ impl UnderStore for LocalStore {
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
         self.counter.list();
         let directory = match prefix.strip_suffix(b"/") {
-            None if prefix.is_empty() => Ok(self.root.to_path_buf()),
+            None if prefix.is_empty() => Ok(self.root.path.to_path_buf()),
             // Only whole directories: a prefix in the middle of a name lists nothing here.
             None => Err(self.missing(prefix)),
             Some(key) => self.path(key),
@@ -221,7 +240,7 @@ impl UnderStore for LocalStore {
                 let path = store.path(&key)?;
                 store.watch(&key);
                 let root = store.open_root()?;
-                match rustix::fs::statat(&root, OsStr::from_bytes(&key), AtFlags::empty()) {
+                match store.root.stat_from(&root, &path) {
                     Ok(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile => {
                         Ok(object(key, &stat))
                     }
@@ -247,7 +266,7 @@ impl UnderStore for LocalStore {
             };
             store.watch(&key);
             let root = store.open_root()?;
-            match rustix::fs::statat(&root, OsStr::from_bytes(&key), AtFlags::empty()) {
+            match store.root.stat_from(&root, &path) {
                 Ok(stat) => Ok(FileType::from_raw_mode(stat.st_mode) == FileType::Directory),
                 Err(errno) if is_absent(errno) => store.prove(&root).map(|()| false),
                 Err(errno) => Err(failed("stat", &path, errno)),
@@ -258,8 +277,9 @@ impl UnderStore for LocalStore {
 
     async fn describe(&self, key: &[u8]) -> Result<Description> {
         let path = self.path_or_root(key)?;
+        let root = self.root.clone();
         self.threads
-            .run(move || modes::describe(&path).map_err(|error| at("stat", &path, &error)))
+            .run(move || modes::describe(&root, &path).map_err(|error| at("stat", &path, &error)))
             .await
     }
 
@@ -279,17 +299,19 @@ impl UnderStore for LocalStore {
     }
 
     async fn identity(&self, key: &[u8]) -> Result<Option<Identity>> {
-        let path = self.path_or_root(key)?;
-        self.threads.run(move || Ok(links::identity(&path))).await
+        let (root, path) = (self.root.clone(), self.path_or_root(key)?);
+        self.threads
+            .run(move || Ok(links::identity(&root, &path)))
+            .await
     }
 
     async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
-        let path = self.path_or_root(key)?;
+        let (root, path) = (self.root.clone(), self.path_or_root(key)?);
         self.threads
             .run(move || {
                 let nearest = path
                     .ancestors()
-                    .find_map(|dir| open_directory(CWD, dir).ok());
+                    .find_map(|dir| root.open(dir, LISTING).ok());
                 nearest
                     .map(|dir| mount_of(&dir).map_err(|errno| failed("stat", &path, errno)))
                     .transpose()
@@ -299,7 +321,9 @@ impl UnderStore for LocalStore {
 
     async fn real_root(&self) -> Result<Option<PathBuf>> {
         let root = self.root.clone();
-        self.threads.run(move || Ok(root.canonicalize().ok())).await
+        self.threads
+            .run(move || Ok(root.canonicalize(&root.path).ok()))
+            .await
     }
 
     fn file_system(&self) -> Option<String> {
@@ -313,8 +337,11 @@ impl UnderStore for LocalStore {
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
         self.counter.read();
         let path = self.path(key)?;
-        let (wanted, part) = (expected.clone(), range.clone());
-        let opening = self.threads.run(|| Reading::open(path, part, wanted));
+        let (root, wanted, part) = (self.root.clone(), expected.clone(), range.clone());
+        let threads = self.threads.clone();
+        let opening = self
+            .threads
+            .run(move || Ok(threads.hold(Reading::open(&root, path, part, wanted)?)));
         let reading = opening.await?;
         if range.start >= range.end || range.end > expected.size {
             return Err(Error::new(
@@ -330,13 +357,18 @@ impl UnderStore for LocalStore {
         let bytes = stream::try_unfold(Some(reading), move |state| {
             let (counter, threads) = (counter.clone(), threads.clone());
             async move {
-                let Some(mut state) = state.filter(|s| !s.range.is_empty()) else {
+                let Some(mut state) = state else {
                     return Ok(None);
                 };
-                let reading = threads.run(move || Ok((state.piece()?, state)));
+                let reading = threads.run(move || {
+                    Ok((
+                        state.piece()?,
+                        Some(state).filter(|it| !it.range.is_empty()),
+                    ))
+                });
                 let (piece, state) = reading.await?;
                 counter.bytes(piece.len());
-                Ok(Some((piece, Some(state))))
+                Ok(Some((piece, state)))
             }
         });
         Ok(Body {
@@ -353,7 +385,7 @@ impl UnderStore for LocalStore {
     async fn alive(&self) -> Result<()> {
         // A file system that hangs holds one thread, however often it is asked.
         let Ok(asking) = self.asking.clone().try_acquire_owned() else {
-            let text = format!("{} has not responded for a while", self.root.display());
+            let text = format!("{} has not responded for a while", self.root.path.display());
             return Err(Error::new(Code::Timeout, text));
         };
         let root = self.root.clone();
@@ -383,7 +415,7 @@ impl UnderStore for LocalStore {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use rustix::fs::Mode;
+    use rustix::fs::{CWD, Mode};
     use std::{fs, os::unix::fs::symlink};
 
     async fn names(store: &LocalStore, prefix: &str, depth: Depth) -> Vec<String> {

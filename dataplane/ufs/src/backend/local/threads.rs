@@ -7,8 +7,19 @@
 
 use crate::error::{Error, Result};
 use forebay_types::Code;
-use std::{future::Future, sync::Arc, time::Duration};
+use futures::future::OptionFuture;
+use parking_lot::Mutex;
+use std::{
+    cell::Cell,
+    collections::BTreeMap,
+    future::Future,
+    ops::{Deref, DerefMut},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
+    runtime::Handle,
     sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
     task::{JoinError, spawn_blocking},
     time::timeout,
@@ -25,33 +36,99 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug)]
 pub(crate) struct Threads {
     store: Arc<Semaphore>,
+    process: Option<&'static Semaphore>,
     timeout: Duration,
 }
 
 /// The right to hold a thread.
 pub(crate) struct Permit {
     _store: OwnedSemaphorePermit,
-    _process: SemaphorePermit<'static>,
+    _process: Option<SemaphorePermit<'static>>,
+}
+
+thread_local! {
+/// Whether this thread is in [`Threads::run`].
+static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Drops a value on a thread of its store, because closing or removing a file can hang, too.
+pub(crate) struct Held<T: Send + 'static> {
+    value: Option<T>,
+    threads: Threads,
+}
+
+impl<T: Send> Deref for Held<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.value.as_ref().expect("only drop takes it")
+    }
+}
+
+impl<T: Send> DerefMut for Held<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        self.value.as_mut().expect("only drop takes it")
+    }
+}
+
+impl<T: Send> Drop for Held<T> {
+    fn drop(&mut self) {
+        if !MAY_BLOCK.get()
+            && let Ok(runtime) = Handle::try_current()
+        {
+            let (value, threads) = (self.value.take(), self.threads.clone());
+            runtime.spawn(async move {
+                let permit = threads.turn().await;
+                spawn_blocking(move || drop((value, permit)));
+            });
+        }
+    }
 }
 
 impl Threads {
     pub(crate) fn new() -> Threads {
         Threads {
             store: Arc::new(Semaphore::new(PER_STORE)),
+            process: Some(&PER_PROCESS),
             timeout: TIMEOUT,
         }
     }
 
+    /// All stores of a claim share the threads of one, so a claim that hangs takes none from the others. A CacheCluster has
+    /// at most eight claims, which bounds the sum.
+    pub(crate) fn of_claim(path: &Path) -> Threads {
+        static CLAIMS: Mutex<BTreeMap<PathBuf, Threads>> = Mutex::new(BTreeMap::new());
+        CLAIMS
+            .lock()
+            .entry(path.to_owned())
+            .or_insert_with(|| Threads {
+                process: None,
+                ..Threads::new()
+            })
+            .clone()
+    }
+
     /// Waits for a free thread. It is free again when the permit is dropped, on that thread.
     pub(crate) async fn permit(&self) -> Result<Permit> {
-        let permit = async {
-            let store = self.store.clone().acquire_owned().await;
-            Ok(Permit {
-                _store: store.map_err(|_| closed())?,
-                _process: PER_PROCESS.acquire().await.map_err(|_| closed())?,
-            })
-        };
-        self.in_time(permit).await?
+        self.in_time(self.turn()).await?
+    }
+
+    pub(crate) fn hold<T: Send>(&self, value: T) -> Held<T> {
+        Held {
+            value: Some(value),
+            threads: self.clone(),
+        }
+    }
+
+    async fn turn(&self) -> Result<Permit> {
+        let store = self.store.clone().acquire_owned().await;
+        Ok(Permit {
+            _store: store.map_err(|_| closed())?,
+            _process: OptionFuture::from(self.process.map(Semaphore::acquire))
+                .await
+                .transpose()
+                .map_err(|_| closed())?,
+        })
     }
 
     /// Runs `work`, and waits for it as long as a file system may take to answer.
@@ -62,7 +139,10 @@ impl Threads {
         let permit = self.permit().await?;
         let working = spawn_blocking(move || {
             let _permit = permit;
-            work()
+            MAY_BLOCK.set(true);
+            let result = work();
+            MAY_BLOCK.set(false);
+            result
         });
         self.in_time(working).await?.map_err(ended_early)?
     }
@@ -90,7 +170,21 @@ fn closed() -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::mpsc;
+    use std::{sync::mpsc, thread};
+    use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+    #[tokio::test]
+    async fn what_a_caller_gives_up_is_not_closed_on_its_thread() {
+        struct File(UnboundedSender<thread::ThreadId>);
+        impl Drop for File {
+            fn drop(&mut self) {
+                self.0.send(thread::current().id()).unwrap();
+            }
+        }
+        let (report, mut closed) = unbounded_channel();
+        drop(Threads::new().hold(File(report)));
+        assert_ne!(closed.recv().await.unwrap(), thread::current().id());
+    }
 
     #[tokio::test]
     async fn a_store_that_hangs_holds_its_store_threads_only_and_its_callers_get_an_error() {

@@ -1,7 +1,8 @@
 //! Lists a directory tree.
 
 use super::{
-    file::{failed, is_absent, object, open_directory},
+    file::{failed, is_absent, object},
+    root::{LISTING, Root},
     writer::is_upload,
 };
 use crate::{
@@ -10,10 +11,10 @@ use crate::{
 };
 use rustix::{
     fd::OwnedFd,
-    fs::{AtFlags, FileType, RawDir},
+    fs::{AtFlags, FileType, RawDir, Stat},
     io::Errno,
 };
-use std::{ffi::OsStr, mem::MaybeUninit, os::unix::ffi::OsStrExt as _, path::Path, sync::Arc};
+use std::{ffi::OsStr, mem::MaybeUninit, os::unix::ffi::OsStrExt as _, path::Path};
 use tokio::sync::mpsc;
 
 /// Entries of one piece of a listing.
@@ -22,8 +23,7 @@ const PAGE: usize = 1000;
 /// A walk over a directory or a tree, on a thread for blocking work.
 pub(crate) struct Walk {
     root: OwnedFd,
-    /// Path of the root.
-    path: Arc<Path>,
+    store: Root,
     depth: Depth,
     page: ListPage,
     /// The first error of a directory: returned at the end.
@@ -38,16 +38,16 @@ struct Closed;
 type DirId = (u64, u64);
 
 impl Walk {
-    /// A walk below `root`, whose path is `path`.
-    pub(crate) fn new(
+    /// A walk below `root`, which was opened from `store`.
+    pub(super) fn new(
         root: OwnedFd,
-        path: Arc<Path>,
+        store: Root,
         depth: Depth,
         sender: mpsc::Sender<ListPage>,
     ) -> Walk {
         Walk {
             root,
-            path,
+            store,
             depth,
             page: ListPage::default(),
             unreadable: None,
@@ -66,8 +66,8 @@ impl Walk {
         let mut above: Vec<DirId> = directory
             .ancestors()
             .skip(1)
-            .take_while(|path| path.starts_with(&self.path))
-            .filter_map(|path| rustix::fs::stat(path).ok())
+            .take_while(|path| path.starts_with(&self.store.path))
+            .filter_map(|path| self.store.stat_from(&self.root, path).ok())
             .map(|stat| (stat.st_dev, stat.st_ino))
             .collect();
         // Depth first: what is above an entry is a prefix of what is above its successor.
@@ -99,6 +99,16 @@ impl Walk {
         self.unreadable.get_or_insert(error);
     }
 
+    /// What a name in the open directory at `path` leads to.
+    fn follow(&self, directory: &OwnedFd, path: &Path, name: &OsStr) -> rustix::io::Result<Stat> {
+        let own = rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        if FileType::from_raw_mode(own.st_mode) == FileType::Symlink {
+            self.store.stat_from(&self.root, &path.join(name))
+        } else {
+            Ok(own)
+        }
+    }
+
     /// Lists the directory `prefix`; in a recursive walk its directories go to `below`.
     fn directory(
         &mut self,
@@ -106,13 +116,14 @@ impl Walk {
         above: &mut Vec<DirId>,
         below: &mut Vec<Vec<u8>>,
     ) -> std::result::Result<(), Closed> {
-        let path = self.path.join(OsStr::from_bytes(prefix));
-        let relative: &[u8] = if prefix.is_empty() { b"." } else { prefix };
-        let relative = Path::new(OsStr::from_bytes(relative));
-        let opened = open_directory(&self.root, relative).and_then(|fd| {
-            let stat = rustix::fs::fstat(&fd)?;
-            Ok((fd, (stat.st_dev, stat.st_ino)))
-        });
+        let path = self.store.path.join(OsStr::from_bytes(prefix));
+        let opened = self
+            .store
+            .open_from(&self.root, &path, LISTING)
+            .and_then(|fd| {
+                let stat = rustix::fs::fstat(&fd)?;
+                Ok((fd, (stat.st_dev, stat.st_ino)))
+            });
         let (fd, id) = match opened {
             Ok(opened) => opened,
             // As a prefix without keys.
@@ -146,7 +157,7 @@ impl Walk {
             let kind = entry.file_type();
             let stat = match kind {
                 FileType::Directory => None,
-                _ => match rustix::fs::statat(&fd, name, AtFlags::empty()) {
+                _ => match self.follow(&fd, &path, OsStr::from_bytes(name_bytes)) {
                     Ok(stat) => Some(stat),
                     // Gone since, or a broken link, or a link to itself.
                     Err(errno) if is_absent(errno) => continue,

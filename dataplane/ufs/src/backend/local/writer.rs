@@ -5,6 +5,7 @@ use super::{
     file::{failed, fingerprint, is_absent, is_same_file},
     links::check_rename,
     modes,
+    root::Root,
     store::LocalStore,
 };
 use crate::{
@@ -16,9 +17,9 @@ use crate::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use rustix::io::Errno;
+use rustix::{fs::OFlags, io::Errno};
 use std::{
-    fs::{self, File},
+    fs::File,
     io,
     os::unix::fs::{FileExt as _, MetadataExt as _},
     path::{Path, PathBuf},
@@ -51,8 +52,8 @@ fn changed(path: &Path) -> Error {
 }
 
 /// The fingerprint of a file, if there is one.
-fn present(path: &Path) -> Result<Option<Fingerprint>> {
-    match rustix::fs::stat(path) {
+fn present(root: &Root, path: &Path) -> Result<Option<Fingerprint>> {
+    match root.stat(path) {
         Ok(stat) => Ok(Some(fingerprint(&stat))),
         Err(errno) if is_absent(errno) => Ok(None),
         Err(errno) => Err(failed("stat", path, errno)),
@@ -60,17 +61,24 @@ fn present(path: &Path) -> Result<Option<Fingerprint>> {
 }
 
 /// Gives the file `from` the name `target`, if what is expected is there.
-fn take_place(from: &Path, target: &Path, condition: Option<&Precondition>) -> Result<()> {
+fn take_place(
+    root: &Root,
+    from: &Path,
+    target: &Path,
+    condition: Option<&Precondition>,
+) -> Result<()> {
     let taken = match condition {
-        None => fs::rename(from, target),
-        Some(Precondition::Absent) => match fs::hard_link(from, target) {
+        None => root.rename(from, target),
+        Some(Precondition::Absent) => match root.hard_link(from, target) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 return Err(changed(target));
             }
-            linked => linked.and_then(|()| fs::remove_file(from)),
+            linked => linked.and_then(|()| root.remove_file(from)),
         },
-        Some(Precondition::Version(expected)) if present(target)?.as_ref() == Some(expected) => {
-            fs::rename(from, target)
+        Some(Precondition::Version(expected))
+            if present(root, target)?.as_ref() == Some(expected) =>
+        {
+            root.rename(from, target)
         }
         Some(Precondition::Version(_)) => return Err(changed(target)),
     };
@@ -79,21 +87,23 @@ fn take_place(from: &Path, target: &Path, condition: Option<&Precondition>) -> R
 
 /// Deletes what processes that were killed have left in a directory that is empty otherwise: listings do not
 /// show it.
-fn remove_uploads(directory: &Path) -> io::Result<()> {
+fn remove_uploads(root: &Root, directory: &Path) -> io::Result<()> {
     let mut uploads = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if !is_upload(entry.file_name().as_encoded_bytes()) {
+    for entry in root.entries(directory)? {
+        let (path, _) = entry?;
+        if !is_upload(path.file_name().unwrap_or_default().as_encoded_bytes()) {
             return Ok(());
         }
-        uploads.push(entry.path());
+        uploads.push(path);
     }
-    uploads.iter().try_for_each(fs::remove_file)
+    uploads.iter().try_for_each(|path| root.remove_file(path))
 }
 
-fn sync_directory_of(path: &Path) -> Result<()> {
+fn sync_directory_of(root: &Root, path: &Path) -> Result<()> {
     let directory = path.parent().unwrap_or(path);
-    let synced = File::open(directory).and_then(|directory| directory.sync_all());
+    let synced = root
+        .file(directory, OFlags::RDONLY)
+        .and_then(|directory| directory.sync_all());
     synced.map_err(|error| at("write", directory, &error))
 }
 
@@ -113,10 +123,14 @@ impl LocalStore {
     /// Refuses to delete through a linked directory: a mount shows no link, so `rm -r` would empty what it leads to.
     fn require_direct(&self, path: &Path) -> Result<()> {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-        let real = |dir: &Path| dir.canonicalize().map_err(|error| at("find", dir, &error));
+        let real = |dir: &Path| {
+            self.root
+                .canonicalize(dir)
+                .map_err(|error| at("find", dir, &error))
+        };
         let named = path.parent().unwrap_or(path);
         let parent = real(named)?;
-        if parent.strip_prefix(real(&self.root)?) == named.strip_prefix(&self.root)
+        if parent.strip_prefix(real(&self.root.path)?) == named.strip_prefix(&self.root.path)
             || name.starts_with(PROBE_PREFIX.as_bytes())
         {
             return Ok(());
@@ -145,7 +159,11 @@ impl LocalStore {
         };
         let path = self.draft(&upload)?;
         let directory = path.parent().expect("it is below the root");
-        let create = || fs::create_dir_all(directory).and_then(|()| File::create_new(&path));
+        let create = || {
+            self.root
+                .create_dir_all(directory)
+                .and_then(|()| self.root.create_new(&path))
+        };
         // An empty directory may be pruned between the two.
         let created = create().or_else(|_| create());
         let file = created.map_err(|error| at("write", &path, &error))?;
@@ -156,7 +174,7 @@ impl LocalStore {
     fn start_like(&self, key: &[u8], original: Description) -> Result<(Upload, PathBuf, File)> {
         let original = match original.owner {
             Some(_) => Some(original),
-            None => modes::describe(&self.target(key)?)
+            None => modes::describe(&self.root, &self.target(key)?)
                 .ok()
                 .map(Description::edited),
         };
@@ -178,7 +196,8 @@ impl LocalStore {
     fn publish_like(&self, upload: &Upload, condition: &Precondition) -> Result<Fingerprint> {
         let path = self.draft(upload)?;
         if let Some(original) = &upload.original {
-            File::open(&path)
+            self.root
+                .file(&path, OFlags::RDONLY)
                 .and_then(|file| modes::apply(&file, original, 0))
                 .map_err(|error| at("write", &path, &error))?;
         }
@@ -194,7 +213,7 @@ impl LocalStore {
     ) -> Result<Fingerprint> {
         let published = self.try_publish(draft, key, condition);
         if published.is_err() {
-            let _ = fs::remove_file(draft);
+            let _ = self.root.remove_file(draft);
         }
         published
     }
@@ -206,11 +225,14 @@ impl LocalStore {
         condition: Option<&Precondition>,
     ) -> Result<Fingerprint> {
         let target = self.target(key)?;
-        let written = File::open(draft).and_then(|file| file.sync_all().map(|()| file));
+        let written = self
+            .root
+            .file(draft, OFlags::RDONLY)
+            .and_then(|file| file.sync_all().map(|()| file));
         let file = written.map_err(|error| at("write", draft, &error))?;
         let _alone = self.publishing.lock();
-        take_place(draft, &target, condition)?;
-        sync_directory_of(&target)?;
+        take_place(&self.root, draft, &target, condition)?;
+        sync_directory_of(&self.root, &target)?;
         let stat = rustix::fs::fstat(&file).map_err(|errno| failed("stat", &target, errno))?;
         Ok(fingerprint(&stat))
     }
@@ -225,10 +247,12 @@ impl LocalStore {
         for number in 0..expected.size.div_ceil(PART_SIZE) {
             let (from, offset) = (source.to_owned(), number * PART_SIZE);
             let length = PART_SIZE.min(expected.size - offset) as usize;
-            let read = move |_: &LocalStore| {
+            let read = move |store: &LocalStore| {
                 let mut piece = vec![0; length];
-                let read =
-                    File::open(&from).and_then(|file| file.read_exact_at(&mut piece, offset));
+                let read = store
+                    .root
+                    .file(&from, OFlags::RDONLY)
+                    .and_then(|file| file.read_exact_at(&mut piece, offset));
                 read.map_err(|error| at("read", &from, &error))?;
                 Ok(piece)
             };
@@ -237,7 +261,7 @@ impl LocalStore {
                 .await?;
         }
         let (source, expected) = (source.to_owned(), expected.clone());
-        let compare = move |_: &LocalStore| match present(&source)? {
+        let compare = move |store: &LocalStore| match present(&store.root, &source)? {
             Some(found) if found == expected => Ok(()),
             _ => Err(changed(&source)),
         };
@@ -274,8 +298,10 @@ impl StoreWriter for LocalStore {
     async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
         let (path, original) = (self.target(key)?, original.clone());
         // Its files have yet to be written.
-        self.change(move |_| {
-            File::open(&path)
+        self.change(move |store| {
+            store
+                .root
+                .file(&path, OFlags::RDONLY)
                 .and_then(|dir| modes::apply(&dir, &original, 0o700))
                 .map_err(|error| at("write", &path, &error))
         })
@@ -285,11 +311,14 @@ impl StoreWriter for LocalStore {
     async fn remove_link(&self, key: &[u8]) -> Result<()> {
         let path = self.target(key)?;
         self.change(move |store| {
-            if !path.is_symlink() {
+            if !store.root.is_link(&path) {
                 return Err(changed(&path));
             }
             store.require_direct(&path)?;
-            fs::remove_file(&path).map_err(|error| at("delete", &path, &error))
+            store
+                .root
+                .remove_file(&path)
+                .map_err(|error| at("delete", &path, &error))
         })
         .await
     }
@@ -317,7 +346,7 @@ impl StoreWriter for LocalStore {
             match file.write_all_at(&content, 0) {
                 Ok(()) => store.publish_like(&upload, &condition),
                 Err(error) => {
-                    let _ = fs::remove_file(&path);
+                    let _ = store.root.remove_file(&path);
                     Err(at("write", &path, &error))
                 }
             }
@@ -337,8 +366,8 @@ impl StoreWriter for LocalStore {
 
     async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
         let path = self.draft(upload)?;
-        let write = move |_: &LocalStore| {
-            let opened = File::options().write(true).open(&path);
+        let write = move |store: &LocalStore| {
+            let opened = store.root.file(&path, OFlags::WRONLY);
             let offset = u64::from(number) * PART_SIZE;
             let written = opened.and_then(|file| {
                 file.write_all_at(&content, offset)?;
@@ -364,7 +393,7 @@ impl StoreWriter for LocalStore {
 
     async fn abort_upload(&self, upload: &Upload) -> Result<()> {
         let path = self.draft(upload)?;
-        let abort = move |_: &LocalStore| match fs::remove_file(&path) {
+        let abort = move |store: &LocalStore| match store.root.remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(at("delete", &path, &error))
             }
@@ -394,13 +423,16 @@ impl StoreWriter for LocalStore {
 
     async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
         let (path, expected) = (self.target(key)?, expected.clone());
-        let delete = move |store: &LocalStore| match present(&path)? {
+        let delete = move |store: &LocalStore| match present(&store.root, &path)? {
             None => Ok(()),
             Some(found) if found != expected => Err(changed(&path)),
             Some(_) => {
                 store.require_direct(&path)?;
-                fs::remove_file(&path).map_err(|error| at("delete", &path, &error))?;
-                sync_directory_of(&path)
+                store
+                    .root
+                    .remove_file(&path)
+                    .map_err(|error| at("delete", &path, &error))?;
+                sync_directory_of(&store.root, &path)
             }
         };
         self.change(delete).await
@@ -417,21 +449,27 @@ impl StoreWriter for LocalStore {
         let (expected, condition) = (expected.clone(), condition.clone());
         let rename = move |store: &LocalStore| {
             let _alone = store.publishing.lock();
-            if present(&source)?.as_ref() != Some(&expected) {
+            if present(&store.root, &source)?.as_ref() != Some(&expected) {
                 return Err(changed(&source));
             }
-            check_rename(&source, &target)?;
-            take_place(&source, &target, Some(&condition))?;
+            check_rename(&store.root, &source, &target)?;
+            take_place(&store.root, &source, &target, Some(&condition))?;
             // The kernel does nothing for two hard links to one file.
             if condition == Precondition::Version(expected.clone())
-                && source.metadata().is_ok_and(|left| left.nlink() > 1)
+                && store
+                    .root
+                    .metadata(&source)
+                    .is_ok_and(|left| left.nlink() > 1)
             {
-                fs::remove_file(&source).map_err(|error| at("delete", &source, &error))?;
+                store
+                    .root
+                    .remove_file(&source)
+                    .map_err(|error| at("delete", &source, &error))?;
             }
-            sync_directory_of(&target)?;
-            sync_directory_of(&source)?;
+            sync_directory_of(&store.root, &target)?;
+            sync_directory_of(&store.root, &source)?;
             // Another process may have replaced either name in between.
-            present(&target)?
+            present(&store.root, &target)?
                 .filter(|moved| is_same_file(moved, &expected))
                 .ok_or_else(|| changed(&target))
         };
@@ -440,26 +478,32 @@ impl StoreWriter for LocalStore {
 
     async fn rename_directory(&self, from: &[u8], to: &[u8]) -> Result<bool> {
         let (source, target) = (self.directory(from)?, self.directory(to)?);
-        let rename = move |_: &LocalStore| {
-            check_rename(&source, &target)?;
-            match remove_uploads(&target) {
+        let rename = move |store: &LocalStore| {
+            check_rename(&store.root, &source, &target)?;
+            match remove_uploads(&store.root, &target) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(at("write", &target, &error));
                 }
                 _ => {}
             }
-            fs::rename(&source, &target).map_err(|error| at("rename", &source, &error))?;
-            sync_directory_of(&target)?;
-            sync_directory_of(&source)
+            store
+                .root
+                .rename(&source, &target)
+                .map_err(|error| at("rename", &source, &error))?;
+            sync_directory_of(&store.root, &target)?;
+            sync_directory_of(&store.root, &source)
         };
         self.change(rename).await.map(|()| true)
     }
 
     async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
         let path = self.directory(prefix)?;
-        let create = move |_: &LocalStore| {
-            fs::create_dir_all(&path).map_err(|error| at("create", &path, &error))?;
-            sync_directory_of(&path)
+        let create = move |store: &LocalStore| {
+            store
+                .root
+                .create_dir_all(&path)
+                .map_err(|error| at("create", &path, &error))?;
+            sync_directory_of(&store.root, &path)
         };
         self.change(create).await
     }
@@ -467,14 +511,14 @@ impl StoreWriter for LocalStore {
     async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
         let path = self.directory(prefix)?;
         let remove = move |store: &LocalStore| {
-            if path.exists() {
+            if store.root.stat(&path).is_ok() {
                 store.require_direct(&path)?;
             }
-            match remove_uploads(&path).and_then(|()| fs::remove_dir(&path)) {
+            match remove_uploads(&store.root, &path).and_then(|()| store.root.remove_dir(&path)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     Err(at("delete", &path, &error))
                 }
-                _ => sync_directory_of(&path),
+                _ => sync_directory_of(&store.root, &path),
             }
         };
         self.change(remove).await
@@ -485,6 +529,7 @@ impl StoreWriter for LocalStore {
 mod tests {
     use super::*;
     use crate::UnderStore as _;
+    use std::fs;
     use std::os::unix::fs::symlink;
 
     #[tokio::test]
