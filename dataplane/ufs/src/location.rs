@@ -87,6 +87,21 @@ impl Location {
         })
     }
 
+    /// For stores in which the prefix is a path.
+    pub(crate) fn require_plain_path(&self) -> Result<()> {
+        if self
+            .prefix
+            .split_terminator('/')
+            .any(|name| matches!(name, "" | "." | "..") || name.contains('\0'))
+        {
+            return Err(invalid(format!(
+                "the {} URI has an empty name, '.' or '..' in its path: use {}",
+                self.store.scheme, self.store.uri
+            )));
+        }
+        Ok(())
+    }
+
     /// The URI without the prefix, for messages: `s3://bucket`.
     pub(crate) fn root(&self) -> String {
         format!("{}://{}", self.store.scheme, self.authority)
@@ -131,7 +146,7 @@ mod tests {
         for (uri, expected) in [
             ("", "use s3://"),
             ("bucket/prefix", "use s3://"),
-            ("S3://b", "use s3, gs, az, hdfs or file"),
+            ("S3://b", "use s3, gs, az, hdfs, file, pvc or hf"),
             ("ftp://host/x", "'ftp'"),
             ("s3://", "bucket name ''"),
             ("s3:///prefix", "bucket name ''"),

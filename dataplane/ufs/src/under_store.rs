@@ -165,6 +165,11 @@ pub trait UnderStore: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// The commit that a repository shows. `None`: the store is none.
+    async fn commit(&self) -> Result<Option<String>> {
+        Ok(None)
+    }
+
     /// The path of a directory store, without links.
     async fn real_root(&self) -> Result<Option<PathBuf>> {
         Ok(None)

@@ -5,6 +5,7 @@ use crate::descriptor::Descriptor;
 mod azure;
 mod gcs;
 mod hdfs;
+mod hub;
 pub(crate) mod local;
 mod s3;
 
@@ -15,6 +16,8 @@ pub(crate) static BACKENDS: &[&Descriptor] = &[
     &azure::DESCRIPTOR,
     &hdfs::DESCRIPTOR,
     &local::DESCRIPTOR,
+    &local::CLAIM_DESCRIPTOR,
+    &hub::DESCRIPTOR,
 ];
 
 #[cfg(test)]

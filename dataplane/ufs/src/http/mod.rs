@@ -8,4 +8,5 @@ pub(crate) mod endpoint;
 pub(crate) mod identity;
 mod lifetime;
 pub(crate) mod network;
+pub(crate) mod reading;
 pub(crate) mod tls;
