@@ -13,7 +13,7 @@ use forebay_types::{
     Code, Credentials, LiveFiles, MountSpec, MovePolicy, Sealed, SealedId, Side,
     caching::CacheSettings, mount_option::is_of_whole_mount,
 };
-use forebay_ufs_spec::{DefaultValue, SYNC_TIMEOUT};
+use forebay_ufs_spec::{DefaultValue, EventSource, SYNC_TIMEOUT, hub};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -43,6 +43,7 @@ impl UnderStores {
         let invalid = |why| Error::new(Code::InvalidArgument, why);
         CacheSettings::of(spec).map_err(invalid)?;
         check_secondary(spec).map_err(invalid)?;
+        check_frozen(spec).map_err(invalid)?;
         let sealed = spec.credentials.as_ref();
         let credentials = sealed.map(|sealed| self.unseal(spec, sealed)).transpose()?;
         let open = |side: Side, uri| {
@@ -73,6 +74,9 @@ impl UnderStores {
 
 /// Refuses options of a secondary store that would have no effect.
 fn check_secondary(spec: &MountSpec) -> Result<(), String> {
+    if spec.secondary().is_some_and(hub::serves) {
+        return Err("a hub cannot be a secondary store: mount it at a path of its own".to_owned());
+    }
     for key in Side::Secondary.select(&spec.options).keys() {
         let remedy = if spec.secondary().is_none() {
             "add secondary=URI"
@@ -85,6 +89,30 @@ fn check_secondary(spec: &MountSpec) -> Result<(), String> {
             "the option secondary.{} has no effect: {remedy}",
             key.escape_debug()
         ));
+    }
+    Ok(())
+}
+
+fn check_frozen(spec: &MountSpec) -> Result<(), String> {
+    let Some(name) = spec.frozen() else {
+        return Ok(());
+    };
+    if name.len() > 63
+        || !name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+    {
+        return Err(
+            "invalid value of option frozen: use at most 63 letters, digits, '.', '_' and '-'"
+                .to_owned(),
+        );
+    }
+    if spec.is_writable()
+        || spec.secondary().is_some()
+        || EventSource::of(spec).is_some()
+        || spec.options.get("listing").is_some_and(|it| it == "false")
+    {
+        return Err("a frozen mount is listed once and never changes: remove the options write, secondary, events and listing".to_owned());
     }
     Ok(())
 }

@@ -267,3 +267,38 @@ fn hex(bytes: &[u8]) -> String {
         .map(|digit| char::from_digit(digit.into(), 16).expect("below 16"))
         .collect()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs MinIO"]
+async fn a_frozen_version_is_found_behind_a_page_of_later_ones() {
+    use futures::TryStreamExt as _;
+    let (bucket, key) = (minio(&[]).await, "a b+ü");
+    bucket
+        .request(
+            "PUT",
+            "/bucket?versioning=",
+            "",
+            b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+        )
+        .await;
+    bucket.send("PUT", key, b"frozen").await;
+    let store = crate::open(
+        "s3://bucket",
+        &[
+            ("endpoint", &format!("http://{}", bucket.server.address)),
+            ("frozen", "v1"),
+        ],
+    );
+    let version = store.stat(key.as_bytes()).await.unwrap().fingerprint;
+    for _ in 0..1_000 {
+        bucket.send("PUT", key, b"later!").await;
+    }
+    for _ in 0..2 {
+        let body = store.read(key.as_bytes(), 1..6, &version).await.unwrap();
+        assert_eq!(
+            body.bytes.try_collect::<Vec<_>>().await.unwrap().concat(),
+            b"rozen"
+        );
+    }
+    assert_eq!((store.requests().list, store.requests().stat), (2, 1));
+}

@@ -4,19 +4,23 @@ use super::{
     protocol::{Adaptation, Route, failure},
     refusal::{Operation, Refusal},
     request::{Draft, ListQuery},
+    versions::{Version, Versions},
     xml::{self, BadAnswer, Listing, Page},
 };
 use crate::{
     counter::Counter,
     error::{Error, Result},
-    http::client::{Body as HttpBody, Response},
+    http::{
+        client::{Body as HttpBody, Response},
+        reading::Ranges,
+    },
     location::Location,
     options::Options,
     retry::{Attempts, Failure, Retry, RetryPolicy},
     under_store::Object,
 };
 use bytes::{Bytes, BytesMut};
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, mount_option::FROZEN};
 use http::{
     HeaderMap, Method, StatusCode,
     header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, LAST_MODIFIED},
@@ -54,6 +58,8 @@ pub(crate) struct Bucket {
     /// It has shown directories as objects whose keys do not end in `/`.
     pub(super) has_folders: AtomicBool,
     pub(super) checksums: Mutex<super::checksum::Checksums>,
+    /// Set in a frozen mount.
+    pub(super) versions: Option<Versions>,
     pub(super) archived: Mutex<super::archive::Archived>,
 }
 
@@ -72,6 +78,7 @@ impl Bucket {
             has_folders: AtomicBool::new(false),
             archived: Mutex::default(),
             checksums: Mutex::default(),
+            versions: options.text(FROZEN).map(|_| Versions::default()),
         }
     }
 
@@ -176,7 +183,7 @@ impl Bucket {
         })
     }
 
-    fn stale(&self, key: &[u8]) -> Failure {
+    pub(super) fn stale(&self, key: &[u8]) -> Failure {
         let message = format!("cannot read {}: the object has changed", self.uri(key));
         Failure {
             error: Error::new(Code::Stale, message),
@@ -381,20 +388,25 @@ impl Bucket {
     }
 
     /// The bytes `range` of an object, if the response proves that it has the expected version.
-    async fn try_read(
+    pub(super) async fn try_read(
         &self,
         key: &Bytes,
+        version: Option<&Version>,
         range: &Range<u64>,
         expected: &Fingerprint,
     ) -> Result<HttpBody, Failure> {
         self.counter.read();
         let route = self.route();
-        let condition = if self.rejects_conditions.load(Relaxed) {
+        // In a frozen mount the response is proof enough, and a refusal would cost a HEAD.
+        let condition = if self.versions.is_some() || self.rejects_conditions.load(Relaxed) {
             ""
         } else {
             &expected.etag
         };
-        let request = Draft::object(Method::GET, route.client.endpoint(), key);
+        let mut request = Draft::object(Method::GET, route.client.endpoint(), key);
+        if let Some(version) = version {
+            request = request.with_query(route.protocol.version_parameter(), version.as_bytes());
+        }
         let request = request.part(range, condition).map_err(Failure::permanent)?;
         let response = self.send(&route, request).await?;
         let headers = &response.head.headers;
@@ -453,25 +465,31 @@ impl Bucket {
         }
         rejects
     }
+}
 
-    /// [`Bucket::try_read`] with retries.
-    pub(crate) async fn read(
+impl Ranges for Bucket {
+    async fn request(
         &self,
         key: &Bytes,
         range: &Range<u64>,
         expected: &Fingerprint,
-        attempts: &mut Attempts,
-    ) -> Result<HttpBody> {
-        loop {
-            match self.try_read(key, range, expected).await {
-                Ok(body) => {
-                    self.policy.succeeded();
-                    return Ok(body);
-                }
-                Err(failure) => attempts.next(&self.policy, failure).await?,
-            }
-            self.counter.retried();
+    ) -> Result<HttpBody, Failure> {
+        match &self.versions {
+            Some(versions) => Box::pin(versions.read(self, key, range, expected)).await,
+            None => self.try_read(key, None, range, expected).await,
         }
+    }
+
+    fn name(&self, key: &[u8]) -> String {
+        self.uri(key)
+    }
+
+    fn policy(&self) -> &RetryPolicy {
+        &self.policy
+    }
+
+    fn counter(&self) -> &Counter {
+        &self.counter
     }
 }
 
@@ -513,7 +531,7 @@ fn modified_ns(headers: &HeaderMap) -> i64 {
 }
 
 /// `bytes 0-9/100` as the range and, unless it is `*`, the size.
-fn content_range(text: &str) -> Option<(Range<u64>, Option<u64>)> {
+pub(crate) fn content_range(text: &str) -> Option<(Range<u64>, Option<u64>)> {
     let (range, total) = text.strip_prefix("bytes ")?.split_once('/')?;
     let (first, last) = range.split_once('-')?;
     let range = first.parse().ok()?..last.parse::<u64>().ok()?.checked_add(1)?;

@@ -22,5 +22,6 @@ mod small;
 pub(crate) mod store;
 mod unlisted;
 mod uploads;
+pub(crate) mod versions;
 mod writer;
 pub(crate) mod xml;

@@ -23,6 +23,16 @@ pub(crate) trait Protocol: Send + Sync {
     /// Reads a page of a listing.
     fn page(&self, document: &[u8]) -> Result<Listing, BadAnswer>;
 
+    /// The parameters that list the versions of a key, in the order of their names. `token` continues the listing.
+    fn versions<'a>(
+        &self,
+        key: &'a [u8],
+        token: Option<&'a [u8]>,
+    ) -> Vec<(&'static str, Option<&'a [u8]>)>;
+
+    /// The parameter with which a GET names a version.
+    fn version_parameter(&self) -> &'static str;
+
     /// Adds the headers that every request needs, and proves the identity of the caller.
     async fn sign(&self, endpoint: &Endpoint, request: &mut Draft) -> Result<()>;
 

@@ -13,22 +13,17 @@ use crate::{
     description::Description,
     error::{Error, Result},
     events::ChangeSource,
-    http::client::Body as HttpBody,
+    http::reading,
     location::Location,
     object_api::Headers,
     options::Options,
-    retry::{Attempts, Failure, Retry},
     under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use futures::{
-    FutureExt as _, StreamExt as _,
-    future::BoxFuture,
-    stream::{self, BoxStream},
-};
+use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::BoxStream};
 use parking_lot::Mutex;
 use std::{
     ops::Range,
@@ -74,52 +69,6 @@ impl ObjectStore {
             return Arc::new(UnlistedStore(store));
         }
         Arc::new(store)
-    }
-}
-
-/// A read in progress, which requests the rest again after a failure.
-struct Reading {
-    bucket: Arc<Bucket>,
-    key: Bytes,
-    left: Range<u64>,
-    expected: Fingerprint,
-    body: HttpBody,
-    attempts: Attempts,
-}
-
-impl Reading {
-    /// The next piece; `None` at the end.
-    async fn piece(&mut self) -> Result<Option<Bytes>> {
-        while !self.left.is_empty() {
-            let failure = match self.body.piece().await {
-                Some(Ok(piece)) => {
-                    let length = piece.len() as u64;
-                    if length > self.left.end - self.left.start {
-                        let why = "more bytes than requested";
-                        return Err(self.bucket.unexpected("read", &self.key, why).error);
-                    }
-                    self.left.start += length;
-                    self.bucket.counter.bytes(piece.len());
-                    self.attempts.progressed();
-                    return Ok(Some(piece));
-                }
-                Some(Err(failure)) => failure,
-                None => {
-                    let message = format!("the body of {} ended early", self.bucket.uri(&self.key));
-                    let error = Error::new(Code::Unavailable, message);
-                    Failure {
-                        error,
-                        retry: Retry::Backoff,
-                    }
-                }
-            };
-            self.attempts.next(&self.bucket.policy, failure).await?;
-            self.bucket.counter.retried();
-            let (bucket, attempts) = (&self.bucket, &mut self.attempts);
-            self.body =
-                Box::pin(bucket.read(&self.key, &self.left, &self.expected, attempts)).await?;
-        }
-        Ok(None)
     }
 }
 
@@ -269,37 +218,13 @@ impl UnderStore for ObjectStore {
     }
 
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
-        if range.start >= range.end || range.end > expected.size {
-            return Err(Error::new(
-                Code::InvalidArgument,
-                format!(
-                    "range {}..{} is not within {} bytes",
-                    range.start, range.end, expected.size
-                ),
-            ));
-        }
-        let key = self.bucket.absolute(key);
-        let mut attempts = Attempts::default();
-        let body = self
-            .bucket
-            .read(&key, &range, expected, &mut attempts)
-            .await?;
-        let reading = Reading {
-            bucket: self.bucket.clone(),
-            key,
-            left: range,
-            expected: expected.clone(),
-            body,
-            attempts,
-        };
-        let pieces = stream::try_unfold(reading, |mut reading| async move {
-            let piece = reading.piece().await?;
-            Ok(piece.map(|piece| (piece, reading)))
-        });
-        Ok(Body {
-            fingerprint: expected.clone(),
-            bytes: pieces.boxed(),
-        })
+        reading::read(
+            self.bucket.clone(),
+            self.bucket.absolute(key),
+            range,
+            expected,
+        )
+        .await
     }
 
     async fn get_small(&self, key: &[u8], limit: usize) -> Result<Option<Bytes>> {

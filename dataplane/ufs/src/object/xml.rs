@@ -67,7 +67,7 @@ impl Listing {
 }
 
 /// Undoes `encoding-type=url`: as in forms, a `+` is a space.
-fn decode(key: &mut Bytes) {
+pub(super) fn decode(key: &mut Bytes) {
     if !key.iter().any(|b| matches!(b, b'%' | b'+')) {
         return;
     }

@@ -170,6 +170,24 @@ impl Protocol for Azure {
         listing::read(document)
     }
 
+    fn versions<'a>(
+        &self,
+        key: &'a [u8],
+        token: Option<&'a [u8]>,
+    ) -> Vec<(&'static str, Option<&'a [u8]>)> {
+        vec![
+            ("comp", Some(b"list")),
+            ("include", Some(b"versions")),
+            ("marker", token),
+            ("prefix", Some(key)),
+            ("restype", Some(b"container")),
+        ]
+    }
+
+    fn version_parameter(&self) -> &'static str {
+        "versionid"
+    }
+
     async fn sign(&self, endpoint: &Endpoint, request: &mut Draft) -> Result<()> {
         request.headers.insert(VERSION, API_VERSION);
         if !request.body.is_empty() {

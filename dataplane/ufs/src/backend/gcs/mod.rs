@@ -152,6 +152,24 @@ impl Protocol for Gcs {
         }
     }
 
+    fn versions<'a>(
+        &self,
+        key: &'a [u8],
+        token: Option<&'a [u8]>,
+    ) -> Vec<(&'static str, Option<&'a [u8]>)> {
+        vec![
+            ("encoding-type", Some(b"url")),
+            ("generation-marker", token),
+            ("marker", token.and(Some(key))),
+            ("prefix", Some(key)),
+            ("versions", Some(b"true")),
+        ]
+    }
+
+    fn version_parameter(&self) -> &'static str {
+        "generation"
+    }
+
     async fn sign(&self, endpoint: &Endpoint, request: &mut Draft) -> Result<()> {
         // Otherwise the service decompresses objects that were uploaded with gzip, and ignores ranges.
         let gzip = HeaderValue::from_static("gzip");

@@ -97,6 +97,24 @@ impl Protocol for S3 {
         listing
     }
 
+    fn versions<'a>(
+        &self,
+        key: &'a [u8],
+        token: Option<&'a [u8]>,
+    ) -> Vec<(&'static str, Option<&'a [u8]>)> {
+        vec![
+            ("encoding-type", Some(b"url")),
+            ("key-marker", token.and(Some(key))),
+            ("prefix", Some(key)),
+            ("version-id-marker", token),
+            ("versions", Some(b"")),
+        ]
+    }
+
+    fn version_parameter(&self) -> &'static str {
+        "versionId"
+    }
+
     async fn sign(&self, _endpoint: &Endpoint, request: &mut Draft) -> Result<()> {
         let Some(keys) = &self.service.keys else {
             return Ok(());
