@@ -5,6 +5,7 @@ use crate::{
     WarmupPosition, legacy,
     table::{
         daily::DailyUsage,
+        freeze::FrozenList,
         lock::LockCommand,
         relocation::Relocate,
         rename::{RenameStep, StoreRename},
@@ -223,6 +224,16 @@ pub enum Command {
         run: String,
         position: Box<WarmupPosition>,
     },
+    /// As `Mount`, and from now on each directory of the mount keeps its next listing.
+    Freeze { spec: MountSpec, configured: bool },
+    /// Records that all directories are frozen, unless another freeze has replaced that of this index.
+    FinishFreeze {
+        mount: MountId,
+        index: u64,
+        list: Box<FrozenList>,
+    },
+    /// Records that the store no longer has the version of a file in a frozen directory.
+    ReportChanged { dir: Ino, name: Name },
 }
 
 impl Command {
@@ -250,6 +261,9 @@ impl Command {
             Command::StartEra { .. }
             | Command::Describe { .. }
             | Command::ReleaseLost
+            | Command::Freeze { .. }
+            | Command::FinishFreeze { .. }
+            | Command::ReportChanged { .. }
             | Command::AdvanceWarmup { .. } => Level::V0_4,
             Command::Legacy(_)
             | Command::FollowWarmup { .. }
@@ -340,4 +354,6 @@ pub enum ProblemReason {
     FolderMarkerWithContent,
     /// The name is a mount point.
     HiddenByMount,
+    /// The store no longer has the version that was frozen.
+    Changed,
 }

@@ -39,6 +39,7 @@ pub use outcome::{Invalidated, Outcome, Reply};
 pub use table::{
     daily::DailyUsage,
     era::{Era, Loss},
+    freeze::{Freeze, FrozenList},
     lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, LockRows, LockTable},
     policy::StoredPolicy,
     relocation::{Relocate, Relocation, RelocationState},

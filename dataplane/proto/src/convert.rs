@@ -282,7 +282,10 @@ pub fn mount_request(spec: &types::MountSpec) -> v1::MountRequest {
         // The masters give it a number.
         ..mount_to_wire(MountId(0), spec)
     };
-    v1::MountRequest { mount: Some(mount) }
+    v1::MountRequest {
+        mount: Some(mount),
+        before: None,
+    }
 }
 
 /// Back from [`mount_request`].

@@ -1,7 +1,7 @@
 //! Applies what an under store has: changed and removed entries, and complete listings.
 
 use super::{
-    pin, policy, relocation,
+    freeze, pin, policy, relocation,
     txn::{Fault, Txn},
 };
 use crate::{
@@ -19,6 +19,9 @@ use forebay_types::{FileKind, Ino, Name};
 /// in the order of names, so that a listing finds their rows side by side.
 pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Reply, Fault> {
     let (row, owner) = txn.filled_directory(dir)?;
+    if freeze::is_frozen(txn, &row) {
+        return Ok(Reply::Done);
+    }
     let listed = row.as_directory().is_some_and(|directory| directory.listed);
     let entries = entries
         .iter()
@@ -225,7 +228,10 @@ fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<In
 /// Removes names of a directory. Mount points stay, and so do the directories that lead to them, without their
 /// other entries.
 pub(crate) fn remove(txn: &mut Txn, dir: Ino, names: &[Name]) -> Result<Reply, Fault> {
-    let (_, owner) = txn.filled_directory(dir)?;
+    let (row, owner) = txn.filled_directory(dir)?;
+    if freeze::is_frozen(txn, &row) {
+        return Ok(Reply::Done);
+    }
     let names = names.iter().filter(|name| !is_renamed(txn, &owner, name));
     let mut names: Vec<&Name> = names.collect();
     names.sort_unstable();
@@ -284,10 +290,13 @@ pub(crate) fn remove(txn: &mut Txn, dir: Ino, names: &[Name]) -> Result<Reply, F
 /// Records a complete listing that started at `started_ns`.
 pub(crate) fn finish_sync(txn: &mut Txn, dir: Ino, started_ns: i64) -> Result<(), Fault> {
     let (row, _) = txn.filled_directory(dir)?;
-    let counters = &txn.state.counters;
+    if freeze::is_frozen(txn, &row) {
+        return Ok(());
+    }
+    let (counters, freezes) = (&txn.state.counters, freeze::is_stamp(txn, &row, started_ns));
     let synced = row.with_directory(|directory| {
         let before = directory.synced_ns.and_then(|at| counters.past(at));
-        directory.synced_ns = before.max(Some(started_ns));
+        directory.synced_ns = before.filter(|_| !freezes).max(Some(started_ns));
         directory.listed = true;
     });
     txn.replace_inode(dir, &row, synced);

@@ -1,6 +1,6 @@
 //! Starts eras, and releases what earlier ones have left.
 
-use super::txn::Txn;
+use super::{freeze, txn::Txn};
 use crate::{
     error::Result,
     outcome::Reply,
@@ -33,6 +33,7 @@ pub(crate) fn start_after_loss(txn: &mut Txn, source: Option<String>, now_ns: i6
     // A session in a backup lacks the locks that its node has taken since. Without it, the node notices their loss.
     txn.batch.delete_range(schema::locks());
     txn.state.locks = Arc::default();
+    freeze::forget_unfinished(txn);
     // Tickets may have been revoked since.
     txn.batch.delete_range(schema::node_policies());
     if let Some(policy) = &mut txn.state.policy {

@@ -17,6 +17,7 @@ mod background_rename;
 mod changed;
 mod entries;
 pub(crate) mod era;
+mod freeze;
 mod link;
 mod lock;
 pub(crate) mod mount;
@@ -93,6 +94,11 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::ExpireSessions { unused_since_ns } => session::expire(txn, *unused_since_ns),
         Command::Mount { spec, configured } => mount::mount(txn, spec, *configured),
         Command::SetStores { spec, configured } => mount::set_stores(txn, spec, *configured),
+        Command::Freeze { spec, configured } => freeze::start(txn, spec, *configured),
+        Command::FinishFreeze { mount, index, list } => {
+            Ok(freeze::finish(txn, *mount, *index, **list))
+        }
+        Command::ReportChanged { dir, name } => freeze::report_changed(txn, inner(txn, *dir), name),
         Command::Relocate(change) => relocation::apply(txn, change),
         Command::ForgetRelocations { mount, keys } => Ok(relocation::forget(txn, *mount, keys)),
         Command::Deletion {

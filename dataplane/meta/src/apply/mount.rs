@@ -1,13 +1,14 @@
 //! Mounts and unmounts.
 
 use super::{
-    policy, problem,
+    freeze, policy, problem,
     txn::{Fault, Txn, refused},
 };
 use crate::{
     error::Result,
     outcome::Reply,
     table::{
+        self,
         edge::{self, Edge, Origin},
         inode::{InodeRow, Owner, Place, SCRATCH_ACCESS},
         mount::{MountRow, Mounts, rows},
@@ -24,6 +25,7 @@ use std::{
 pub(crate) fn load(txn: &mut Txn) -> Result<()> {
     txn.state.mounts = Arc::new(Mounts {
         rows: rows(txn.kv)?,
+        freezes: table::freeze::rows(txn.kv)?,
         ..Mounts::default()
     });
     find_ways(txn)
@@ -56,11 +58,14 @@ pub(crate) fn mount(txn: &mut Txn, spec: &MountSpec, configured: bool) -> Result
         );
         return refused(Code::InvalidArgument, reason);
     };
+    freeze::require_unnested(txn, spec)?;
     let before = txn.state.mounts.at(&spec.path);
     let before = before.map(|(id, row)| (id, row.clone()));
     let replaces = before.is_some();
     match before {
-        Some((id, row)) if row.spec.uri == spec.uri => {
+        Some((id, row))
+            if row.spec.uri == spec.uri && !freeze::mixes_commits(txn, id, &row.spec, spec) =>
+        {
             return Ok(update(txn, id, &row, spec, configured));
         }
         Some((_, row)) if row.spec.is_scratch() || spec.is_scratch() => {
@@ -157,11 +162,16 @@ pub(crate) fn set_stores(
     let Some((id, row)) = before.map(|(id, row)| (id, row.clone())) else {
         return mount(txn, spec, configured);
     };
+    freeze::require_unnested(txn, spec)?;
     txn.batch.delete(schema::file_system(id));
     Ok(update(txn, id, &row, spec, configured))
 }
 
 fn update(txn: &mut Txn, id: MountId, old: &MountRow, spec: &MountSpec, configured: bool) -> Reply {
+    if old.spec.frozen() != spec.frozen() {
+        freeze::forget(txn, id);
+        txn.invalidated.all = true;
+    }
     if old.spec.access() != spec.access() {
         txn.invalidated.all = true;
     }
@@ -276,6 +286,7 @@ fn forget(txn: &mut Txn, id: MountId) -> Option<MountRow> {
     txn.batch.delete_range(schema::relocations(id, b""));
     txn.usage.end(id);
     problem::forget_mount(txn, id);
+    freeze::forget(txn, id);
     Some(row)
 }
 

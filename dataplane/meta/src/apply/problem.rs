@@ -72,6 +72,28 @@ pub(crate) fn record(
     Ok(Reply::Done)
 }
 
+/// Returns whether the problem is new, and the mount has room for it.
+pub(super) fn add(
+    txn: &mut Txn,
+    mount: MountId,
+    dir: Ino,
+    key: &[u8],
+    reason: ProblemReason,
+) -> Result<bool> {
+    let (row, mut totals) = (
+        schema::problem(dir, key),
+        txn.state.problems.get(&mount).copied().unwrap_or_default(),
+    );
+    if totals.recorded >= MOST_ROWS || txn.kv.get(&row)?.is_some() {
+        return Ok(false);
+    }
+    txn.batch
+        .put(row, schema::encode(&ProblemRow { mount, reason }));
+    totals.recorded += 1;
+    put_totals(txn, mount, totals);
+    Ok(true)
+}
+
 /// For a directory that is deleted.
 pub(crate) fn forget_directory(txn: &mut Txn, dir: Ino, mount: Option<MountId>) -> Result<()> {
     let rows = in_directory(txn.kv, dir)?;

@@ -7,6 +7,7 @@ pub(crate) mod era;
 mod etag;
 pub(crate) mod extension;
 pub(crate) mod format;
+pub(crate) mod freeze;
 pub(crate) mod inode;
 pub(crate) mod lock;
 pub(crate) mod mount;

@@ -1,6 +1,6 @@
 //! The mount table, and the directories that lead to mount points.
 
-use super::schema;
+use super::{freeze::Freeze, schema};
 use crate::error::Result;
 use forebay_kv::Read;
 use forebay_types::{Ino, MountId, MountSpec};
@@ -24,6 +24,7 @@ pub(crate) struct MountRow {
 #[derive(Clone, Default)]
 pub(crate) struct Mounts {
     pub(crate) rows: BTreeMap<MountId, MountRow>,
+    pub(crate) freezes: BTreeMap<MountId, Freeze>,
     /// Mount points other than `/`.
     pub(crate) points: BTreeSet<Ino>,
     /// For each directory, its children that are mount points or lead to one.

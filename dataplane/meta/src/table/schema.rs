@@ -38,6 +38,7 @@ const RELOCATION: u8 = 0x27;
 const DAILY: u8 = 0x28;
 const DELETION: u8 = 0x29;
 const POSITION: u8 = 0x2a;
+const FREEZE: u8 = 0x2b;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -136,6 +137,14 @@ pub(crate) fn file_system(mount: MountId) -> Vec<u8> {
     let mut key = vec![FILE_SYSTEM];
     key.extend_from_slice(&mount.0.to_be_bytes());
     key
+}
+
+pub(crate) fn freeze(mount: MountId) -> Vec<u8> {
+    [&[FREEZE][..], &mount.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn freezes() -> Range<Vec<u8>> {
+    table(FREEZE)
 }
 
 /// The signing key and the limits of tenants.

@@ -20,6 +20,7 @@ use crate::{
     table::{
         counters::Counters,
         edge::{self, Edge, Origin},
+        freeze::Freeze,
         inode::{self, InodeRow},
         mount::MountRow,
         policy::StoredPolicy,
@@ -441,6 +442,10 @@ impl Meta {
 
     pub fn mount(&self, id: MountId) -> Option<Mount> {
         self.mounts.read().get(id).map(Mount::of)
+    }
+
+    pub fn freeze(&self, id: MountId) -> Option<Freeze> {
+        self.mounts.read().freezes.get(&id).copied()
     }
 
     /// The modification time that the under store has reported of an inode; `None` if a client has set its

@@ -300,3 +300,28 @@ fn pins_go_over_when_a_mount_takes_the_place_of_the_root() {
     world.load("/", &[file("f", "1")]);
     assert!(world.meta.is_pinned(world.ino("/f")).unwrap());
 }
+
+#[test]
+fn a_mount_never_keeps_directories_of_two_commits() {
+    let at = |options: &[(&str, &str)]| MountSpec {
+        options: options
+            .iter()
+            .map(|&(key, value)| (key.into(), value.into()))
+            .collect(),
+        ..spec("/m", "hf://o/m")
+    };
+    for was_freezing in [false, true] {
+        let mut world = World::new();
+        world.apply(mount_of(at(&[("commit", "old")])));
+        world.load("/m", &[file("f", "1")]);
+        if was_freezing {
+            world.apply(Command::Freeze {
+                spec: at(&[("commit", "new"), ("frozen", "v1")]),
+                configured: true,
+            });
+            assert!(world.find("/m/f").is_some());
+        }
+        world.apply(mount_of(at(&[("commit", "new")])));
+        assert!(world.find("/m/f").is_none());
+    }
+}
