@@ -5,14 +5,23 @@ use crate::{
     error::{Error, Result},
     ports::{Journal, Levels},
 };
+use fixed::Commit;
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
-use forebay_types::{Code, MountId, MountSpec, Name, SyncPolicy, policy::is_within};
+use forebay_proto::v1::mount_request::Before;
+use forebay_types::{
+    Code, MountId, MountSpec, Name, SyncPolicy, mount_option::COMMIT, policy::is_within,
+};
 use forebay_ufs::{Meter, SecondariesInUse, UnderStore, sync_timeout};
 use forebay_ufs_spec::option_above;
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, timeout, timeout_at},
+};
+
+mod fixed;
 
 /// Opens the under store of a mount; tests provide their own.
 pub type OpenUnderStore =
@@ -41,6 +50,8 @@ pub struct Mounts {
     meta: Arc<Meta>,
     pub requests: Meter,
     pub secondaries: SecondariesInUse,
+    /// Notified when a mount was made or changed.
+    pub(crate) changed: Notify,
     open: OpenUnderStore,
     stores: Mutex<BTreeMap<MountId, OpenStore>>,
     /// When a store last passed a health check.
@@ -56,6 +67,7 @@ impl Mounts {
             meta,
             open,
             requests: Meter::default(),
+            changed: Notify::new(),
             secondaries: SecondariesInUse::default(),
             stores: Mutex::default(),
             healthy: Mutex::default(),
@@ -63,7 +75,7 @@ impl Mounts {
     }
 
     /// Makes the mounts that come from the configuration agree with it; others stay. Returns those for
-    /// [`Mounts::configure_later`]: they need a higher feature level, or replace another store and are unreachable.
+    /// [`Mounts::configure_later`]: they need a higher feature level or a commit, or replace another store and are unreachable.
     pub async fn reconcile(
         &self,
         journal: &dyn Journal,
@@ -73,6 +85,8 @@ impl Mounts {
         let (delayed, opened): (Vec<Opened>, Vec<Opened>) = opened.into_iter().partition(|m| {
             !m.reachable && replaces(&have, &m.spec)
                 || option_above(&m.spec, self.meta.level()).is_some()
+                || fixed::commit(&m.spec, self.spec_at(&m.spec.path).as_deref(), "")
+                    == Commit::Unknown
         });
         let wanted = delayed.iter().chain(&opened).map(|m| m.spec.clone());
         let wanted: Vec<MountSpec> = wanted.collect();
@@ -91,8 +105,12 @@ impl Mounts {
             journal.propose(Command::Unmount { mount }).await?;
         }
         for spec in missing(&self.meta.mounts(), &wanted) {
-            if !delayed.iter().any(|m| m.spec == spec) {
-                self.configure(journal, spec).await?;
+            if let Some(mount) = opened.iter().find(|m| m.spec == spec) {
+                self.configure(
+                    journal,
+                    self.with_commit(spec, mount.store.as_deref(), "").await?,
+                )
+                .await?;
             }
         }
         for Opened { spec, store, .. } in opened {
@@ -136,8 +154,9 @@ impl Mounts {
             let attempt = async || {
                 let probed = timeout(PROBE_TIMEOUT, probe(&spec, &*store, true)).await;
                 probed.unwrap_or_else(|_| Err(timed_out(PROBE_TIMEOUT)))?;
-                self.admit(levels, &spec).await?;
-                self.configure(journal, spec.clone()).await?;
+                let fixed = self.with_commit(spec.clone(), Some(&*store), "").await?;
+                self.admit(levels, &fixed).await?;
+                self.configure(journal, fixed).await?;
                 self.keep(&spec, Some(store.clone()))
             };
             while let Err(why) = attempt().await {
@@ -159,12 +178,49 @@ impl Mounts {
 
     async fn configure(&self, journal: &dyn Journal, spec: MountSpec) -> Result<()> {
         let what = format!("cannot mount {} at {}", spec.uri, spec.path);
-        let mounted = async { journal.propose(self.command(spec, true)?).await };
-        mounted.await.map(drop).map_err(|e| e.context(what))
+        // A configuration does not say whether its name is new, unless that replaces the name of a lost list.
+        let is_lost = |(id, old): (MountId, Mount)| {
+            old.spec.frozen().is_some() && self.meta.freeze(id).is_none()
+        };
+        let may_freeze = self.meta.loss().is_none()
+            || self.meta.era()?.is_none_or(|era| era.is_released)
+            || self.at(&spec.path).is_some_and(is_lost);
+        let mounted = async { journal.propose(self.command(spec, true, may_freeze)?).await };
+        mounted
+            .await
+            .map(|_| self.changed.notify_one())
+            .map_err(|e| e.context(what))
+    }
+
+    fn spec_at(&self, path: &str) -> Option<Arc<MountSpec>> {
+        Some(self.at(path)?.1.spec)
+    }
+
+    /// Gives the mount of a repository its commit.
+    async fn with_commit(
+        &self,
+        mut spec: MountSpec,
+        store: Option<&dyn UnderStore>,
+        remembered: &str,
+    ) -> Result<MountSpec> {
+        let commit = match (
+            fixed::commit(&spec, self.spec_at(&spec.path).as_deref(), remembered),
+            store,
+        ) {
+            (Commit::Known(commit), _) => Some(commit),
+            (Commit::Unknown, Some(store)) => store.commit().await?,
+            _ => None,
+        };
+        spec.options
+            .extend(commit.map(|commit| (COMMIT.to_owned(), commit)));
+        Ok(spec)
     }
 
     /// The command that mounts `spec`. A mount that gains or loses a secondary store keeps its inodes.
-    fn command(&self, spec: MountSpec, configured: bool) -> Result<Command> {
+    fn command(&self, spec: MountSpec, configured: bool, may_freeze: bool) -> Result<Command> {
+        if may_freeze && fixed::freezes(&spec, self.spec_at(&spec.path).as_deref()) {
+            return Ok(Command::Freeze { spec, configured });
+        }
         let old = self.at(&spec.path).filter(|(_, old)| {
             spec.has_store(&old.spec.uri) && old.spec.secondary() != spec.secondary()
         });
@@ -185,7 +241,9 @@ impl Mounts {
         journal: &dyn Journal,
         levels: &dyn Levels,
         spec: MountSpec,
+        before: &Before,
     ) -> Result<MountId> {
+        fixed::check(&spec)?;
         if let Err(why) = check_path(&spec.path) {
             let text = format!("invalid mount path '{}': {why}", spec.path);
             return Err(Error::new(Code::InvalidArgument, text));
@@ -199,6 +257,8 @@ impl Mounts {
                 Err(configured(&spec.path))
             };
         }
+        // With a known commit, the branch need no longer exist.
+        let spec = self.with_commit(spec, None, &before.commit).await?;
         // The operator repeats its requests, and the check of conditions writes to the store.
         let is_checked = self
             .at(&spec.path)
@@ -207,10 +267,14 @@ impl Mounts {
         let opened = open_stores(specs, &self.open, Unreachable::Fail, !is_checked).await?;
         for Opened { spec, store, .. } in opened {
             // After the probe: a mount that fails anyway must not end the time in which a rollback works.
-            self.admit(levels, &spec).await?;
-            let change = self.command(spec.clone(), false)?;
+            let fixed = self
+                .with_commit(spec.clone(), store.as_deref(), &before.commit)
+                .await?;
+            self.admit(levels, &fixed).await?;
+            let change = self.command(fixed, false, !before.was_frozen)?;
             if let Reply::Mount(id) = journal.propose(change).await? {
                 self.keep(&spec, store)?;
+                self.changed.notify_one();
                 return Ok(id);
             }
         }
@@ -234,13 +298,16 @@ impl Mounts {
         self.healthy.lock().remove(&mount);
     }
 
-    /// Checks the under store of the mount at a path, unless it passed within `max_age`. The inner result is that of the store.
+    /// Checks the under store of the mount at a path, unless it is frozen or passed within `max_age`. The inner result is that of the store.
     pub async fn check_health(
         &self,
         path: &str,
         max_age: Duration,
     ) -> Result<forebay_ufs::Result<()>> {
-        let (mount, _) = self.at(path).ok_or_else(|| nothing_at(path))?;
+        let (mount, row) = self.at(path).ok_or_else(|| nothing_at(path))?;
+        if row.spec.frozen().is_some() {
+            return Ok(Ok(()));
+        }
         let store = self.store(mount)?;
         let passed = self.healthy.lock().get(&mount).copied();
         if passed.is_some_and(|passed| passed.elapsed() < max_age) {
@@ -306,7 +373,12 @@ impl Mounts {
     /// `None` if there is no such mount, or no under store to compare with.
     pub fn policy(&self, id: Option<MountId>) -> Option<SyncPolicy> {
         let spec = self.meta.mount(id?)?.spec;
-        (!spec.is_scratch()).then_some(spec.sync)
+        let is_fixed = spec.frozen().or(spec.commit()).is_some();
+        (!spec.is_scratch()).then_some(if is_fixed {
+            SyncPolicy::Never
+        } else {
+            spec.sync
+        })
     }
 
     /// Whether clients can change the under store of a mount.
@@ -411,6 +483,7 @@ pub async fn open(
     open: &OpenUnderStore,
     unreachable: Unreachable,
 ) -> Result<Vec<Opened>> {
+    specs.iter().try_for_each(fixed::check)?;
     open_stores(specs, open, unreachable, true).await
 }
 

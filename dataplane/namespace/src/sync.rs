@@ -41,6 +41,7 @@ mod existing;
 mod failures;
 mod find;
 mod freshness;
+mod frozen;
 mod interval;
 mod listings;
 mod names;
@@ -154,6 +155,7 @@ impl Sync {
     /// Brings a directory up to date as its mount's policy demands, so that it can be read. Returns how long the
     /// answer may be cached.
     pub async fn directory(&self, dir: Ino) -> Result<Duration> {
+        self.freeze(dir).await?;
         let state = self.context.dir_state(dir)?;
         match self.freshness(dir, &state)? {
             Freshness::Fresh(lease) => return Ok(lease),
@@ -190,6 +192,7 @@ impl Sync {
 
     /// The same for one name of the directory.
     pub async fn name(&self, dir: Ino, name: &Name) -> Result<Duration> {
+        self.freeze(dir).await?;
         if let Some(lease) = self.name_now(dir, name)? {
             return Ok(lease);
         }
@@ -257,6 +260,9 @@ impl Sync {
 
     /// Brings the attributes of an inode in `dir` up to date. Returns how long they may be cached.
     pub async fn attributes(&self, ino: Ino, dir: Ino, state: &DirState) -> Result<Duration> {
+        if self.freeze(dir).await? {
+            return Ok(LEASE_MAX);
+        }
         let compared = self.single(dir, state, Key::Inode(ino));
         let known = self.known_failure(dir, state);
         if let Some(lease) = self.settle(dir, state, known, compared).await? {
@@ -293,7 +299,10 @@ impl Sync {
         state: &DirState,
         replaced: bool,
     ) -> Result<()> {
-        if self.context.mounts.policy(state.mount).is_none() {
+        if self.context.mounts.policy(state.mount).is_none()
+            || self.freeze(dir).await?
+            || !replaced && self.has_commit(state)
+        {
             return Ok(());
         }
         let compared = async {
@@ -358,12 +367,20 @@ impl Sync {
 
     /// Compares a file with the under store now.
     pub(crate) async fn compare_file(&self, file: Ino) -> Result<EntryChanges> {
+        if let Some((dir, _)) = self.context.meta.parent(file)?
+            && self.freeze(dir).await?
+        {
+            return Ok(EntryChanges::default());
+        }
         let compared = self.names.compare(Key::Inode(file), Join::fresh());
         compared.result().await
     }
 
     /// Compares a name with the under store now.
     pub async fn compare_name(&self, dir: Ino, name: &Name) -> Result<EntryChanges> {
+        if self.freeze(dir).await? {
+            return Ok(EntryChanges::default());
+        }
         let key = self.context.key(dir, name)?;
         self.names.compare(key, Join::fresh()).result().await
     }
@@ -410,6 +427,9 @@ impl Sync {
         {
             found = Freshness::Due;
         }
+        if self.is_freezing(state)? {
+            found = Freshness::Unloaded;
+        }
         if matches!(found, Freshness::Fresh(_)) || self.is_leader {
             return Ok(found);
         }
@@ -418,6 +438,9 @@ impl Sync {
 
     /// How long an answer may be cached after a comparison of this name alone.
     fn compared(&self, dir: Ino, state: &DirState, key: &Key) -> Option<Duration> {
+        if self.is_freezing(state).ok()? {
+            return None;
+        }
         let age = self.comparisons.compared(key)?.elapsed();
         let usual = lease(self.policy(dir, state)?, age);
         let Some(events) = self.context.events(state) else {

@@ -3,7 +3,7 @@
 use crate::{
     change::WriteThrough,
     error::Result,
-    jobs::{Context, moves::Moves, quota::QuotaCounter, reap, table::Jobs},
+    jobs::{Context, freeze, moves::Moves, quota::QuotaCounter, reap, table::Jobs},
     keys::change::KeyChanges,
     metrics::Metrics,
     mounts::Mounts,
@@ -72,6 +72,7 @@ impl Term {
             journal: journal.clone(),
             workers: start.workers.clone(),
         };
+        shutdown.spawn(freeze::run(context.clone()));
         let moves = Moves::new(context.clone());
         shutdown.spawn(moves.clone().run());
         Ok(Term {

@@ -17,7 +17,7 @@ use forebay_meta::WarmupSpec;
 use forebay_namespace::{
     dirty::require_clean,
     error::{Error, Result},
-    jobs::{copy, refresh::refresh, volume, walk::Filter},
+    jobs::{copy, freeze, refresh::refresh, volume, walk::Filter},
     ports::Levels as _,
 };
 use forebay_proto::{
@@ -194,6 +194,7 @@ impl Admin for AdminService {
                     .map(|(_, rename)| rename_to_wire(rename.clone()))
                     .collect(),
                 events: term.events.status(*id),
+                frozen: freeze::status(&term.stores, *id, &mount.spec),
                 moving: term.moves.status(*id),
                 uses_former_secondary: using_former.contains(id),
                 is_spreading: spreading.contains(id),
@@ -322,9 +323,10 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::MountResponse>, Status> {
         self.metrics.call("Mount");
         let who = caller_name(&request);
+        let before = request.get_ref().before.clone().unwrap_or_default();
         let spec = requested_mount(request.into_inner())?;
         let term = self.leadership.term().await?;
-        let id = super::mount::mount(&term, who, spec).await?.0;
+        let id = super::mount::mount(&term, who, spec, &before).await?.0;
         Ok(Response::new(v1::MountResponse { id }))
     }
 

@@ -326,6 +326,8 @@ impl Metadata for MetadataService {
                 // The worker has looked in one of two stores, and tries again.
                 sleep(SWITCH_PAUSE).await;
                 moved = Some(file);
+            } else if moved.is_none() && is_current {
+                term.namespace.sync().report_changed(file.id.ino).await?;
             }
         }
         let moved = moved.map(Into::into);

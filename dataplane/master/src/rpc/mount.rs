@@ -5,10 +5,16 @@ use forebay_namespace::{
     dirty::{await_stored, require_clean},
     error::Result,
 };
+use forebay_proto::v1::mount_request::Before;
 use forebay_service::audit::Entry;
 use forebay_types::{MountId, MountSpec};
 
-pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Result<MountId> {
+pub(super) async fn mount(
+    term: &LeaderTerm,
+    who: String,
+    spec: MountSpec,
+    before: &Before,
+) -> Result<MountId> {
     let (path, mut gains_store) = (spec.path.clone(), false);
     if let Some((id, old)) = term.mounts.at(&path) {
         if !old.spec.same_store(&spec) {
@@ -29,7 +35,7 @@ pub(super) async fn mount(term: &LeaderTerm, who: String, spec: MountSpec) -> Re
     let entry = Entry::new(who, "mount", &path);
     let mounted = term
         .mounts
-        .mount(&*term.context.proposer, &*term.upgrade, spec)
+        .mount(&*term.context.proposer, &*term.upgrade, spec, before)
         .await;
     // Not the message: it may name the URI, and that a secret.
     entry.close(&mounted.as_ref().map_err(|error| error.code));

@@ -52,6 +52,7 @@ fn explain(reason: ProblemReason) -> &'static str {
         ProblemReason::FolderMarkerWithContent => {
             "the key ends in '/' and has content: it is shown as a directory only"
         }
+        ProblemReason::Changed => "the store no longer has the version that was frozen",
         ProblemReason::HiddenByMount => "a mount point of the same name is shown instead",
     }
 }

@@ -48,7 +48,10 @@ async fn mount(cluster: &Cluster, path: &str, uri: &str) -> Result<u32, Code> {
         sync: "never".to_owned(),
         ..v1::Mount::default()
     };
-    let request = v1::MountRequest { mount: Some(mount) };
+    let request = v1::MountRequest {
+        mount: Some(mount),
+        before: None,
+    };
     let answer = cluster.admin().mount(request).await;
     answer
         .map(|answer| answer.into_inner().id)

@@ -97,7 +97,10 @@ async fn a_store_is_read_until_the_one_that_replaces_it_answers() {
             sync: "always".to_owned(),
             ..v1::Mount::default()
         };
-        let request = v1::MountRequest { mount: Some(mount) };
+        let request = v1::MountRequest {
+            mount: Some(mount),
+            before: None,
+        };
         let mounted = cluster.admin().mount(request).await;
         mounted.map(|answer| answer.into_inner().id)
     };

@@ -52,7 +52,10 @@ async fn mount(cluster: &Cluster, path: &str, uri: String) -> u32 {
         sync: "never".to_owned(),
         ..v1::Mount::default()
     };
-    let request = v1::MountRequest { mount: Some(mount) };
+    let request = v1::MountRequest {
+        mount: Some(mount),
+        before: None,
+    };
     cluster
         .admin()
         .mount(request)

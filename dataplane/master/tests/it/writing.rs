@@ -39,7 +39,10 @@ async fn writable() -> (Cluster, PathBuf) {
         options: [("write".to_owned(), "through".to_owned())].into(),
         ..v1::Mount::default()
     };
-    let request = v1::MountRequest { mount: Some(mount) };
+    let request = v1::MountRequest {
+        mount: Some(mount),
+        before: None,
+    };
     cluster.admin().mount(request).await.unwrap();
     assert_eq!(cluster.names("/w").await, ["a", "b"]);
     (cluster, store)

@@ -1,6 +1,7 @@
 //! The work of the leader on many files of its stores. What takes long is a job in the [`table`].
 
 pub mod copy;
+pub mod freeze;
 pub mod moves;
 pub mod quota;
 pub(crate) mod reap;

@@ -12,7 +12,7 @@ use crate::{
     mounts::Mounts,
     ports::Journal,
 };
-use forebay_meta::{Command, DirState, Meta, UfsKind};
+use forebay_meta::{Command, DirState, Freeze, Meta, UfsKind};
 use forebay_types::{Code, FileKind, Ino, MountId, Name};
 use std::{sync::Arc, time::Duration};
 
@@ -42,6 +42,37 @@ impl Context {
             ),
             None => Error::new(Code::NotFound, format!("no directory has inode {dir}")),
         })
+    }
+
+    /// The freeze of a directory's mount, if it has one. Fails if its list is lost.
+    pub(super) fn freeze(&self, state: &DirState) -> Result<Option<Freeze>> {
+        let Some((id, mount)) = state
+            .mount
+            .and_then(|id| Some((id, self.meta.mount(id)?)))
+            .filter(|(_, mount)| mount.spec.frozen().is_some())
+        else {
+            return Ok(None);
+        };
+        let lost = || {
+            Error::new(
+                Code::Stale,
+                format!(
+                    "the masters have lost the list of the frozen mount at {}: set frozen to another name",
+                    mount.spec.path
+                ),
+            )
+        };
+        match self.meta.freeze(id) {
+            // It has changed between the two reads.
+            None if self
+                .meta
+                .mount(id)
+                .is_none_or(|now| now.spec.frozen().is_none()) =>
+            {
+                Ok(None)
+            }
+            freeze => freeze.ok_or_else(lost).map(Some),
+        }
     }
 
     /// Records the start of a comparison if clients can write to the under store.

@@ -48,6 +48,8 @@ pub enum Kind {
     Move,
     /// Finds out what a move has left to do.
     Survey,
+    /// Lists all directories of a frozen mount.
+    Freeze,
 }
 
 impl Kind {
@@ -64,13 +66,14 @@ impl Kind {
             Kind::Copy => "copy",
             Kind::Move => "move",
             Kind::Survey => "survey",
+            Kind::Freeze => "freeze",
         }
     }
 
     /// How many run at the same time.
     pub(super) fn at_once(self) -> usize {
         match self {
-            Kind::Warmup | Kind::Rename => 4,
+            Kind::Warmup | Kind::Rename | Kind::Freeze => 4,
             _ => Semaphore::MAX_PERMITS,
         }
     }

@@ -16,7 +16,7 @@ use crate::{
 use forebay_meta::{Command, DirState, Invalidated, UfsEntry, UfsKind};
 use forebay_types::{Code, Ino, MountId, Name};
 use forebay_ufs::UnderStore;
-use forebay_ufs_spec::{hdfs, local, store_of};
+use forebay_ufs_spec::{claim, hdfs, local, store_of};
 use futures::{TryFutureExt as _, future::join_all};
 use std::collections::HashMap;
 use tokio::{
@@ -51,7 +51,7 @@ enum Rest {
 
 impl Comparer {
     pub(super) fn new(sync: Sync, through: WriteThrough, subscription: &Subscription) -> Comparer {
-        let file_systems = [hdfs::STORE.scheme, local::STORE.scheme];
+        let file_systems = [hdfs::STORE.scheme, local::STORE.scheme, claim::STORE.scheme];
         Comparer {
             sync,
             through,

@@ -121,6 +121,7 @@ impl Listings {
                     moment,
                     unlocked: listings.unlocked(&state, &state.prefix),
                     started_ns: listings.context.journal.now_ns(),
+                    applied: listings.context.meta.applied(),
                     pages: match listings.first_pages(dir, &progress).await {
                         Ok(Some(pages)) => Some(pages),
                         // Objects that may not be listed may still be read.
@@ -240,6 +241,10 @@ impl Listings {
         else {
             return Ok(EntryChanges::default());
         };
+        let freeze = self.context.freeze(&state)?;
+        if freeze.is_some_and(|it| state.synced_ns == Some(it.since_ns)) {
+            return Ok(EntryChanges::default());
+        }
         let store = self.context.mounts.store(mount_id)?;
         let path = self.context.meta.path(dir)?.ok_or_else(|| {
             Error::new(
@@ -250,9 +255,13 @@ impl Listings {
         let Begun {
             moment,
             started_ns,
+            applied,
             pages,
             unlocked: _until_committed,
         } = begun;
+        let started_ns = freeze
+            .filter(|it| it.index <= applied)
+            .map_or(started_ns, |it| it.since_ns);
         // Its pages may be those of another prefix.
         check(moment.as_ref())?;
         let rows = self.context.mounts.rows();
@@ -455,6 +464,8 @@ struct Begun {
     moment: Option<Moment>,
     unlocked: Option<Unlocked>,
     started_ns: i64,
+    /// The index of the journal at that time.
+    applied: u64,
     /// All of it, if the under store has already sent it.
     pages: Option<Vec<ListPage>>,
 }
@@ -465,6 +476,7 @@ impl Begun {
             unlocked,
             moment,
             started_ns: context.journal.now_ns(),
+            applied: context.meta.applied(),
             pages: None,
         }
     }

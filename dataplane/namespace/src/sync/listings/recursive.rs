@@ -27,6 +27,7 @@ impl Begun {
             moment: self.moment.clone(),
             unlocked: self.unlocked.clone(),
             started_ns: self.started_ns,
+            applied: self.applied,
             pages: Some(vec![page]),
         }
     }
