@@ -4,6 +4,7 @@ use crate::{
     args::LocalArgs,
     default_dir,
     failure::Failure,
+    freezing::await_frozen,
     mount_arg,
     process::{init, print_ready},
     signal::StopSignals,
@@ -269,6 +270,13 @@ async fn start(
     shutdown: &Shutdown,
 ) -> Result<(Worker, Option<FuseHost>, Option<Gateway>), Failure> {
     master.configured().await;
+    for mount in &plan.mounts {
+        await_frozen(
+            &forebay_client::Master::new(dialer, master.address()),
+            mount,
+        )
+        .await?;
+    }
     let quarter = plan.memory / 4;
     let worker = WorkerConfig {
         data_dir: plan.data_dir.join("worker"),

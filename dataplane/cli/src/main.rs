@@ -19,6 +19,7 @@ mod drain;
 mod duration_arg;
 mod erase;
 mod failure;
+mod freezing;
 mod fs;
 mod jobs;
 mod local;

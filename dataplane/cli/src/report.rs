@@ -10,6 +10,7 @@ use forebay_proto::v1::{
     BackgroundRename, EventStatus, Mount, MountUsage, ReportResponse, WorkerCounters,
 };
 use forebay_rpc::Dialer;
+use forebay_types::mount_option::COMMIT;
 
 pub(crate) async fn run(dialer: &Dialer, args: ReportArgs) -> Result<(), Failure> {
     let target = Target::find(dialer, args.cluster.master.as_ref(), &args.path)?;
@@ -66,10 +67,13 @@ fn print(report: &ReportResponse) {
     }
     println!("inodes      {}", report.inodes);
     println!("journal     index {}", report.journal_index);
-    if report.problems > 0 {
+    let changed = report
+        .usage
+        .iter()
+        .filter_map(|it| Some(it.frozen.as_ref()?.changed));
+    if let keys @ 1.. = changed.fold(report.problems, u64::saturating_sub) {
         println!(
-            "problems    {} keys cannot be represented as files: see 'forebay fs problems'",
-            report.problems
+            "problems    {keys} keys cannot be represented as files: see 'forebay fs problems'"
         );
     }
     println!();
@@ -182,6 +186,19 @@ fn print_mounts(report: &ReportResponse) {
     }
     output::print(&mounts);
     for (mount, usage) in usages(report) {
+        let commit = mount
+            .options
+            .get(COMMIT)
+            .map(|commit| format!("commit {commit}"));
+        for line in commit.into_iter().chain(
+            usage
+                .frozen
+                .iter()
+                .flat_map(|it| [Some(it.to_string()), it.trouble()])
+                .flatten(),
+        ) {
+            println!("{}: {}", mount.path, shown(line.as_bytes()));
+        }
         if let Some(dirty) = &usage.dirty {
             println!("{}: {}", mount.path, shown(dirty.to_string().as_bytes()));
         }
@@ -330,6 +347,12 @@ fn json(report: &ReportResponse) -> serde_json::Value {
         serde_json::json!({
             "path": mount.path,
             "uri": mount.uri,
+            "commit": mount.options.get(COMMIT),
+            "frozen": usage.frozen.as_ref().map(|it| serde_json::json!({
+                "name": it.name, "state": it.state().as_str_name().to_ascii_lowercase(),
+                "since_ns": it.since_ns, "files": it.files, "bytes": it.bytes, "digest": it.digest,
+                "changed_files": it.changed, "error": it.error,
+            })),
             "files": usage.files,
             "bytes": usage.bytes,
             "unlisted": usage.unlisted,

@@ -130,6 +130,7 @@ pub struct Warmup {
     pub name: String,
     /// What the masters call it.
     pub key: String,
+    pub waiting_pods: u32,
 }
 
 /// What a store charges, in dollars. `None`: the list price of Amazon S3 for buckets, and nothing for other stores.

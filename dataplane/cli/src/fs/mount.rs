@@ -3,6 +3,7 @@
 use crate::{
     args::{ClusterArgs, FsMountArgs, FsUnmountArgs, MountArgs},
     failure::Failure,
+    freezing::await_frozen,
     mount_arg,
 };
 use forebay_client::{Error, Master};
@@ -32,6 +33,7 @@ pub(crate) async fn mount(
     };
     for spec in mount_arg::mounts(&wanted)? {
         await_effect(&master, master.mount(&spec).await?).await?;
+        await_frozen(&master, &spec).await?;
     }
     Ok(())
 }

@@ -131,7 +131,10 @@ pub(crate) async fn details(scope: &Scope, query: &Query) -> Result<DatasetDetai
                     .find(|it| it.key == run.name)
                     .map(|known| JobRow {
                         kind: "warm-up".to_owned(),
-                        subject: known.name.clone(),
+                        subject: match known.waiting_pods {
+                            0 => known.name.clone(),
+                            pods => format!("{} (waiting pods: {pods})", known.name),
+                        },
                         state: if run.ended_ns == 0 { "running" } else { "done" }.to_owned(),
                         ..job_row(run.started_ns, &run.progress.unwrap_or_default())
                     }),
@@ -189,8 +192,11 @@ fn mount_row(mount: &Mount, usage: &MountUsage) -> MountRow {
                 "{}; last listing {}",
                 mount.sync,
                 ago(usage.last_sync_ns)
-            )),
+            ))
+            .filter(|_| usage.frozen.is_none() && option(option::COMMIT).is_none()),
         ),
+        ("Commit", option(option::COMMIT)),
+        ("List", usage.frozen.as_ref().map(ToString::to_string)),
         ("Write", option(option::WRITE)),
         (
             "Not uploaded",

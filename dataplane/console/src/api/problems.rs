@@ -2,7 +2,7 @@
 
 use super::snapshot::{Observed, Snapshot};
 use crate::{query::encode, scope::Problem, text::shown, views::Finding};
-use forebay_proto::v1::event_status::State;
+use forebay_proto::v1::{FreezeStatus, event_status::State};
 
 /// A worker that is silent for this long has missed three heartbeats, also in the largest cluster.
 const SILENT_MS: u64 = 32_000;
@@ -93,6 +93,13 @@ pub(super) fn of_dataset(
 ) -> Vec<Finding> {
     let mut problems = dataset.problems.clone();
     for (mount, usage) in mounts.iter().filter(|_| dataset.problems.is_empty()) {
+        problems.extend(
+            usage
+                .frozen
+                .as_ref()
+                .and_then(FreezeStatus::trouble)
+                .map(|text| problem("FreezeBroken", text)),
+        );
         if usage.stale_since_ns != 0 {
             let text = format!(
                 "{} does not answer, so only cached files can be read: check the endpoint and the network",
