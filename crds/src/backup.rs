@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 #[serde(rename_all = "camelCase")]
 #[schemars(transform = mount_option::add_rules)]
 #[x_kube(validation = Rule::new("has(self.auth) || self.uri.startsWith('hdfs://')").message("auth is required for a bucket"))]
+#[x_kube(validation = Rule::new("!self.uri.startsWith('pvc://') && !self.uri.startsWith('hf://')")
+    .message("uri must name a bucket or HDFS"))]
 pub struct Backup {
     /// When to take a backup. The first one is taken at once.
     pub schedule: Schedule,

@@ -2,7 +2,7 @@
 
 use crate::{
     Access, Backup, CacheClusterStatus, Duration, Gateway, NamespaceLimits, PodSettings, Quantity,
-    SecretRef, Tier, schema,
+    SecretRef, SourceClaim, Tier, schema,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::{CustomResource, KubeSchema};
@@ -118,6 +118,12 @@ pub struct CacheClusterSpec {
         inner(length(max = 253), regex(pattern = "^[-.:a-zA-Z0-9]+(/[0-9]{1,3})?$"))
     )]
     pub allowed_endpoints: Vec<String>,
+    /// Claims that Datasets can cache as `pvc://CLAIM/DIRECTORY`, such as those of NFS, Lustre or CephFS: at most 8. A
+    /// change restarts masters and workers, which cannot start while a claim cannot be mounted. Defaults to none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub claims: Vec<SourceClaim>,
     /// Kerberos identity of masters and workers, for HDFS. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kerberos: Option<Kerberos>,

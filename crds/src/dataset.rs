@@ -1,6 +1,8 @@
 //! Dataset: remote data as a directory.
 
-use crate::{Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity};
+use crate::{
+    Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity, RevisionStatus,
+};
 use forebay_ufs_spec::{
     COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, READERS, READERS_SNAPSHOT, WRITE,
     WRITE_BACK, WRITE_THROUGH,
@@ -89,6 +91,10 @@ use serde::{Deserialize, Serialize};
     .message("cache.replicas must not be set in an isolated Dataset, whose files stay on their nodes"))]
 #[x_kube(validation = Rule::new("has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.move))")
     .message("move changes the stores of its mount: set write, such as {mode: through}"))]
+#[x_kube(validation = Rule::new("!has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.frozen) && !m.uri.startsWith('hf://'))")
+    .message("write cannot be used with frozen or hf://, which are read-only: write to another Dataset"))]
+#[x_kube(validation = Rule::new("!has(self.isolated) || !self.isolated || !has(self.mounts) || self.mounts.all(m, !m.uri.startsWith('pvc://') && !(has(m.secondary) && m.secondary.uri.startsWith('pvc://')))")
+    .message("isolated cannot be used with pvc://, because every worker mounts the claim"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.
@@ -101,6 +107,8 @@ pub struct DatasetSpec {
         merge_strategy = ListMerge::Atomic,
         validation = Rule::new("self.all(a, self.exists_one(b, (has(a.path) ? a.path : '/') == (has(b.path) ? b.path : '/')))")
             .message("each mount must have its own path"),
+        validation = Rule::new("self.all(a, !has(a.frozen) || (!has(a.path) || a.path == '/' ? self.size() == 1 : !self.exists(b, has(b.path) && b.path.startsWith(a.path + '/'))))")
+            .message("a frozen mount cannot contain another one: give them paths side by side"),
     )]
     pub mounts: Vec<Mount>,
     /// How mounts authenticate to their stores, unless they have an `auth` of their own.
@@ -276,6 +284,9 @@ pub struct DatasetStatus {
     /// Files that were written in mode `back`, and that the under store does not have yet. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dirty: Option<DirtyStatus>,
+    /// The mounts that have `frozen` or a `hf://` URI.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revisions: Vec<RevisionStatus>,
     /// The mounts that have `events`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<EventsStatus>,

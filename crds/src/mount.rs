@@ -1,7 +1,7 @@
 //! Under stores in the directory tree of a Dataset.
 
 use crate::{Auth, Events, Move, OptionValue, Secondary, Store, SyncPolicy, mount_option};
-use forebay_types::mount_option::EVENTS;
+use forebay_types::mount_option::{EVENTS, FROZEN};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,12 @@ use std::collections::BTreeMap;
 #[x_kube(validation = Rule::new("!has(self.move) || has(self.secondary)").message("move requires secondary: set or remove both"))]
 #[x_kube(validation = Rule::new("!has(self.move) || !has(self.secondary) || !has(self.secondary.readOnly) || !self.secondary.readOnly || (self.move.to == 'primary' && !has(self.move.deleteSourceAfter))")
     .message("with secondary.readOnly, move.to must be primary, and move.deleteSourceAfter must not be set"))]
+#[x_kube(validation = Rule::new("!(has(self.frozen) || self.uri.startsWith('hf://')) || !has(self.secondary) && !has(self.events)")
+    .message("secondary and events cannot be used with frozen or hf://, whose files do not change"))]
+#[x_kube(validation = Rule::new("!has(self.frozen) || !has(self.options) || !has(self.options.listing) || self.options.listing")
+    .message("frozen needs a listing: remove the option listing"))]
+#[x_kube(validation = Rule::new("!self.uri.startsWith('hf://') || self.uri.matches('^hf://[^/]+/[^/@]') && !self.uri.matches('^hf://((datasets|models)/[^/]*/?$|(dataset|model|spaces|buckets|kernels)/)|@(/|$)')")
+    .message("uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"))]
 pub struct Mount {
     /// Absolute path at which the under store appears in the Dataset, such as `/models/llama`. A
     /// mount can be inside another one and hides the files at its path. Defaults to `/`.
@@ -48,6 +54,12 @@ pub struct Mount {
     /// directories of more than 1,000 files that do not change. While `events` arrive, it is one hour.
     #[serde(default)]
     pub sync: SyncPolicy,
+    /// Lists the store once, and keeps exactly those names and versions, without a copy. The value is any name, such as `v1`;
+    /// another one lists the store anew. Defaults to following the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+$')").message("must be letters, digits, '.', '_' and '-'"))]
+    pub frozen: Option<String>,
     /// Source of notifications with which changes in the store of `uri` show at once. Queues are read with the credentials
     /// of that store. Defaults to none: changes show after `sync`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -83,9 +95,10 @@ impl Mount {
         Some(&self.events.as_ref()?.webhook.as_ref()?.secret_ref.name)
     }
 
-    /// `options`, `events`, `secondary` and `move` as the options that masters know.
+    /// `options`, `frozen`, `events`, `secondary` and `move` as the options that masters know.
     pub fn store_options(&self) -> BTreeMap<String, String> {
         let mut options = self.primary().options();
+        options.extend(self.frozen.clone().map(|name| (FROZEN.to_owned(), name)));
         let events = self.events.as_ref().and_then(Events::option);
         options.extend(events.map(|source| (EVENTS.to_owned(), source)));
         options.extend(self.secondary.iter().flat_map(Secondary::mount_options));

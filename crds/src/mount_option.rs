@@ -148,7 +148,11 @@ pub(crate) fn uri(_: &mut SchemaGenerator) -> Schema {
     }
     let rule = format!("self.matches('^({})(/[^?]*)?$')", patterns.join("|"));
     let message = format!("must be {}, without user, password and '?'", one_of(forms));
-    schema::text(1280, &rule, &message)
+    let mut schema = schema::text(1280, &rule, &message);
+    let stays_inside = Rule::new("!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')")
+        .message("must have no empty name, . or .. in its path");
+    validate(&mut schema, stays_inside).expect("a rule is JSON");
+    schema
 }
 
 /// The schema of the options of a mount.

@@ -21,6 +21,8 @@ use std::collections::BTreeMap;
 #[schemars(transform = mount_option::add_rules)]
 #[x_kube(validation = Rule::new("!has(self.options) || !(has(self.options.fileMode) || has(self.options.dirMode) || has(self.options.uid) || has(self.options.gid) || has(self.options.syncTimeout))")
     .message("fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"))]
+#[x_kube(validation = Rule::new("!self.uri.startsWith('hf://')")
+    .message("a hub cannot be a secondary store: give it a mount of its own"))]
 pub struct Secondary {
     /// URI of the store, in the same form as `uri` of the mount. Neither may contain the other.
     #[schemars(schema_with = "mount_option::uri")]

@@ -1,7 +1,7 @@
 //! What the two under stores of a mount have in common.
 
 use crate::{Auth, OptionValue, SecretRef, mount_option};
-use forebay_ufs_spec::{ANONYMOUS, store_of};
+use forebay_ufs_spec::{ANONYMOUS, hub, store_of};
 use std::collections::BTreeMap;
 
 /// The primary or the secondary store of a mount.
@@ -16,7 +16,7 @@ pub struct Store<'a> {
 
 impl Store<'_> {
     /// How it authenticates, given the default of its Dataset. No field is set if the store takes no
-    /// credentials, or the options say that it is public.
+    /// credentials, or the options say that it is public. A hub is public unless something else is said.
     pub fn auth(&self, default: Option<&Auth>) -> Auth {
         if self.is_anonymous() || !self.takes_credentials() {
             return Auth::default();
@@ -27,7 +27,10 @@ impl Store<'_> {
                 ..Auth::default()
             };
         }
-        self.auth.or(default).cloned().unwrap_or_default()
+        self.auth.or(default).cloned().unwrap_or_else(|| Auth {
+            anonymous: hub::serves(self.uri).then_some(true),
+            ..Auth::default()
+        })
     }
 
     /// The rules that the definition cannot express, given the default `auth` of its Dataset. An admission policy has
@@ -48,7 +51,9 @@ impl Store<'_> {
                 "a mount can have only one of auth, secretRef and the option anonymous: true"
                     .to_owned(),
             ),
-            (false, false) if default.is_none() && self.takes_credentials() => {
+            (false, false)
+                if default.is_none() && self.takes_credentials() && !hub::serves(self.uri) =>
+            {
                 Err("each bucket requires auth, in its mount or for the whole Dataset".to_owned())
             }
             _ => Ok(()),

@@ -114,6 +114,10 @@ pub struct WarmupPolicySpec {
     /// Limits on resources that a run uses. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<WarmupLimits>,
+    /// How long a pod with the scheduling gate `forebay.io/warmup` waits for this policy at most, counted from its
+    /// creation. Defaults to `1h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate_timeout: Option<Duration>,
 }
 
 fn everything() -> Vec<String> {
@@ -219,6 +223,9 @@ pub struct WarmupPolicyStatus {
     /// Time of the next scheduled run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_run_time: Option<Time>,
+    /// Number of pods that wait for this policy behind the scheduling gate. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_pods: Option<u32>,
     /// Summary for `kubectl get`. Its format may change: programs should read the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<WarmupPolicySummary>,

@@ -100,6 +100,62 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              claims:
+                description: "Claims that Datasets can cache as `pvc://CLAIM/DIRECTORY`, such as those of NFS, Lustre or CephFS: at most 8. A change restarts masters and workers, which cannot start while a claim cannot be mounted. Defaults to none."
+                items:
+                  description: A claim that all masters and workers mount.
+                  properties:
+                    access:
+                      description: >-
+                        Namespaces whose Datasets may use any directory of the claim, in addition to
+                        the cluster's own. Defaults to none.
+                      properties:
+                        namespaces:
+                          description: >-
+                            Names of the namespaces, such as `team-a`; `*` alone allows all namespaces.
+                            Removing a name refuses new uses and does not interrupt existing ones. Defaults to
+                            none.
+                          items:
+                            maxLength: 63
+                            type: string
+                          maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: set
+                          x-kubernetes-validations:
+                          - message: must be names of namespaces such as team-a, or * for all namespaces
+                            rule: self.all(n, n == '*' || n.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))
+                          - message: "* allows all namespaces and must be the only item"
+                            rule: "!('*' in self) || self.size() == 1"
+                      type: object
+                    group:
+                      description: >-
+                        Number of a group that masters and workers join, for files that only their
+                        group may use. Defaults to none.
+                      format: int32
+                      minimum: 1.0
+                      type: integer
+                    name:
+                      description: >-
+                        Name of a PersistentVolumeClaim in the namespace of the CacheCluster. Several
+                        nodes must be able to mount it.
+                      maxLength: 253
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be the name of a PersistentVolumeClaim, such as shared-data
+                        rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                    writable:
+                      description: >-
+                        Whether Datasets with `write` may change it, as user 65532. Masters then start
+                        with an init container that runs as root. Defaults to false.
+                      type: boolean
+                  required:
+                  - name
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               gateway:
                 description: >-
                   Serves the claims of this cluster as S3 buckets, with a gateway beside each
@@ -298,7 +354,7 @@ spec:
                             description: "`true` sends unsigned requests, for public buckets."
                             type: boolean
                           secretRef:
-                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                             properties:
                               name:
                                 description: Name of the Secret.
@@ -346,7 +402,7 @@ spec:
                             - message: must be letters, digits, '.', '_' and '-'
                               rule: self.matches('^[A-Za-z0-9._-]+$')
                           anonymous:
-                            description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs and az."
+                            description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                             x-kubernetes-preserve-unknown-fields: true
                           clientId:
                             description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
@@ -357,8 +413,8 @@ spec:
                               rule: self.matches('^[A-Za-z0-9._-]+$')
                           connectTimeout:
                             description: >-
-                              Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs and
-                              az.
+                              Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs, az
+                              and hf.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -369,7 +425,9 @@ spec:
                             anyOf:
                             - {}
                             - {}
-                            description: Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                            description: >-
+                              Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                              Only for s3, gs, az, hdfs and hf.
                             maximum: 10000.0
                             minimum: 1.0
                             pattern: ^[0-9]{1,7}$
@@ -389,7 +447,7 @@ spec:
                           endpoint:
                             description: >-
                               URL of the service without the bucket, such as `https://host:port`. Only for
-                              s3, gs and az.
+                              s3, gs, az and hf.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -416,7 +474,7 @@ spec:
                           idleTimeout:
                             description: >-
                               Maximum pause within a response before the rest is requested again. Defaults to
-                              `10s`.
+                              `10s`. Only for s3, gs, az, hdfs and hf.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -433,7 +491,7 @@ spec:
                           links:
                             description: >-
                               With `copy`, `link` copies a file in the store, and fails if the new name
-                              exists. Defaults to `off`.
+                              exists. Defaults to `off`. Only for s3, gs, az, hdfs and pvc.
                             enum:
                             - "off"
                             - copy
@@ -463,7 +521,9 @@ spec:
                             - message: must be letters, digits, '.', '_' and '-'
                               rule: self.matches('^[A-Za-z0-9._-]+$')
                           requestTimeout:
-                            description: Maximum time to wait for a response. Defaults to `15s`.
+                            description: >-
+                              Maximum time to wait for a response. Defaults to `15s`. Only for s3, gs, az,
+                              hdfs and hf.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -479,7 +539,7 @@ spec:
                             - {}
                             description: >-
                               Maximum number of retries of a request after transient failures. Defaults to
-                              `6`.
+                              `6`. Only for s3, gs, az, hdfs and hf.
                             maximum: 100.0
                             minimum: 0.0
                             pattern: ^[0-9]{1,7}$
@@ -490,7 +550,7 @@ spec:
                             - {}
                             description: >-
                               Number of retries that a mount can make in a row; ten successful requests
-                              restore one. Defaults to `100`.
+                              restore one. Defaults to `100`. Only for s3, gs, az, hdfs and hf.
                             maximum: 1000000.0
                             minimum: 0.0
                             pattern: ^[0-9]{1,7}$
@@ -530,13 +590,13 @@ spec:
                           symlinks:
                             description: >-
                               With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                              file `NAME.rclonelink`. Defaults to `files`.
+                              file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
                             enum:
                             - files
                             - show
                             type: string
                           syncRequests:
-                            description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour."
+                            description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour. Only for s3, gs, az and hdfs."
                             format: int64
                             maximum: 1000000.0
                             minimum: 1.0
@@ -544,7 +604,8 @@ spec:
                           syncTimeout:
                             description: >-
                               Maximum time to compare cached metadata with the store; after that, cached
-                              metadata is served, or an error if `sync` is `always`. Defaults to `5s`.
+                              metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
+                              gs, az and hdfs.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -611,10 +672,13 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: >-
-                            must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or
-                            hdfs://namenode:8020/directory, without user, password and '?'
+                            must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix,
+                            hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without
+                            user, password and '?'
                           rule: >-
-                            self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255})(/[^?]*)?$')
+                            self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255}|pvc://[A-Za-z0-9.-]{1,255}|hf://[A-Za-z0-9._-]{1,255})(/[^?]*)?$')
+                        - message: must have no empty name, . or .. in its path
+                          rule: "!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')"
                     required:
                     - schedule
                     - uri
@@ -643,8 +707,16 @@ spec:
                         gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
                         listParallel, retries, retryBudget
                       rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                    - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
+                      rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retries) || has(self.options.retryBudget) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: >-
+                        supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid,
+                        gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.links) || has(self.options.symlinks) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: auth is required for a bucket
                       rule: has(self.auth) || self.uri.startsWith('hdfs://')
+                    - message: uri must name a bucket or HDFS
+                      rule: "!self.uri.startsWith('pvc://') && !self.uri.startsWith('hf://')"
                   env:
                     description: >-
                       Environment variables of the containers, such as `HTTPS_PROXY`. Defaults to

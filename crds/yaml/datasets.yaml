@@ -99,7 +99,7 @@ spec:
                     description: "`true` sends unsigned requests, for public buckets."
                     type: boolean
                   secretRef:
-                    description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                    description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                     properties:
                       name:
                         description: Name of the Secret.
@@ -280,7 +280,7 @@ spec:
                           description: "`true` sends unsigned requests, for public buckets."
                           type: boolean
                         secretRef:
-                          description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                          description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                           properties:
                             name:
                               description: Name of the Secret.
@@ -386,6 +386,16 @@ spec:
                       x-kubernetes-validations:
                       - message: requires exactly one of sqs, pubsub, azureQueue, webhook and feed
                         rule: "[has(self.sqs), has(self.pubsub), has(self.azureQueue), has(self.webhook), has(self.feed)].exists_one(x, x)"
+                    frozen:
+                      description: >-
+                        Lists the store once, and keeps exactly those names and versions, without a
+                        copy. The value is any name, such as `v1`; another one lists the store anew.
+                        Defaults to following the store.
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be letters, digits, '.', '_' and '-'
+                        rule: self.matches('^[A-Za-z0-9._-]+$')
                     move:
                       description: >-
                         Moves files between the two stores in the background, under unchanged paths.
@@ -468,7 +478,7 @@ spec:
                           - message: must be letters, digits, '.', '_' and '-'
                             rule: self.matches('^[A-Za-z0-9._-]+$')
                         anonymous:
-                          description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs and az."
+                          description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                           x-kubernetes-preserve-unknown-fields: true
                         clientId:
                           description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
@@ -479,8 +489,8 @@ spec:
                             rule: self.matches('^[A-Za-z0-9._-]+$')
                         connectTimeout:
                           description: >-
-                            Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs and
-                            az.
+                            Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs, az
+                            and hf.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -491,7 +501,9 @@ spec:
                           anyOf:
                           - {}
                           - {}
-                          description: Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                          description: >-
+                            Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                            Only for s3, gs, az, hdfs and hf.
                           maximum: 10000.0
                           minimum: 1.0
                           pattern: ^[0-9]{1,7}$
@@ -511,7 +523,7 @@ spec:
                         endpoint:
                           description: >-
                             URL of the service without the bucket, such as `https://host:port`. Only for
-                            s3, gs and az.
+                            s3, gs, az and hf.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -538,7 +550,7 @@ spec:
                         idleTimeout:
                           description: >-
                             Maximum pause within a response before the rest is requested again. Defaults to
-                            `10s`.
+                            `10s`. Only for s3, gs, az, hdfs and hf.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -555,7 +567,7 @@ spec:
                         links:
                           description: >-
                             With `copy`, `link` copies a file in the store, and fails if the new name
-                            exists. Defaults to `off`.
+                            exists. Defaults to `off`. Only for s3, gs, az, hdfs and pvc.
                           enum:
                           - "off"
                           - copy
@@ -585,7 +597,9 @@ spec:
                           - message: must be letters, digits, '.', '_' and '-'
                             rule: self.matches('^[A-Za-z0-9._-]+$')
                         requestTimeout:
-                          description: Maximum time to wait for a response. Defaults to `15s`.
+                          description: >-
+                            Maximum time to wait for a response. Defaults to `15s`. Only for s3, gs, az,
+                            hdfs and hf.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -601,7 +615,7 @@ spec:
                           - {}
                           description: >-
                             Maximum number of retries of a request after transient failures. Defaults to
-                            `6`.
+                            `6`. Only for s3, gs, az, hdfs and hf.
                           maximum: 100.0
                           minimum: 0.0
                           pattern: ^[0-9]{1,7}$
@@ -612,7 +626,7 @@ spec:
                           - {}
                           description: >-
                             Number of retries that a mount can make in a row; ten successful requests
-                            restore one. Defaults to `100`.
+                            restore one. Defaults to `100`. Only for s3, gs, az, hdfs and hf.
                           maximum: 1000000.0
                           minimum: 0.0
                           pattern: ^[0-9]{1,7}$
@@ -652,13 +666,13 @@ spec:
                         symlinks:
                           description: >-
                             With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                            file `NAME.rclonelink`. Defaults to `files`.
+                            file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
                           enum:
                           - files
                           - show
                           type: string
                         syncRequests:
-                          description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour."
+                          description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour. Only for s3, gs, az and hdfs."
                           format: int64
                           maximum: 1000000.0
                           minimum: 1.0
@@ -666,7 +680,8 @@ spec:
                         syncTimeout:
                           description: >-
                             Maximum time to compare cached metadata with the store; after that, cached
-                            metadata is served, or an error if `sync` is `always`. Defaults to `5s`.
+                            metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
+                            gs, az and hdfs.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -724,7 +739,7 @@ spec:
                               description: "`true` sends unsigned requests, for public buckets."
                               type: boolean
                             secretRef:
-                              description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                              description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                               properties:
                                 name:
                                   description: Name of the Secret.
@@ -766,7 +781,7 @@ spec:
                               - message: must be letters, digits, '.', '_' and '-'
                                 rule: self.matches('^[A-Za-z0-9._-]+$')
                             anonymous:
-                              description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs and az."
+                              description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                               x-kubernetes-preserve-unknown-fields: true
                             clientId:
                               description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
@@ -777,8 +792,8 @@ spec:
                                 rule: self.matches('^[A-Za-z0-9._-]+$')
                             connectTimeout:
                               description: >-
-                                Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs and
-                                az.
+                                Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs, az
+                                and hf.
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -789,7 +804,9 @@ spec:
                               anyOf:
                               - {}
                               - {}
-                              description: Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                              description: >-
+                                Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                                Only for s3, gs, az, hdfs and hf.
                               maximum: 10000.0
                               minimum: 1.0
                               pattern: ^[0-9]{1,7}$
@@ -809,7 +826,7 @@ spec:
                             endpoint:
                               description: >-
                                 URL of the service without the bucket, such as `https://host:port`. Only for
-                                s3, gs and az.
+                                s3, gs, az and hf.
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -836,7 +853,7 @@ spec:
                             idleTimeout:
                               description: >-
                                 Maximum pause within a response before the rest is requested again. Defaults to
-                                `10s`.
+                                `10s`. Only for s3, gs, az, hdfs and hf.
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -853,7 +870,7 @@ spec:
                             links:
                               description: >-
                                 With `copy`, `link` copies a file in the store, and fails if the new name
-                                exists. Defaults to `off`.
+                                exists. Defaults to `off`. Only for s3, gs, az, hdfs and pvc.
                               enum:
                               - "off"
                               - copy
@@ -883,7 +900,9 @@ spec:
                               - message: must be letters, digits, '.', '_' and '-'
                                 rule: self.matches('^[A-Za-z0-9._-]+$')
                             requestTimeout:
-                              description: Maximum time to wait for a response. Defaults to `15s`.
+                              description: >-
+                                Maximum time to wait for a response. Defaults to `15s`. Only for s3, gs, az,
+                                hdfs and hf.
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -899,7 +918,7 @@ spec:
                               - {}
                               description: >-
                                 Maximum number of retries of a request after transient failures. Defaults to
-                                `6`.
+                                `6`. Only for s3, gs, az, hdfs and hf.
                               maximum: 100.0
                               minimum: 0.0
                               pattern: ^[0-9]{1,7}$
@@ -910,7 +929,7 @@ spec:
                               - {}
                               description: >-
                                 Number of retries that a mount can make in a row; ten successful requests
-                                restore one. Defaults to `100`.
+                                restore one. Defaults to `100`. Only for s3, gs, az, hdfs and hf.
                               maximum: 1000000.0
                               minimum: 0.0
                               pattern: ^[0-9]{1,7}$
@@ -950,13 +969,13 @@ spec:
                             symlinks:
                               description: >-
                                 With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                                file `NAME.rclonelink`. Defaults to `files`.
+                                file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
                               enum:
                               - files
                               - show
                               type: string
                             syncRequests:
-                              description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour."
+                              description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour. Only for s3, gs, az and hdfs."
                               format: int64
                               maximum: 1000000.0
                               minimum: 1.0
@@ -964,7 +983,8 @@ spec:
                             syncTimeout:
                               description: >-
                                 Maximum time to compare cached metadata with the store; after that, cached
-                                metadata is served, or an error if `sync` is `always`. Defaults to `5s`.
+                                metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
+                                gs, az and hdfs.
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -1010,10 +1030,13 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: >-
-                              must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or
-                              hdfs://namenode:8020/directory, without user, password and '?'
+                              must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix,
+                              hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without
+                              user, password and '?'
                             rule: >-
-                              self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255})(/[^?]*)?$')
+                              self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255}|pvc://[A-Za-z0-9.-]{1,255}|hf://[A-Za-z0-9._-]{1,255})(/[^?]*)?$')
+                          - message: must have no empty name, . or .. in its path
+                            rule: "!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')"
                       required:
                       - uri
                       type: object
@@ -1041,8 +1064,16 @@ spec:
                           gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
                           listParallel, retries, retryBudget
                         rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                      - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
+                        rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retries) || has(self.options.retryBudget) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      - message: >-
+                          supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid,
+                          gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget
+                        rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.links) || has(self.options.symlinks) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: "fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
                         rule: "!has(self.options) || !(has(self.options.fileMode) || has(self.options.dirMode) || has(self.options.uid) || has(self.options.gid) || has(self.options.syncTimeout))"
+                      - message: "a hub cannot be a secondary store: give it a mount of its own"
+                        rule: "!self.uri.startsWith('hf://')"
                     secretRef:
                       description: "Deprecated: use `auth.secretRef`."
                       properties:
@@ -1064,15 +1095,18 @@ spec:
                           self in ['auto', 'never', 'always'] ||
                           self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                     uri:
-                      description: "URI of the under store: `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `hdfs://namenode:8020/directory`. The prefix is not URL-decoded. After a change, pods read the previous store until the new one is mounted; the cached files of the previous store are then dropped, unless it becomes `secondary`."
+                      description: "URI of the under store: `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, `hdfs://namenode:8020/directory`, `pvc://claim/directory` or `hf://org/model@revision`. The prefix is not URL-decoded. After a change, pods read the previous store until the new one is mounted; the cached files of the previous store are then dropped, unless it becomes `secondary`."
                       maxLength: 1280
                       type: string
                       x-kubernetes-validations:
                       - message: >-
-                          must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or
-                          hdfs://namenode:8020/directory, without user, password and '?'
+                          must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix,
+                          hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without
+                          user, password and '?'
                         rule: >-
-                          self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255})(/[^?]*)?$')
+                          self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255}|pvc://[A-Za-z0-9.-]{1,255}|hf://[A-Za-z0-9._-]{1,255})(/[^?]*)?$')
+                      - message: must have no empty name, . or .. in its path
+                        rule: "!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')"
                   required:
                   - uri
                   type: object
@@ -1100,6 +1134,12 @@ spec:
                       gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
                       listParallel, retries, retryBudget
                     rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                  - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
+                    rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retries) || has(self.options.retryBudget) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                  - message: >-
+                      supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid,
+                      gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget
+                    rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.links) || has(self.options.symlinks) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: can have only one of auth and secretRef
                     rule: "!has(self.auth) || !has(self.secretRef)"
                   - message: "events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"
@@ -1110,6 +1150,16 @@ spec:
                       with secondary.readOnly, move.to must be primary, and move.deleteSourceAfter
                       must not be set
                     rule: "!has(self.move) || !has(self.secondary) || !has(self.secondary.readOnly) || !self.secondary.readOnly || (self.move.to == 'primary' && !has(self.move.deleteSourceAfter))"
+                  - message: >-
+                      secondary and events cannot be used with frozen or hf://, whose files do not
+                      change
+                    rule: "!(has(self.frozen) || self.uri.startsWith('hf://')) || !has(self.secondary) && !has(self.events)"
+                  - message: "frozen needs a listing: remove the option listing"
+                    rule: "!has(self.frozen) || !has(self.options) || !has(self.options.listing) || self.options.listing"
+                  - message: >-
+                      uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and
+                      /DIRECTORY may follow
+                    rule: "!self.uri.startsWith('hf://') || self.uri.matches('^hf://[^/]+/[^/@]') && !self.uri.matches('^hf://((datasets|models)/[^/]*/?$|(dataset|model|spaces|buckets|kernels)/)|@(/|$)')"
                 maxItems: 64
                 minItems: 1
                 type: array
@@ -1117,6 +1167,8 @@ spec:
                 x-kubernetes-validations:
                 - message: each mount must have its own path
                   rule: "self.all(a, self.exists_one(b, (has(a.path) ? a.path : '/') == (has(b.path) ? b.path : '/')))"
+                - message: "a frozen mount cannot contain another one: give them paths side by side"
+                  rule: "self.all(a, !has(a.frozen) || (!has(a.path) || a.path == '/' ? self.size() == 1 : !self.exists(b, has(b.path) && b.path.startsWith(a.path + '/'))))"
               provision:
                 description: >-
                   Namespaces whose PersistentVolumeClaims may get a directory of their own in
@@ -1212,6 +1264,10 @@ spec:
               rule: "!has(self.isolated) || !self.isolated || !has(self.cache) || !has(self.cache.replicas)"
             - message: "move changes the stores of its mount: set write, such as {mode: through}"
               rule: has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.move))
+            - message: "write cannot be used with frozen or hf://, which are read-only: write to another Dataset"
+              rule: "!has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.frozen) && !m.uri.startsWith('hf://'))"
+            - message: isolated cannot be used with pvc://, because every worker mounts the claim
+              rule: "!has(self.isolated) || !self.isolated || !has(self.mounts) || self.mounts.all(m, !m.uri.startsWith('pvc://') && !(has(m.secondary) && m.secondary.uri.startsWith('pvc://')))"
           status:
             default:
               observedGeneration: -1
@@ -1444,6 +1500,64 @@ spec:
                 - count
                 - hits
                 type: object
+              revisions:
+                description: The mounts that have `frozen` or a `hf://` URI.
+                items:
+                  description: The commit or the frozen list of a mount.
+                  properties:
+                    commit:
+                      description: "For `hf://`: the commit that pods read."
+                      type: string
+                    frozen:
+                      description: "With `frozen`: the list that pods read."
+                      properties:
+                        bytes:
+                          description: Their total size in bytes.
+                          minimum: 0.0
+                          type: integer
+                        changedFiles:
+                          description: >-
+                            Number of files that could not be read because the store no longer has their
+                            version; at most 10,000.
+                          minimum: 0.0
+                          type: integer
+                        digest:
+                          description: >-
+                            Digest of all names and versions. Equal lists have equal digests, in any
+                            cluster.
+                          type: string
+                        files:
+                          description: Number of files; while it is freezing, those listed so far.
+                          minimum: 0.0
+                          type: integer
+                        name:
+                          description: The value of `frozen`.
+                          type: string
+                        startTime:
+                          description: When the listing started.
+                          format: date-time
+                          type: string
+                        state:
+                          description: "`Freezing`, `Frozen`, or `Lost` if the masters have lost the list with their metadata."
+                          type: string
+                      required:
+                      - bytes
+                      - changedFiles
+                      - files
+                      - name
+                      - state
+                      type: object
+                    path:
+                      description: Path of the mount.
+                      type: string
+                    uri:
+                      description: URI of the mount.
+                      type: string
+                  required:
+                  - path
+                  - uri
+                  type: object
+                type: array
               summary:
                 description: "Summary for `kubectl get`. Its format may change: programs should read the other fields."
                 properties:

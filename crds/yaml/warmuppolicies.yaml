@@ -83,6 +83,16 @@ spec:
               follow:
                 description: "Whether to go on after a run: loads new files as the `sync` setting of their mount finds them, and every hour releases pinned files that have become older than `newerThan`. Defaults to false."
                 type: boolean
+              gateTimeout:
+                description: >-
+                  How long a pod with the scheduling gate `forebay.io/warmup` waits for this
+                  policy at most, counted from its creation. Defaults to `1h`.
+                maxLength: 40
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration such as 500ms, 30s, 5m, 1h30m or 14d
+                  rule: >-
+                    self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
               include:
                 default:
                 - "**"
@@ -351,6 +361,12 @@ spec:
                 - files
                 - progress
                 type: object
+              waitingPods:
+                description: >-
+                  Number of pods that wait for this policy behind the scheduling gate. Absent if
+                  there are none.
+                minimum: 0.0
+                type: integer
             type: object
         required:
         - spec

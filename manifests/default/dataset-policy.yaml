@@ -32,15 +32,15 @@ spec:
     message: the option anonymous must be true or false
   - expression: "variables.mounts.all(m, m.options.?pathStyle.orValue(false) in variables.isBoolean)"
     message: the option pathStyle must be true or false
-  - expression: "variables.mounts.all(m, !has(m.options.anonymous) || !m.uri.startsWith('hdfs://'))"
-    message: the option anonymous is only for s3://, gs:// and az://
+  - expression: "variables.mounts.all(m, !has(m.options.anonymous) || !m.uri.matches('^(hdfs|pvc)://'))"
+    message: the option anonymous is only for s3://, gs://, az:// and hf://
   - expression: "variables.mounts.all(m, !has(m.options.pathStyle) || m.uri.startsWith('s3://'))"
     message: the option pathStyle is only for s3://
   - expression: "variables.mounts.all(m, !m.hasAuth || !(m.options.?anonymous.orValue(false) in variables.isTrue))"
     message: "a mount can have only one of auth, secretRef and the option anonymous: true"
   - expression: >-
       has(object.spec.auth) || variables.mounts.all(m,
-      m.hasAuth || m.uri.startsWith('hdfs://') || m.options.?anonymous.orValue(false) in variables.isTrue)
+      m.hasAuth || m.uri.matches('^(hdfs|pvc|hf)://') || m.options.?anonymous.orValue(false) in variables.isTrue)
     message: each bucket requires auth, in its mount or for the whole Dataset
 ---
 apiVersion: admissionregistration.k8s.io/v1

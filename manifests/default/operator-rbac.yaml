@@ -98,7 +98,8 @@ rules:
 - apiGroups: [""]
   # Which masters and workers do not run, and which nodes need a ticket for a volume.
   resources: [pods]
-  verbs: [list, watch]
+  # patch: the scheduling gate forebay.io/warmup.
+  verbs: [list, watch, patch]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]

@@ -28,15 +28,15 @@ fn merge(into: &mut Value, patch: &Value) {
     }
 }
 
-fn run(good: &Value, case: &Value) -> Result<(), String> {
+fn run(good: &Value, old: &Value, case: &Value) -> Result<(), String> {
     let mut patch = case.clone();
     let fields = patch.as_object_mut().unwrap();
     let verdicts = ["refused", "refusedEdit", "accepted"].map(|verdict| fields.remove(verdict));
     let mut object = good.clone();
     merge(&mut object, &patch);
-    let old = admit(good, None).expect("the first document is good");
+
     let wrong = |old| admit(&object, old).err().unwrap_or_default();
-    let (created, edited) = (wrong(None), wrong(Some(&old)));
+    let (created, edited) = (wrong(None), wrong(Some(old)));
     let text = |reason: &Value| reason.as_str().unwrap().to_owned();
     let right = match &verdicts {
         [Some(reason), None, None] => created == [text(reason)] && edited.contains(&text(reason)),
@@ -57,8 +57,9 @@ fn objects_are_accepted_or_refused_in_words() {
         let mut documents = documents(&file).into_iter();
         let good = documents.next().unwrap();
         assert!(documents.len() > 0, "{}: no cases", file.display());
+        let old = admit(&good, None).expect("the first document is good");
         for case in documents {
-            if let Err(why) = run(&good, &case) {
+            if let Err(why) = run(&good, &old, &case) {
                 wrong.push(format!("{}: {case}\n  {why}", file.display()));
             }
         }

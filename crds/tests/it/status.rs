@@ -109,6 +109,20 @@ fn a_dataset() {
         }],
         webhook_ca: Some("PEM".to_owned()),
         moving: Vec::new(),
+        revisions: vec![forebay_crds::RevisionStatus {
+            path: "/".to_owned(),
+            uri: "hf://o/m".to_owned(),
+            commit: Some("0".repeat(40)),
+            frozen: Some(forebay_crds::FrozenStatus {
+                name: "v1".to_owned(),
+                state: "Frozen".to_owned(),
+                start_time: Some(time()),
+                files: 3,
+                bytes: 9,
+                digest: Some("0".repeat(32)),
+                changed_files: 1,
+            }),
+        }],
         dirty: None,
         opens: Some(OpensStatus::new(4, 3, time())),
         observed_generation: Some(1),
@@ -147,6 +161,7 @@ fn a_warm_up() {
         run: Some(run),
         last_success_time: Some(time()),
         next_run_time: Some(time()),
+        waiting_pods: Some(2),
     };
     fits("WarmupPolicy", "warmup_policy", &status);
     fits(
