@@ -152,6 +152,11 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
             dataset.warmups.push(console::Warmup {
                 name,
                 key: uid(&**policy),
+                waiting_pods: policy
+                    .status
+                    .as_ref()
+                    .and_then(|it| it.waiting_pods)
+                    .unwrap_or(0),
             });
         }
     }

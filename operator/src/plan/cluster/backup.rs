@@ -58,6 +58,7 @@ pub(super) fn store(
     options.insert(WRITE.to_owned(), "through".to_owned());
     // No Dataset has that path, so the credentials open for none.
     let mut wanted = Wanted {
+        before: None,
         path: "/".to_owned(),
         uri: backup.uri.clone(),
         options,

@@ -37,3 +37,8 @@ pub fn worker_volume(group: &WorkerGroup) -> String {
     let first = tiers.position(|tier| tier.medium != Medium::Mem);
     first.map_or(WORKER_VOLUME.to_owned(), tier)
 }
+
+/// Mount path of a claim that is an under store.
+pub fn claim(name: &str) -> String {
+    format!("/mnt/claims/{name}")
+}

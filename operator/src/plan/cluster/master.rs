@@ -2,7 +2,7 @@
 
 use crate::plan::{
     cluster::{
-        Setup, config,
+        Setup, claims, config,
         layout::MASTER_VOLUME,
         pod::{Daemon, disk, field_variable, files, in_memory, mount},
     },
@@ -121,7 +121,11 @@ pub fn objects(
             pod_management_policy: Some("Parallel".to_owned()),
             selector,
             persistent_volume_claim_retention_policy: Some(retention),
-            template: daemon.template(&names, &labels),
+            template: claims::add(
+                daemon.template(&names, &labels),
+                &cluster.spec.claims,
+                setup.operator_image,
+            ),
             volume_claim_templates: memory.is_none().then(|| vec![claim(cluster, &names, size)]),
             ..StatefulSetSpec::default()
         }),

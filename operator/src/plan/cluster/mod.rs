@@ -2,6 +2,7 @@
 //! deletion.
 
 pub mod backup;
+mod claims;
 pub mod config;
 pub mod drain;
 pub mod erase;

@@ -7,7 +7,7 @@ use crate::plan::{
 use k8s_openapi::{
     api::core::v1::{
         Affinity, ContainerStatus, HostPathVolumeSource, PersistentVolumeClaimVolumeSource,
-        PodCondition,
+        PodCondition, PodSchedulingGate,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
@@ -38,6 +38,8 @@ pub struct ObservedPodSpec {
     affinity: Option<Affinity>,
     #[serde(default)]
     volumes: Vec<ObservedVolume>,
+    #[serde(default)]
+    pub scheduling_gates: Vec<PodSchedulingGate>,
 }
 
 #[derive(Clone, Debug, Deserialize)]

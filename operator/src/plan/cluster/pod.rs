@@ -183,6 +183,11 @@ impl Daemon<'_> {
         let pull_secrets: Vec<_> = pull_secrets
             .map(|secret| LocalObjectReference { name: secret.name })
             .collect();
+        let is_host_path = |mount: &VolumeMount| {
+            volumes
+                .iter()
+                .any(|v| v.name == mount.name && v.host_path.is_some())
+        };
         let se_linux = spec.security_context.and_then(|c| c.se_linux_options);
         PodTemplateSpec {
             metadata: Some(ObjectMeta {
@@ -210,7 +215,7 @@ impl Daemon<'_> {
                     ..PodSecurityContext::default()
                 }),
                 affinity: Some(self.affinity),
-                init_containers: chown(&container, &volumes, self.setup.operator_image)
+                init_containers: chown(&container, is_host_path, self.setup.operator_image)
                     .map(|init| vec![init]),
                 containers: vec![container],
                 volumes: Some(volumes),
@@ -225,15 +230,14 @@ impl Daemon<'_> {
     }
 }
 
-/// The container that gives the writable host paths of a daemon to its user, if it has any.
-fn chown(daemon: &Container, volumes: &[Volume], image: &str) -> Option<Container> {
-    let is_host_path = |mount: &VolumeMount| {
-        volumes
-            .iter()
-            .any(|v| v.name == mount.name && v.host_path.is_some())
-    };
+/// The container that gives the chosen writable volumes of a daemon to its user, if it has any.
+pub(super) fn chown(
+    daemon: &Container,
+    is_chosen: impl Fn(&VolumeMount) -> bool,
+    image: &str,
+) -> Option<Container> {
     let mut mounts = daemon.volume_mounts.clone()?;
-    mounts.retain(|mount| is_host_path(mount) && mount.read_only != Some(true));
+    mounts.retain(|mount| is_chosen(mount) && mount.read_only != Some(true));
     let command = ["/usr/bin/forebay", "chown", "--user", &NOBODY.to_string()].map(str::to_owned);
     let command = command
         .into_iter()

@@ -2,7 +2,7 @@
 
 use crate::plan::{
     cluster::{
-        Setup, config,
+        Setup, claims, config,
         layout::{self, NODE_RUN, WORKER_RUN, WORKER_VOLUME},
         pod::{Daemon, disk, empty_dir, field_variable, files, host_directory, in_memory, mount},
     },
@@ -94,7 +94,11 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         data: Some(files("worker.toml", file.text, setup)),
         ..ConfigMap::default()
     };
-    let mut template = daemon.template(&names, &labels);
+    let mut template = claims::add(
+        daemon.template(&names, &labels),
+        &cluster.spec.claims,
+        setup.operator_image,
+    );
     let annotations = template
         .metadata
         .get_or_insert_default()
