@@ -20,7 +20,7 @@ use forebay_proto::{
 };
 use forebay_service::Shutdown;
 use forebay_types::{Code, Level, mount_option::CACHE_PREFIX};
-use forebay_ufs_spec::option_above;
+use forebay_ufs_spec::{hub, option_above};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, time::timeout};
@@ -154,12 +154,21 @@ async fn make(masters: &MasterGroup, call: Call) -> Result<(), CallError> {
 
 async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
     masters.mounts_allowed().await;
-    let spec = wanted.spec();
-    let request = mount_request(&spec);
+    let (before, spec) = (wanted.before.clone(), wanted.spec());
+    let request = v1::MountRequest {
+        before,
+        ..mount_request(&spec)
+    };
     let mount = |mut admin: Admin| async move { admin.mount(request).await };
     let Err(error) = masters.call("mount", mount).await else {
         return Ok(());
     };
+    if error.code == Code::InvalidArgument
+        && hub::serves(&spec.uri)
+        && highest_level(masters).await? < Level::V0_4
+    {
+        return Err(too_old("hf://"));
+    }
     // An older leader takes a new option for a mistake.
     if error.code == Code::InvalidArgument
         && option_above(&spec, Level::BASE).is_some()

@@ -29,7 +29,7 @@ reasons! {
     Accepted AccessDenied ApiServerFailed BackupFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
     ClusterNotFound Copying CopyFailed DeleteFailed SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited
-    Forbidden GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
+    Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MasterDiskFilling MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
     MountFailed Mounting MoveFailing NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady
@@ -37,6 +37,7 @@ reasons! {
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
     TokenNotIssued Unreadable UpgradePending UploadsFailing VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
+    WaitingForWarmup WarmupComplete WarmupNotFound WarmupTimedOut
     WebhookFailed WorkersDown WorkersStarting
 }
 
@@ -50,6 +51,7 @@ impl Reason {
                 | Reason::WorkersStarting
                 | Reason::GatewaysStarting
                 | Reason::Mounting
+                | Reason::Freezing
                 | Reason::VolumePending
                 | Reason::VolumeReplaced
                 | Reason::Waiting

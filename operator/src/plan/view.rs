@@ -224,9 +224,15 @@ impl View {
     }
 
     /// Keeps the figures of mounts of the view before, unless they are older than `least` or the
-    /// mounts have changed: each change of them is a write to the API server.
+    /// mounts or their lists have changed: each change of them is a write to the API server.
     pub fn keep_usage(&mut self, before: &View, least: SignedDuration) {
-        let same = self.usage.keys().eq(before.usage.keys());
+        let list = |usage: &v1::MountUsage| usage.frozen.as_ref().map(|it| (it.since_ns, it.state));
+        let same = self.usage.keys().eq(before.usage.keys())
+            && self
+                .usage
+                .values()
+                .map(list)
+                .eq(before.usage.values().map(list));
         let early = self.seen.duration_since(before.usage_seen) < least;
         if self.quorum.is_none() || (same && early) {
             self.usage = Arc::clone(&before.usage);
@@ -277,6 +283,12 @@ impl View {
     ) {
         for (path, change) in changes {
             let table = Arc::make_mut(&mut self.table);
+            // The list of another store may have the same name.
+            if table.get(path).map(|row| &row.uri) != change.row.as_ref().map(|row| &row.uri)
+                && self.usage.get(path).is_some_and(|it| it.frozen.is_some())
+            {
+                Arc::make_mut(&mut self.usage).remove(path);
+            }
             match &change.row {
                 Some(row) => table.insert(path.clone(), row.after(table.get(path))),
                 None => table.remove(path),

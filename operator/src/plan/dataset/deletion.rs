@@ -52,10 +52,20 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
     };
     let dirty = status::dirty(observed.dataset, usage);
     let is_provisioned = |user: &UserVolume| volume::provisioned_directory(&user.volume).is_some();
-    if plan.finalizer && (dirty.is_some() || observed.user_volumes.iter().any(is_provisioned)) {
+    if let Some(cluster) = observed.cluster
+        && plan.finalizer
+        && (dirty.is_some() || observed.user_volumes.iter().any(is_provisioned))
+    {
         // Uploads, and deleting the files of claims, may need renewed credentials.
         let mut serving = Plan::default();
-        super::mounts(observed, &mut serving, table, faults, claim::Fit::Bound);
+        super::mounts(
+            observed,
+            cluster,
+            &mut serving,
+            table,
+            faults,
+            claim::Fit::Bound,
+        );
         (plan.calls, plan.requeue_after) = (serving.calls, serving.requeue_after);
         plan.findings
             .extend(dirty.map(|dirty| {

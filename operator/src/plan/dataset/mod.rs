@@ -10,7 +10,9 @@ pub mod mount;
 mod moving;
 pub mod placement;
 mod quota;
+mod reach;
 mod reclaim;
+mod revision;
 pub mod status;
 pub mod storage_class;
 #[cfg(test)]
@@ -36,8 +38,8 @@ use crate::plan::{
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
 use forebay_proto::v1::{MountUsage, VolumeJob};
 use forebay_seal::SealKey;
-use forebay_types::{Credentials, mount_option::SECONDARY_PREFIX};
-use forebay_ufs_spec::{ISOLATED, NETWORKS, QUOTA};
+use forebay_types::Credentials;
+use forebay_ufs_spec::{ISOLATED, QUOTA};
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
     jiff::{SignedDuration, Timestamp},
@@ -127,7 +129,7 @@ pub struct Plan {
 
 pub fn plan(observed: &Observed<'_>) -> Plan {
     let figures = match observed.masters {
-        Masters::Leading { usage, .. } => {
+        Masters::Leading { usage, table, .. } => {
             let events = events::figures(observed, usage);
             let webhook = observed
                 .webhook
@@ -136,6 +138,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
                 events,
                 webhook_ca: webhook.map(|it| it.authority.clone()),
                 moving: moving::figures(observed.dataset, usage),
+                revisions: revision::figures(observed.dataset, table, usage),
                 ..status::figures(observed.dataset, usage, observed.now)
             }
         }
@@ -277,7 +280,8 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
             usage,
             nodes,
         } => {
-            mounts(observed, &mut plan, table, faults, fit);
+            mounts(observed, cluster, &mut plan, table, faults, fit);
+            revision::amend(&mut plan.findings, dataset, table, usage);
             let healthy = plan
                 .findings
                 .iter_mut()
@@ -359,6 +363,7 @@ struct Found {
 
 fn mounts(
     observed: &Observed<'_>,
+    cluster: &CacheCluster,
     plan: &mut Plan,
     table: &Table,
     faults: &BTreeMap<String, Fault>,
@@ -373,13 +378,16 @@ fn mounts(
     let mut all = Vec::new();
     for mount in &dataset.spec.mounts {
         let mut wanted = Wanted::new(&root, mount, None);
-        for (name, value) in implied_options(observed, mount) {
+        wanted.before = revision::before(dataset, mount);
+        for (name, value) in implied_options(observed, cluster, mount) {
             wanted.options.entry(name).or_insert(value);
         }
         let trouble = if observed.is_upgrading && table.contains_key(&wanted.path) {
             Some(Standing::Pending)
         } else {
-            auth::add(observed, mount, &mut wanted).err()
+            reach::check(dataset, cluster, mount)
+                .and_then(|()| auth::add(observed, mount, &mut wanted))
+                .err()
         };
         let verdict = match trouble {
             None => {
@@ -429,7 +437,11 @@ fn is_edited(dataset: &Dataset) -> bool {
 }
 
 /// The options of a mount that follow from other fields of the Dataset and of its cluster.
-fn implied_options(observed: &Observed<'_>, mount: &Mount) -> BTreeMap<String, String> {
+fn implied_options(
+    observed: &Observed<'_>,
+    cluster: &CacheCluster,
+    mount: &Mount,
+) -> BTreeMap<String, String> {
     let dataset = observed.dataset;
     let mut options: BTreeMap<_, _> = dataset.spec.write.iter().flat_map(Write::options).collect();
     if dataset.spec.isolated {
@@ -439,22 +451,8 @@ fn implied_options(observed: &Observed<'_>, mount: &Mount) -> BTreeMap<String, S
     if !quotas.is_empty() {
         options.insert(QUOTA.key.to_owned(), quotas.to_string());
     }
-    let mut networks = vec!["public"];
-    if let Some(cluster) = observed.cluster {
-        options.extend(cache::options(dataset, cluster));
-        // Its own namespace reaches the same addresses with any pod.
-        if cluster.namespace() == dataset.namespace() {
-            networks.push("private");
-        }
-        networks.extend(cluster.spec.allowed_endpoints.iter().map(String::as_str));
-    }
-    if mount.secondary.is_some() {
-        options.insert(
-            format!("{SECONDARY_PREFIX}{}", NETWORKS.key),
-            networks.join(","),
-        );
-    }
-    options.insert(NETWORKS.key.to_owned(), networks.join(","));
+    options.extend(cache::options(dataset, cluster));
+    options.extend(reach::options(dataset, cluster, mount));
     options
 }
 

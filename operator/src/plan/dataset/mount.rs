@@ -3,7 +3,11 @@
 use crate::plan::reason::Reason;
 use forebay_client::Error as CallError;
 use forebay_crds::Mount;
-use forebay_types::{Code, MountSpec, Sealed, SealedId, SyncPolicy, mount_option::SECONDARY};
+use forebay_proto::v1::mount_request::Before;
+use forebay_types::{
+    Code, MountSpec, Sealed, SealedId, SyncPolicy,
+    mount_option::{COMMIT, SECONDARY},
+};
 use forebay_ufs_spec::one_of;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
@@ -50,8 +54,13 @@ impl Row {
     }
 
     fn has_settings_of(&self, other: &Row) -> bool {
-        (&self.uri, &self.options, self.sync, &self.credentials)
-            == (&other.uri, &other.options, other.sync, &other.credentials)
+        (&self.uri, self.sync, &self.credentials) == (&other.uri, other.sync, &other.credentials)
+            && self.requested_options().eq(other.requested_options())
+    }
+
+    /// Without what the masters add.
+    fn requested_options(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.options.iter().filter(|(key, _)| *key != COMMIT)
     }
 }
 
@@ -67,6 +76,7 @@ pub struct Wanted {
     /// When metadata is compared with the under store.
     pub sync: SyncPolicy,
     pub credentials: Option<Sealed>,
+    pub before: Option<Before>,
 }
 
 impl Wanted {
@@ -78,6 +88,7 @@ impl Wanted {
             options: mount.store_options(),
             sync: sync(&mount.sync),
             credentials,
+            before: None,
         }
     }
 
@@ -91,6 +102,14 @@ impl Wanted {
             uses_former_secondary: false,
             is_spreading: false,
         }
+    }
+
+    /// A restored backup may have an earlier one.
+    fn has_commit_of(&self, row: &Row) -> bool {
+        self.before
+            .as_ref()
+            .zip(row.options.get(COMMIT))
+            .is_none_or(|(before, commit)| before.commit.is_empty() || before.commit == *commit)
     }
 
     fn uris(&self) -> impl Iterator<Item = &str> {
@@ -242,7 +261,7 @@ pub fn judge(
     let row = table.get(&wanted.path);
     let mut verdict = Verdict::of(Standing::Mounted, wanted, table, in_use);
     let same = attempt.filter(|a| a.wanted.as_ref() == Some(wanted));
-    if row.is_some_and(|row| wanted.row().has_settings_of(row)) {
+    if row.is_some_and(|row| wanted.row().has_settings_of(row) && wanted.has_commit_of(row)) {
         return verdict;
     }
     verdict.effect = Effect::None;

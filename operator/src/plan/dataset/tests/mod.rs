@@ -8,6 +8,7 @@ use forebay_client::Error as CallError;
 use forebay_crds::{CacheClusterStatus, LockScope, UnderStoreStatus, Write, WriteMode};
 use forebay_proto::v1::Holder;
 use forebay_types::{Code, Sealed};
+use forebay_ufs_spec::NETWORKS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 

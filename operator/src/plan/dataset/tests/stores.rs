@@ -1,7 +1,9 @@
 //! Mounts with `events`, `secondary` and `move`.
 
 use super::*;
-use forebay_proto::v1::{EventStatus, MoveStatus, event_status::State};
+use forebay_proto::v1::{
+    EventStatus, FreezeStatus, MoveStatus, event_status::State, freeze_status,
+};
 use forebay_types::Side;
 
 /// The Dataset in good order, after an edit has set these fields of its mount.
@@ -367,4 +369,112 @@ fn ready_waits_until_masters_and_workers_have_a_change() {
     case.secrets
         .insert("s".to_owned(), Secret::Present(credentials("another key")));
     assert!(case.plan().findings[0].outdated);
+}
+
+#[test]
+fn a_claim_needs_its_grant() {
+    for (claim, writes, refusal) in [
+        (json!({"name": "other"}), false, "has no claim nfs"),
+        (json!({"name": "nfs"}), false, "has no claim nfs"),
+        (
+            json!({"name": "nfs", "access": {"namespaces": ["ns"]}}),
+            true,
+            "is read-only",
+        ),
+        (
+            json!({"name": "nfs", "access": {"namespaces": ["ns"]}, "writable": true}),
+            true,
+            "",
+        ),
+    ] {
+        let (mut case, mut shared) = (
+            edited(&json!({"secondary": {"uri": "pvc://nfs/d"}})),
+            cluster("cache", &["ns"]),
+        );
+        shared.spec.claims = vec![serde_json::from_value(claim).unwrap()];
+        (case.cluster, case.table) = (Some(shared), Some(Table::new()));
+        case.dataset.spec.write =
+            writes.then(|| serde_json::from_value(json!({"mode": "through"})).unwrap());
+        let plan = case.plan();
+        if refusal.is_empty() {
+            assert_eq!(
+                wanted(&case).options["secondary.claim_path"],
+                "/mnt/claims/nfs"
+            );
+        } else {
+            assert!(
+                plan.calls.is_empty() && plan.findings[0].message.contains(refusal),
+                "{plan:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn masters_that_have_lost_a_mount_are_told_its_commit_and_that_it_was_frozen() {
+    let fields = json!({"uri": "hf://org/model", "frozen": "v1"});
+    let mut case = mounted(&fields, MountUsage::default());
+    case.table
+        .as_mut()
+        .unwrap()
+        .get_mut("/ns/d")
+        .unwrap()
+        .options
+        .insert("commit".into(), "abc".into());
+    let plan = case.plan();
+    assert_eq!(
+        (said(&plan).as_str(), plan.calls.len()),
+        ("!Freezing Freezing !NotReady", 0)
+    );
+    (case.dataset.status, case.table) = (Some(plan.figures), Some(Table::new()));
+    let before = wanted(&case).before.unwrap();
+    assert!(
+        before.was_frozen && before.commit == "abc" && case.plan().figures.revisions.len() == 1
+    );
+    case.dataset.spec.mounts[0].frozen = Some("v2".into());
+    assert_eq!(wanted(&case).before, None);
+}
+
+#[test]
+fn a_restored_backup_changes_neither_commit_nor_digest() {
+    let with = |commit: &str, digest: &str| {
+        let frozen = Some(FreezeStatus {
+            name: "v1".into(),
+            state: freeze_status::State::Frozen.into(),
+            since_ns: 1,
+            digest: digest.into(),
+            ..FreezeStatus::default()
+        });
+        let mut case = mounted(
+            &json!({"uri": "hf://org/model", "frozen": "v1"}),
+            MountUsage {
+                frozen,
+                ..MountUsage::default()
+            },
+        );
+        case.table
+            .as_mut()
+            .unwrap()
+            .get_mut("/ns/d")
+            .unwrap()
+            .options
+            .insert("commit".into(), commit.into());
+        case
+    };
+    let restored = |commit, digest| {
+        let mut case = with(commit, digest);
+        case.dataset.status = Some(with("new", "new").plan().figures);
+        case
+    };
+    assert_eq!(
+        wanted(&restored("old", "new")).before.unwrap().commit,
+        "new"
+    );
+    let plan = restored("new", "old").plan();
+    assert!(said(&plan).starts_with("!FreezeBroken"), "{plan:?}");
+    let list = plan.figures.revisions[0].frozen.clone().unwrap();
+    assert_eq!(
+        (&*list.state, list.digest.as_deref()),
+        ("Lost", Some("new"))
+    );
 }
