@@ -8,7 +8,8 @@ use crate::{
     console::{self, Console},
     controller::{
         self, Queue, cluster::ClusterController, dataset::DatasetController,
-        erasure::ErasureController, user_claim::UserClaimController, warmup::WarmupController,
+        erasure::ErasureController, gate::GateController, user_claim::UserClaimController,
+        warmup::WarmupController,
     },
     election::Election,
     event::Events,
@@ -45,6 +46,7 @@ const DATASETS_AT_ONCE: u16 = 32;
 const POLICIES_AT_ONCE: u16 = 32;
 const CLAIMS_AT_ONCE: u16 = 32;
 const ERASURES_AT_ONCE: u16 = 8;
+const PODS_AT_ONCE: u16 = 32;
 
 /// Settings of an operator.
 #[derive(Clone)]
@@ -218,12 +220,14 @@ impl Operator {
         let (policies, policies_due) = Queue::new();
         let (claims, claims_due) = Queue::new();
         let (erasers, erasers_due) = Queue::new();
+        let (gated_pods, pods_due) = Queue::new();
         let queues = Queues {
             clusters,
             datasets,
             policies,
             claims,
             erasers,
+            gated_pods,
         };
         let client = self.client.clone();
         let events = Events::new(client.clone(), self.settings.identity.clone());
@@ -329,6 +333,12 @@ impl Operator {
             placements: Arc::clone(&self.settings.placements),
             emitted: Mutex::default(),
         });
+        let gate = Arc::new(GateController {
+            client: self.client.clone(),
+            informers: Arc::clone(&informers),
+            events: events.clone(),
+            emitted: Mutex::default(),
+        });
         let erasure = Arc::new(ErasureController {
             applier: Arc::clone(&applier),
             system: namespace.clone(),
@@ -425,6 +435,18 @@ impl Operator {
                 async move { erasure.reconcile(object).await }
             },
         );
-        futures::join!(clusters, datasets, policies, claims, erasures);
+        let pods = controller::run(
+            "Pod",
+            PODS_AT_ONCE,
+            informers.gated_pods.clone(),
+            pods_due,
+            Arc::clone(&self.metrics),
+            shutdown.clone(),
+            move |object| {
+                let gate = Arc::clone(&gate);
+                async move { gate.reconcile(object).await }
+            },
+        );
+        futures::join!(clusters, datasets, policies, claims, erasures, pods);
     }
 }

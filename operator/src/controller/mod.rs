@@ -4,6 +4,7 @@
 pub(crate) mod cluster;
 pub(crate) mod dataset;
 pub(crate) mod erasure;
+pub(crate) mod gate;
 mod gateway_keys;
 pub(crate) mod user_claim;
 pub(crate) mod warmup;

@@ -202,6 +202,8 @@ impl WarmupController {
         let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
         let generation = policy.metadata.generation;
         let mut status = plan.status.clone();
+        status.waiting_pods =
+            Some(self.informers.waiting_for(&Key::of(policy)) as u32).filter(|pods| *pods > 0);
         status.conditions = condition::merge(conditions, &plan.findings, generation, clock::now());
         self.status.write(policy, before, &status).await?;
         for finding in condition::transitions(conditions, &plan.findings) {

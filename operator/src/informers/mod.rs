@@ -1,5 +1,6 @@
 //! The Kubernetes objects that the operator watches, and which controllers their changes concern.
 
+mod gated_pods;
 mod namespaces;
 pub(crate) mod reflector;
 pub(crate) mod secrets;
@@ -64,6 +65,8 @@ pub(crate) struct Informers {
     pub(crate) pods: Store<ObservedPod>,
     /// Pods of users that have a node and a claim.
     pub(crate) claim_users: Store<ObservedPod>,
+    /// Pods that wait for WarmupPolicies.
+    pub(crate) gated_pods: Store<ObservedPod>,
     /// Only their names, and whether they are leaving.
     nodes: Store<Node>,
     /// Notified of changes that may concern an access policy, the buckets of gateways, or locations.
@@ -86,6 +89,7 @@ pub(crate) struct Queues {
     pub(crate) claims: Queue<PersistentVolumeClaim>,
     /// Those that erase cache directories.
     pub(crate) erasers: Queue<DaemonSet>,
+    pub(crate) gated_pods: Queue<ObservedPod>,
 }
 
 /// What other objects depend on: uid, generation, and whether it is being deleted; not the status.
@@ -115,9 +119,16 @@ impl Informers {
         let ours = || watcher::Config::default().labels(&format!("{MANAGED_BY}={MANAGER}"));
         let all = watcher::Config::default;
         let access = watch::Sender::new(());
+        let gated_pods = gated_pods::watch(client, queues, reflector);
         let policies = {
-            let queue = queues.policies.clone();
-            let changed = move |policy: &WarmupPolicy| queue.push(&Key::of(policy));
+            let (queues, pods) = (queues.clone(), gated_pods.clone());
+            let changed = move |policy: &WarmupPolicy| {
+                let key = Key::of(policy);
+                queues.policies.push(&key);
+                for pod in gated_pods::waiting_for(&pods, &key) {
+                    queues.gated_pods.push(&Key::of(&*pod));
+                }
+            };
             reflector.objects(client.clone(), all(), without_default_status, changed)
         };
         let of_cluster = |queues: &Queues| {
@@ -288,6 +299,7 @@ impl Informers {
                 reflector.metadata(client.clone(), ours(), changed)
             },
             unreadable: Arc::clone(reflector.unreadable),
+            gated_pods,
             claims,
             classes,
             clusters,
@@ -313,6 +325,7 @@ impl Informers {
             self.network_policies.wait_until_ready(),
             self.classes.wait_until_ready(),
             self.claim_users.wait_until_ready(),
+            self.gated_pods.wait_until_ready(),
         );
         ready.0.is_ok() && ready.1.is_ok() && ready.2.is_ok() && ready.7.is_ok() && ready.11.is_ok()
     }
@@ -439,6 +452,11 @@ impl Informers {
             let dataset = self.datasets.get(&dataset);
             dataset.is_some_and(|dataset| cluster_of(&dataset) == *cluster)
         })
+    }
+
+    /// How many pods wait for a WarmupPolicy.
+    pub(crate) fn waiting_for(&self, policy: &Key) -> usize {
+        gated_pods::waiting_for(&self.gated_pods, policy).len()
     }
 
     /// WarmupPolicies with these uids.

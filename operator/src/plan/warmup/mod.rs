@@ -1,5 +1,6 @@
 //! Plans of WarmupPolicies: when the masters run them, their progress, and their deletion.
 
+pub mod gate;
 pub mod observed;
 pub mod status;
 #[cfg(test)]
@@ -111,6 +112,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
             .map(|run| WarmupPolicySummary::of(run, &seconds(observed.reported_at()))),
         last_success_time: success.or_else(|| before.and_then(|s| s.last_success_time.clone())),
         next_run_time: due.next.map(seconds),
+        waiting_pods: None,
         run,
     };
     let next = due.next.and_then(|next| left(next, observed.now));
@@ -281,6 +283,16 @@ fn blocked(observed: &Observed<'_>) -> Option<(Reason, String)> {
     let ready = conditions.unwrap_or_default();
     let ready = ready.iter().find(|c| c.type_ == READY);
     match ready {
+        // A run must not load what an edit is about to replace.
+        Some(ready)
+            if ready.status == "True"
+                && ready.observed_generation < dataset.metadata.generation =>
+        {
+            Some((
+                Reason::DatasetNotReady,
+                format!("Dataset {name} is being changed"),
+            ))
+        }
         Some(ready) if ready.status == "True" => None,
         Some(ready) => Some((
             Reason::DatasetNotReady,

@@ -199,6 +199,10 @@ fn conditions_say_what_it_waits_for_and_how_it_ended() {
             "!DatasetNotReady !Waiting !Waiting !NotReady",
         ),
         (
+            changed(&|c| c.dataset.as_mut().unwrap().metadata.generation = Some(9)),
+            "!DatasetNotReady !Waiting !Waiting !NotReady",
+        ),
+        (
             changed(&|c| c.leads = false),
             "!MastersUnavailable !Waiting !Waiting !NotReady",
         ),
