@@ -9,7 +9,7 @@ import sys
 from testbed import testbed
 
 from .arguments import Parser
-from .groups import directory, full_master, gateway, imagenet, large, sync, worker
+from .groups import directory, frozen, full_master, gateway, imagenet, large, sync, worker
 from .scale import Scale
 from .table import Table, progress
 
@@ -18,6 +18,7 @@ GROUPS = {
     "imagenet": imagenet.run,
     "sync": sync.run,
     "directory": directory.run,
+    "frozen": frozen.run,
     "large": large.run,
     "full-master": full_master.run,
     "gateway": gateway.run,
