@@ -6,6 +6,7 @@ pub mod disk;
 pub mod hdfs;
 pub mod history;
 pub mod http;
+pub mod hub;
 pub mod interrupt;
 pub mod kubernetes;
 pub mod link;

@@ -42,6 +42,7 @@ mod releases;
 mod renames;
 mod scratch;
 mod snapshots;
+mod sources;
 mod store;
 mod store_faults;
 mod streaming;

@@ -88,6 +88,26 @@ impl Bucket {
         self.put(&["-X", "PUT"], &format!("/{name}"))
     }
 
+    /// Lets a bucket keep the earlier versions of its objects.
+    pub fn keep_versions(&self, name: &str) -> anyhow::Result<()> {
+        self.put(
+            &[
+                "-X",
+                "PUT",
+                "-H",
+                "Content-Type: text/xml",
+                "-d",
+                "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+            ],
+            &format!("/{name}?versioning="),
+        )
+    }
+
+    /// Deletes the object under `path`.
+    pub fn delete(&self, path: &str) -> anyhow::Result<()> {
+        self.put(&["-X", "DELETE"], path)
+    }
+
     /// Puts noise of `size` bytes under `path` (`/bucket/key`).
     pub fn fill(&self, path: &str, seed: u64, size: u64) -> anyhow::Result<Content> {
         let content = synthetic(seed, size);

@@ -330,3 +330,45 @@ fn a_restored_rename_deletes_nothing_that_has_no_copy() {
     });
     assert!((0..LARGE).all(|number| node.object(&format!("old/{number}")).is_some()));
 }
+
+#[test]
+fn a_list_that_the_backup_has_only_in_part_is_lost_and_not_frozen_anew() {
+    let mut cluster = Cluster::start();
+    let freeze = |node: &Node, path, prefix, name| {
+        node.mount_with(
+            path,
+            prefix,
+            &node.world.credentials.secret_key,
+            "off",
+            &[("frozen", name)],
+        )
+        .unwrap()
+    };
+    let await_report = |cluster: &Cluster, text| {
+        eventually(text, PATIENCE, || cluster.run("report").contains(text))
+    };
+    for key in ["whole/a", "part/late/a"] {
+        cluster.node.world.put_bytes(key, b"x");
+    }
+    freeze(&cluster.node, "/whole", "whole", "v1");
+    await_report(&cluster, "/whole: frozen as v1: 1 files");
+    let held = cluster
+        .node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::List).below("part/late/"));
+    freeze(&cluster.node, "/part", "part", "v1");
+    cluster.back_up();
+    drop(held);
+    cluster.node.world.put_bytes("whole/second", b"x");
+    cluster.restore();
+    freeze(&cluster.node, "/part", "part", "v1");
+    await_report(&cluster, "/part: the masters have lost the list");
+    assert!(!cluster.run("fs ls /whole").contains("second"));
+    let listed =
+        crate::releases::command(&cluster.node.master.addresses().to_string(), "fs ls /part")
+            .output();
+    assert!(listed.unwrap_err().to_string().contains("lost the list"));
+    freeze(&cluster.node, "/part", "part", "v2");
+    await_report(&cluster, "/part: frozen as v2: 1 files");
+}
