@@ -2,7 +2,7 @@
 
 .PHONY: test-all ci story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
 	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes releases upgrades fixtures \
-	ipv6 old-kernel spark-locality upgrade-processes upgrade-kubernetes
+	test-hub ipv6 old-kernel spark-locality upgrade-processes upgrade-kubernetes
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
 SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
@@ -43,6 +43,14 @@ scenarios: test-build kubernetes
 # Spark's executors on two nodes of such a cluster run their tasks where the files are cached.
 spark-locality: test-build kubernetes hadoop-jar
 	FOREBAY_JAR=$(HADOOP_JAR) $(SCENARIOS) --only spark
+
+# The official client accepts the hub of the tests, and pods on two nodes load a real model from it. Downloads that once.
+test-hub: test-build kubernetes
+	e2e/cluster/build.sh torch
+	test -f $(CACHE)/model/model.safetensors || $(CACHE)/kubernetes/torch/bin/hf download sentence-transformers/all-MiniLM-L6-v2 \
+		config.json tokenizer.json tokenizer_config.json 1_Pooling/config.json model.safetensors --local-dir $(CACHE)/model
+	rm -rf $(CACHE)/model/.cache
+	MODEL=$(CACHE)/model $(SCENARIOS) --only model
 
 # The story, and writing, on such a cluster without IPv4.
 ipv6: test-build kubernetes

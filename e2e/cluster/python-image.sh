@@ -25,7 +25,11 @@ case $1 in
   *pytorch*)
     "$K/build.sh" torch
     mkdir "$t/torch"
-    tar -C "$BIN/torch" --exclude={python3.1,include,terminfo,icu,'*.a','*lance*','pyarrow*','transformers*','pandas*'} \
+    unused='transformers*'
+    if [[ $1 == *transformers* ]]; then
+      unused='tensorboard*' links="/opt/conda/bin/python3.12:${links#*:}"
+    fi
+    tar -C "$BIN/torch" --exclude={python3.1,include,terminfo,icu,'*.a','*lance*','pyarrow*',"$unused",'pandas*'} \
       -c bin/{python3.12,torch_shm_manager} lib | tar -C "$t/torch" -x
     # image.sh would make a copy of each link.
     links+=$(find "$t/torch" -type l -printf ' %l:/opt/conda/%P' -delete)

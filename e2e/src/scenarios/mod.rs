@@ -32,6 +32,7 @@ mod recovery;
 mod reinstall;
 mod rollback;
 mod secrets;
+mod sources;
 mod spark;
 mod stolen_node;
 mod stopped;
@@ -105,6 +106,12 @@ pub(crate) const ON_REQUEST: &[Scenario] = &[
         claim: "two ranks resume from their last checkpoint after the loss of a node, and a pod follows their logs",
         shares: false,
         run: distributed::run,
+    },
+    Scenario {
+        name: "model",
+        claim: "pods on two nodes load a gated model from a hub, which sends each byte once",
+        shares: false,
+        run: sources::model::run,
     },
 ];
 
@@ -283,6 +290,24 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "20,000 files, operator and master killed on the way: complete and verified",
         shares: false,
         run: warmup::run,
+    },
+    Scenario {
+        name: "share",
+        claim: "a claim is read, written and moved into a bucket; no link or other namespace gets past its grant",
+        shares: true,
+        run: sources::share::run,
+    },
+    Scenario {
+        name: "frozen",
+        claim: "a frozen Dataset shows its versions after the bucket changed, and is not frozen anew after a loss",
+        shares: true,
+        run: sources::frozen::run,
+    },
+    Scenario {
+        name: "gate",
+        claim: "a Job that is applied with its Dataset and policy holds no node while it waits, and fetches nothing",
+        shares: true,
+        run: sources::gate::run,
     },
     Scenario {
         name: "masters",

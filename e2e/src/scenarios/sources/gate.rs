@@ -1,0 +1,113 @@
+//! Pods behind the scheduling gate.
+
+use super::{await_status, await_workers, example};
+use anyhow::ensure;
+use forebay_testkit::kubernetes::{PATIENCE, Trial};
+
+const NAME: &str = "gated";
+const BYTES: u64 = 300 * 100_000;
+
+pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
+    let kubectl = &trial.kubectl;
+    trial.bucket.make(NAME)?;
+    trial.bucket.fill_many("/gated/set", 300, 100, 100_000)?;
+    trial.cluster(NAME)?;
+    await_workers(trial, NAME)?;
+    kubectl.apply(&example("gated-job", NAME)?.replace(
+        "  gateTimeout:",
+        "  limits: {bandwidth: 512Ki}\n  gateTimeout:",
+    ))?;
+    await_status(trial, "warmup/gated", "waitingPods", "1")?;
+    await_event(trial, "WaitingForWarmup", "files are loaded")?;
+    let pod = |fields: &str| {
+        kubectl.run(&[
+            "get",
+            "pod",
+            "-l",
+            "job-name=gated",
+            &format!("-o=jsonpath={fields}"),
+        ])
+    };
+    let state = pod("{..nodeName}{..reason}")?;
+    ensure!(state == "SchedulingGated", "the waiting pod is {state}");
+    without_data(trial)?;
+
+    kubectl.wait(&["job/gated"], "condition=Complete", 2 * PATIENCE)?;
+    await_event(trial, "WarmupComplete", "the data is cached")?;
+    let loaded = await_status(trial, "warmup/gated", "lastSuccessTime", "Z")?;
+    let started = pod("{.items[0].status.startTime}")?;
+    ensure!(
+        loaded <= started,
+        "loaded at {loaded}, started at {started}"
+    );
+    await_status(trial, "warmup/gated", "run.bytes.done", &BYTES.to_string())?;
+    let (read, fetched) = (kubectl.run(&["logs", "job/gated"])?, trial.fetched(NAME)?);
+    ensure!(
+        read.trim() == BYTES.to_string() && fetched == BYTES,
+        "read {read}, fetched {fetched}"
+    );
+    trial.delete(
+        "default",
+        &[
+            "job/gated",
+            "warmup/gated",
+            "dataset/gated",
+            "cachecluster/gated",
+        ],
+    )?;
+    Ok(format!(
+        "no node until {BYTES} bytes were loaded, and nothing fetched after that"
+    ))
+}
+
+fn await_event(trial: &Trial, reason: &str, text: &str) -> anyhow::Result<String> {
+    trial.kubectl.until(
+        reason,
+        PATIENCE,
+        &[
+            "get",
+            "events",
+            &format!("--field-selector=reason={reason}"),
+        ],
+        |events| events.contains(text),
+    )
+}
+
+/// A policy is missing, and then cannot run. The gate of another controller stays.
+fn without_data(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    kubectl.apply(
+        r"
+apiVersion: v1
+kind: Pod
+metadata: {name: late, annotations: {forebay.io/warmup: late}}
+spec:
+  schedulingGates: [{name: forebay.io/warmup}, {name: example.com/quota}]
+  containers: [{name: late, image: local/busybox:1}]
+",
+    )?;
+    await_event(
+        trial,
+        "WarmupNotFound",
+        "WarmupPolicy default/late does not exist",
+    )?;
+    kubectl.apply(
+        r"
+apiVersion: forebay.io/v1alpha1
+kind: WarmupPolicy
+metadata: {name: late}
+spec: {datasetRef: {name: late}, gateTimeout: 10s}
+",
+    )?;
+    await_event(trial, "WarmupTimedOut", "released after 10s")?;
+    let gates = kubectl.run(&[
+        "get",
+        "pod/late",
+        "-o=jsonpath={.spec.schedulingGates[*].name}",
+    ])?;
+    ensure!(
+        gates == "example.com/quota",
+        "the pod has the gates {gates}"
+    );
+    trial.delete("default", &["pod/late", "warmup/late"])
+}
