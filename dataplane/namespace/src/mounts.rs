@@ -218,6 +218,9 @@ impl Mounts {
 
     /// The command that mounts `spec`. A mount that gains or loses a secondary store keeps its inodes.
     fn command(&self, spec: MountSpec, configured: bool, may_freeze: bool) -> Result<Command> {
+        if let Some(old) = self.spec_at(&spec.path) {
+            fixed::require_same_claim(&spec, &old)?;
+        }
         if may_freeze && fixed::freezes(&spec, self.spec_at(&spec.path).as_deref()) {
             return Ok(Command::Freeze { spec, configured });
         }

@@ -1,8 +1,9 @@
-//! When a mount starts to freeze, and when it gets another commit. Pure.
+//! What stays when a mount is changed: its frozen list, its commit and its claim. Pure.
 
 use crate::error::{Error, Result};
-use forebay_types::{Code, MountSpec};
-use forebay_ufs_spec::hub;
+use forebay_types::{Code, MountSpec, mount_option::SECONDARY_PREFIX};
+use forebay_ufs_spec::{claim, hub};
+use std::path::Path;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Commit {
@@ -19,6 +20,26 @@ pub(super) fn check(wanted: &MountSpec) -> Result<()> {
             Code::InvalidArgument,
             "the masters set the option commit: name a commit in the URI, after '@'",
         ));
+    }
+    Ok(())
+}
+
+/// Names, cached bytes and unsent files belong to the directory that the URI has meant so far.
+pub(super) fn require_same_claim(wanted: &MountSpec, old: &MountSpec) -> Result<()> {
+    for (prefix, is_same) in [
+        ("", wanted.uri == old.uri),
+        (SECONDARY_PREFIX, wanted.secondary() == old.secondary()),
+    ] {
+        let key = format!("{prefix}{}", claim::PATH.key);
+        if let Some((new, old)) = wanted.options.get(&key).zip(old.options.get(&key))
+            && is_same
+            && Path::new(new) != Path::new(old)
+        {
+            return Err(Error::new(
+                Code::InvalidArgument,
+                format!("{key} was {old}: keep it, or give the claim another name in the URI"),
+            ));
+        }
     }
     Ok(())
 }

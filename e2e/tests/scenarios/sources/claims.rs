@@ -158,3 +158,31 @@ async fn a_share_that_hangs_takes_no_threads_from_other_claims() {
         .await
         .unwrap();
 }
+
+#[test]
+fn a_claim_keeps_its_directory_and_its_broken_links() {
+    let world = World::new();
+    let [one, other] = ["one", "other"].map(|name| world.dir.path().join(name));
+    for dir in [&one, &other] {
+        fs::create_dir(dir).unwrap();
+    }
+    fs::write(one.join("file"), "x").unwrap();
+    symlink("nowhere", one.join("link")).unwrap();
+    let _local = world.local_of_files("1GiB", &[], &["s=scratch:"]);
+    let [first, second] = [one, other].map(|dir| {
+        super::mount(
+            &world,
+            "/d",
+            "pvc://c",
+            &[&format!("claim_path={}", dir.display()), "write=through"],
+        )
+    });
+    first.unwrap();
+    super::assert_refused(second, "claim_path was");
+    assert_eq!(
+        fs::rename(world.at("d/file"), world.at("d/link"))
+            .unwrap_err()
+            .kind(),
+        std::io::ErrorKind::PermissionDenied
+    );
+}

@@ -101,6 +101,12 @@ pub(super) fn check_rename(store: &Root, source: &Path, target: &Path) -> Result
             ),
         ))
     };
+    if store.is_link(target) && store.stat(target).is_err() {
+        return refuse(
+            Code::PermissionDenied,
+            "a broken link has that name: remove it in the store",
+        );
+    }
     let link = store.read_link(source);
     if store.stat(target).is_ok()
         && identity(store, source) == identity(store, target)
