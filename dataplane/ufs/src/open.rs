@@ -11,7 +11,8 @@ use crate::{
 use forebay_seal::{SealError, SealKey};
 use forebay_types::{
     Code, Credentials, LiveFiles, MountSpec, MovePolicy, Sealed, SealedId, Side,
-    caching::CacheSettings, mount_option::is_of_whole_mount,
+    caching::CacheSettings,
+    mount_option::{FROZEN, is_of_whole_mount},
 };
 use forebay_ufs_spec::{DefaultValue, EventSource, SYNC_TIMEOUT, hub};
 use std::{
@@ -94,9 +95,15 @@ fn check_secondary(spec: &MountSpec) -> Result<(), String> {
 }
 
 fn check_frozen(spec: &MountSpec) -> Result<(), String> {
-    let Some(name) = spec.frozen() else {
+    let Some(name) = spec.options.get(FROZEN) else {
         return Ok(());
     };
+    if name.is_empty() {
+        return Err(
+            "the option frozen has no value: give a name, or remove the option to give up the list"
+                .to_owned(),
+        );
+    }
     if name.len() > 63
         || !name
             .chars()
