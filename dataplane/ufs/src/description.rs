@@ -13,6 +13,8 @@ pub struct Description {
     pub(crate) place: String,
     /// The absolute key in a bucket.
     pub(crate) key: bytes::Bytes,
+    /// That key has another version by now.
+    pub(crate) is_earlier: bool,
     pub(crate) headers: Headers,
     /// All that the service has sent of it.
     pub(crate) head: HeaderMap,

@@ -144,8 +144,18 @@ pub trait UnderStore: Send + Sync + 'static {
         Ok(Description::default())
     }
 
-    /// The version of an object, with its content headers, metadata and encryption. `None`: the store has no such things.
-    async fn headers(&self, _key: &[u8]) -> Result<Option<(Fingerprint, Headers)>> {
+    /// The same for a file. A frozen bucket describes this version, and not the one that has replaced it.
+    async fn describe_file(&self, key: &[u8], _version: &Fingerprint) -> Result<Description> {
+        self.describe(key).await
+    }
+
+    /// The version of an object, with its content headers, metadata and encryption. A frozen bucket looks for the expected
+    /// one. `None`: the store has no such things.
+    async fn headers(
+        &self,
+        _key: &[u8],
+        _expected: &Fingerprint,
+    ) -> Result<Option<(Fingerprint, Headers)>> {
         Ok(None)
     }
 

@@ -301,4 +301,17 @@ async fn a_frozen_version_is_found_behind_a_page_of_later_ones() {
         );
     }
     assert_eq!((store.requests().list, store.requests().stat), (2, 1));
+    let original = store.describe_file(key.as_bytes(), &version).await.unwrap();
+    assert!(!store.writer().unwrap().copies_parts_of(&original));
+    bucket.send("DELETE", key, b"").await;
+    store.describe_file(key.as_bytes(), &version).await.unwrap();
+    assert_eq!(
+        store
+            .headers(key.as_bytes(), &version)
+            .await
+            .unwrap()
+            .unwrap()
+            .0,
+        version
+    );
 }

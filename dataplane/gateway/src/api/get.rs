@@ -97,6 +97,11 @@ impl Api {
                 Err(error) if error.code == Code::Stale && attempts < ATTEMPTS => {
                     self.objects.catch_up().await.map_err(error::from)?;
                 }
+                Err(mut error) if error.code == Code::Stale => {
+                    error.message =
+                        format!("'{key}' keeps changing, or the store has lost its frozen version");
+                    return Err(error::from(error));
+                }
                 found => {
                     let found = found.map_err(error::from)??;
                     if bucket.is_writable() {

@@ -490,7 +490,9 @@ impl Meta {
     pub fn problems_in(&self, dir: Ino) -> Result<(Vec<bytes::Bytes>, u64)> {
         let rows = problem::in_directory(&*self.kv, dir)?.into_iter();
         Ok((
-            rows.map(|(key, _)| key).collect(),
+            rows.filter(|(_, row)| row.reason != crate::ProblemReason::Changed)
+                .map(|(key, _)| key)
+                .collect(),
             problem::beyond(&*self.kv, dir)?,
         ))
     }

@@ -86,7 +86,12 @@ impl KeyChanges {
             .parent(ino)?
             .zip(meta.attr(ino)?)
             .ok_or_else(replaced)?;
-        let headers = match self.mounts.store(file.mount)?.headers(&file.key).await {
+        let headers = match self
+            .mounts
+            .store(file.mount)?
+            .headers(&file.key, &file.fingerprint)
+            .await
+        {
             Ok(None) => return Ok(None),
             Ok(Some((version, headers))) if version == file.fingerprint => headers,
             Err(error) if error.code != Code::NotFound => return Err(error.into()),
@@ -124,7 +129,11 @@ impl KeyChanges {
     pub(super) async fn properties(&self, file: &FileRef) -> Result<(Description, Headers)> {
         let mut stored = Description::default();
         if self.mounts.policy(Some(file.mount)).is_some() {
-            stored = self.mounts.store(file.mount)?.describe(&file.key).await?;
+            stored = self
+                .mounts
+                .store(file.mount)?
+                .describe_file(&file.key, &file.fingerprint)
+                .await?;
         }
         let mut headers = self.own_headers(file.id.ino)?;
         headers

@@ -194,7 +194,7 @@ impl ObjectApi for ObjectStore {
         }
         let key = self.bucket.absolute(key);
         // A store that does not know the request would take it for an upload.
-        self.read_tags(&key).await?;
+        self.read_tags(&key, None).await?;
         self.bucket
             .write(&key, &Change::Tag { tags })
             .await

@@ -311,7 +311,7 @@ impl Bucket {
     pub(super) async fn head(&self, key: &Bytes) -> Result<(Object, HeaderMap)> {
         let mut attempts = Attempts::default();
         loop {
-            match self.try_head(key).await {
+            match self.try_head(key, None).await {
                 Ok(found) => {
                     self.policy.succeeded();
                     return Ok(found);
@@ -359,10 +359,14 @@ impl Bucket {
     }
 
     async fn try_stat(&self, key: &Bytes) -> Result<Object, Failure> {
-        Ok(self.try_head(key).await?.0)
+        Ok(self.try_head(key, None).await?.0)
     }
 
-    async fn try_head(&self, key: &Bytes) -> Result<(Object, HeaderMap), Failure> {
+    pub(super) async fn try_head(
+        &self,
+        key: &Bytes,
+        version: Option<&Version>,
+    ) -> Result<(Object, HeaderMap), Failure> {
         if key.is_empty() {
             // The request would concern the bucket.
             let message = format!("cannot stat {}: no object has an empty key", self.uri(key));
@@ -370,7 +374,10 @@ impl Bucket {
         }
         self.counter.stat();
         let route = self.route();
-        let request = Draft::object(Method::HEAD, route.client.endpoint(), key);
+        let request = route.of_version(
+            Draft::object(Method::HEAD, route.client.endpoint(), key),
+            version,
+        );
         let response = self.send(&route, request).await?;
         if response.head.status != StatusCode::OK {
             return Err(self.refused(&route, Operation::Stat, key, response).await);
@@ -403,10 +410,10 @@ impl Bucket {
         } else {
             &expected.etag
         };
-        let mut request = Draft::object(Method::GET, route.client.endpoint(), key);
-        if let Some(version) = version {
-            request = request.with_query(route.protocol.version_parameter(), version.as_bytes());
-        }
+        let request = route.of_version(
+            Draft::object(Method::GET, route.client.endpoint(), key),
+            version,
+        );
         let request = request.part(range, condition).map_err(Failure::permanent)?;
         let response = self.send(&route, request).await?;
         let headers = &response.head.headers;

@@ -197,9 +197,9 @@ impl ObjectStore {
             .await
     }
 
-    /// Whether an object is in this bucket.
+    /// Whether an object is the current one at its key in this bucket.
     pub(super) fn has(&self, object: &Description) -> bool {
-        (&object.service, &object.place) == (&self.service, &self.bucket.root)
+        !object.is_earlier && (&object.service, &object.place) == (&self.service, &self.bucket.root)
     }
 
     /// `compared`: what has to hold before a retry.

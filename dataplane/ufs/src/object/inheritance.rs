@@ -6,6 +6,7 @@ use super::{
     refusal::Operation,
     request::Draft,
     store::ObjectStore,
+    versions::{self, Version},
     writer::new_mark,
     xml,
 };
@@ -29,9 +30,9 @@ impl ObjectStore {
         let route = self.bucket.route();
         let mut headers = route.writes().properties().headers(origin);
         let tags = match origin {
-            Origin::Edit(old) => self.tags(key, old).await?,
+            Origin::Edit(old) => self.tags(key, None, old).await?,
             Origin::Copy(old) if route.writes().tagging().is_some_and(|it| !it.is_copied) => {
-                self.tags(key, old).await?
+                self.tags(key, None, old).await?
             }
             _ => None,
         };
@@ -52,18 +53,23 @@ impl ObjectStore {
     }
 
     /// [`UnderStore::describe`](crate::UnderStore::describe) for an absolute key.
-    pub(super) async fn description(&self, key: &Bytes) -> Result<Description> {
+    pub(super) async fn description(
+        &self,
+        key: &Bytes,
+        expected: Option<&Fingerprint>,
+    ) -> Result<Description> {
         let route = self.bucket.route();
         let Some(writes) = route.protocol.writes() else {
             return Ok(Description::default());
         };
-        let (_, mut head) = self.bucket.head(key).await?;
+        let (_, mut head, version) = versions::head(&self.bucket, key, expected).await?;
         head.remove(writes.mark());
         Ok(Description {
             service: self.service.clone(),
             place: self.bucket.root.clone(),
             key: key.clone(),
-            tags: self.tags(key, &head).await?,
+            is_earlier: version.is_some(),
+            tags: self.tags(key, version.as_ref(), &head).await?,
             head: head.clone(),
             ..writes.properties().describe(&head)
         })
@@ -73,16 +79,20 @@ impl ObjectStore {
     pub(super) async fn shown_headers(
         &self,
         key: &Bytes,
+        expected: &Fingerprint,
     ) -> Result<Option<(Fingerprint, Headers)>> {
         let route = self.bucket.route();
         let Some(writes) = route.protocol.writes() else {
             return Ok(None);
         };
-        let (object, mut head) = self.bucket.head(key).await?;
+        let (found, mut head, _) = match versions::head(&self.bucket, key, Some(expected)).await {
+            Err(error) if error.code == Code::Stale => return Ok(None),
+            head => head?,
+        };
         head.remove(writes.mark());
         let mut headers = writes.properties().shown(&head);
         headers.extend(named_encryption(&head));
-        Ok(Some((object.fingerprint, headers)))
+        Ok(Some((found, headers)))
     }
 
     /// The properties of an object whose client has chosen its headers. As in S3, a copy is free of the holds of its `original`.
@@ -204,21 +214,30 @@ impl ObjectStore {
         ))
     }
 
-    async fn tags(&self, key: &Bytes, head: &HeaderMap) -> Result<Option<HeaderValue>> {
+    async fn tags(
+        &self,
+        key: &Bytes,
+        version: Option<&Version>,
+        head: &HeaderMap,
+    ) -> Result<Option<HeaderValue>> {
         let tagging = self.bucket.route().writes().tagging();
         if tagging.is_none_or(|it| head.get(it.headers[0]).is_none_or(|count| count == "0")) {
             return Ok(None);
         }
-        self.read_tags(key).await
+        self.read_tags(key, version).await
     }
 
-    pub(super) async fn read_tags(&self, key: &Bytes) -> Result<Option<HeaderValue>> {
+    pub(super) async fn read_tags(
+        &self,
+        key: &Bytes,
+        version: Option<&Version>,
+    ) -> Result<Option<HeaderValue>> {
         let Some(tagging) = self.bucket.route().writes().tagging() else {
             return Ok(None);
         };
         let mut attempts = Attempts::default();
         loop {
-            match self.try_tags(key, tagging.query).await {
+            match self.try_tags(key, version, tagging.query).await {
                 Ok(tags) => return Ok(tags),
                 Err(failure) => attempts.next(&self.bucket.policy, failure).await?,
             }
@@ -229,6 +248,7 @@ impl ObjectStore {
     async fn try_tags(
         &self,
         key: &Bytes,
+        version: Option<&Version>,
         (name, value): (&str, &[u8]),
     ) -> Result<Option<HeaderValue>, Failure> {
         let route = self.bucket.route();
@@ -236,7 +256,10 @@ impl ObjectStore {
         self.bucket.counter.stat();
         let response = self
             .bucket
-            .send(&route, request.with_query(name, value))
+            .send(
+                &route,
+                route.of_version(request.with_query(name, value), version),
+            )
             .await?;
         if !response.head.status.is_success() {
             return Err(self

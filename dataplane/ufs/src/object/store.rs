@@ -238,11 +238,21 @@ impl UnderStore for ObjectStore {
     }
 
     async fn describe(&self, key: &[u8]) -> Result<Description> {
-        self.description(&self.bucket.absolute(key)).await
+        self.description(&self.bucket.absolute(key), None).await
     }
 
-    async fn headers(&self, key: &[u8]) -> Result<Option<(Fingerprint, Headers)>> {
-        self.shown_headers(&self.bucket.absolute(key)).await
+    async fn describe_file(&self, key: &[u8], version: &Fingerprint) -> Result<Description> {
+        self.description(&self.bucket.absolute(key), Some(version))
+            .await
+    }
+
+    async fn headers(
+        &self,
+        key: &[u8],
+        expected: &Fingerprint,
+    ) -> Result<Option<(Fingerprint, Headers)>> {
+        self.shown_headers(&self.bucket.absolute(key), expected)
+            .await
     }
 
     async fn probe(&self) -> Result<()> {

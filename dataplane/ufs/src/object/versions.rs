@@ -2,6 +2,7 @@
 
 use super::{
     bucket::{Bucket, MAX_LISTING},
+    protocol::Route,
     refusal::Operation,
     request::Draft,
     xml::{BadAnswer, decode, etag, walk},
@@ -9,11 +10,11 @@ use super::{
 use crate::{
     error::Result,
     http::{client::Body, encode::push_query},
-    retry::{Failure, Retry},
+    retry::{Attempts, Failure, Retry},
 };
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use quick_cache::sync::Cache;
 use std::{mem::take, ops::Range};
 
@@ -25,7 +26,9 @@ const MAX_PAGES: usize = 100;
 /// What the service calls a version.
 pub(super) type Version = String;
 
-pub(super) struct Versions(Cache<(Bytes, Fingerprint), Version>);
+type File = (Bytes, Fingerprint);
+
+pub(super) struct Versions(Cache<File, Version>);
 
 impl Default for Versions {
     fn default() -> Versions {
@@ -50,25 +53,83 @@ impl Versions {
         if known.is_some() {
             self.0.remove(&file);
         }
-        let earlier = async {
-            let version = self
-                .0
-                .get_or_insert_async(&file, find(bucket, key, expected))
-                .await?;
-            bucket.try_read(key, Some(&version), range, expected).await
+        let read = async {
+            bucket
+                .try_read(key, Some(&self.find(bucket, &file).await?), range, expected)
+                .await
         };
-        match earlier.await {
-            Err(Failure {
-                error,
-                retry: Retry::Never,
-            }) => {
-                self.0.remove(&file);
-                if error.code != Code::Stale {
-                    tracing::warn!(%error, "cannot read the earlier version of a frozen file: allow listing and reading versions");
-                }
-                Err(bucket.stale(key))
+        read.await
+            .map_err(|failure| self.give_up(bucket, &file, failure))
+    }
+
+    async fn find(&self, bucket: &Bucket, file: &File) -> Result<Version, Failure> {
+        self.0
+            .get_or_insert_async(file, find(bucket, &file.0, &file.1))
+            .await
+    }
+
+    /// A version that cannot be read is as good as gone.
+    fn give_up(&self, bucket: &Bucket, file: &File, failure: Failure) -> Failure {
+        let Failure {
+            error,
+            retry: Retry::Never,
+        } = failure
+        else {
+            return failure;
+        };
+        self.0.remove(file);
+        if error.code != Code::Stale {
+            tracing::warn!(%error, "cannot read the earlier version of a frozen file: allow listing and reading versions");
+        }
+        bucket.stale(&file.0)
+    }
+}
+
+impl Route {
+    pub(super) fn of_version(&self, request: Draft, version: Option<&Version>) -> Draft {
+        match version {
+            Some(version) => {
+                request.with_query(self.protocol.version_parameter(), version.as_bytes())
             }
-            read => read,
+            None => request,
+        }
+    }
+}
+
+/// The head of an object. In a frozen mount it is that of the expected version, which is named if it is an earlier one.
+pub(super) async fn head(
+    bucket: &Bucket,
+    key: &Bytes,
+    expected: Option<&Fingerprint>,
+) -> Result<(Fingerprint, HeaderMap, Option<Version>)> {
+    let current = bucket
+        .head(key)
+        .await
+        .map(|(object, head)| (object.fingerprint, head, None));
+    let is_gone = |expected: &&Fingerprint| match &current {
+        Ok((found, ..)) => found.etag != expected.etag,
+        Err(error) => error.code == Code::NotFound,
+    };
+    let Some((versions, expected)) = bucket.versions.as_ref().zip(expected.filter(is_gone)) else {
+        return current;
+    };
+    let (file, mut attempts) = ((key.clone(), expected.clone()), Attempts::default());
+    loop {
+        let earlier = async {
+            let version = versions.find(bucket, &file).await?;
+            Ok((
+                expected.clone(),
+                bucket.try_head(key, Some(&version)).await?.1,
+                Some(version),
+            ))
+        };
+        match Box::pin(earlier).await {
+            Ok(found) => return Ok(found),
+            Err(failure) => {
+                attempts
+                    .next(&bucket.policy, versions.give_up(bucket, &file, failure))
+                    .await?;
+            }
         }
     }
 }

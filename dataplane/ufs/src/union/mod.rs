@@ -114,10 +114,14 @@ impl UnderStore for Union {
         }
     }
 
-    async fn headers(&self, key: &[u8]) -> Result<Option<(Fingerprint, Headers)>> {
+    async fn headers(
+        &self,
+        key: &[u8],
+        expected: &Fingerprint,
+    ) -> Result<Option<(Fingerprint, Headers)>> {
         match self.primary.version(key).await? {
-            Some(_) => self.primary.headers(key).await,
-            None => self.secondary.headers(key).await,
+            Some(_) => self.primary.headers(key, expected).await,
+            None => self.secondary.headers(key, expected).await,
         }
     }
 

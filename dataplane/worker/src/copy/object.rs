@@ -33,7 +33,7 @@ impl Object<'_> {
             return Ok(Description::default());
         };
         store
-            .describe(&self.file.key)
+            .describe_file(&self.file.key, &self.file.fingerprint)
             .await
             .map_err(|error| match error.code {
                 Code::NotFound => Error::new(Code::Stale, error.message),

@@ -342,10 +342,10 @@ fn a_list_that_the_backup_has_only_in_part_is_lost_and_not_frozen_anew() {
             "off",
             &[("frozen", name)],
         )
-        .unwrap()
+        .unwrap();
     };
     let await_report = |cluster: &Cluster, text| {
-        eventually(text, PATIENCE, || cluster.run("report").contains(text))
+        eventually(text, PATIENCE, || cluster.run("report").contains(text));
     };
     for key in ["whole/a", "part/late/a"] {
         cluster.node.world.put_bytes(key, b"x");

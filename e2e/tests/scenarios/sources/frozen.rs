@@ -142,7 +142,33 @@ fn a_configured_list_outlasts_restarts_and_nothing_may_change_it() {
         "never changes",
     );
     assert_refused(mount(&world, "/e", &["frozen=v 1"]), "at most 63 letters");
+    assert_refused(mount(&world, "/e", &["frozen="]), "has no value");
     local.stop().unwrap();
     let _local = start("frozen=v2");
     assert_eq!(names(&world.at("d/dir")), ["a", "b"]);
+}
+
+#[test]
+fn a_file_that_is_back_is_copied_although_it_was_reported() {
+    let world = World::new();
+    let [from, to] = ["from", "to"].map(|name| world.dir.path().join(name));
+    fs::create_dir_all(from.join("dir")).unwrap();
+    fs::create_dir(&to).unwrap();
+    fs::write(from.join("dir/f"), "x").unwrap();
+    let _local = world.local_of_files(
+        "1GiB",
+        &["-o", "a:frozen=v1", "-o", "b:write=through"],
+        &[
+            &format!("a={}", from.display()),
+            &format!("b={}", to.display()),
+        ],
+    );
+    fs::rename(from.join("dir"), from.join("away")).unwrap();
+    fs::read(world.at("a/dir/f")).unwrap_err();
+    fs::rename(from.join("away"), from.join("dir")).unwrap();
+    world
+        .fs_at_master(&["cp", "/a/dir", "/b/dir"])
+        .output()
+        .unwrap();
+    assert_eq!(fs::read(to.join("dir/f")).unwrap(), b"x");
 }

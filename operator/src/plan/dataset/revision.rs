@@ -141,7 +141,7 @@ pub(super) fn amend(findings: &mut [Finding], dataset: &Dataset, table: &Table, 
         ) {
             (State::Frozen, None) => {}
             (State::Frozen, Some(why)) => {
-                *degraded = Finding::yes(DEGRADED, Reason::FreezeBroken, why)
+                *degraded = Finding::yes(DEGRADED, Reason::FreezeBroken, why);
             }
             (_, Some(why)) => *ready = Finding::no(READY, Reason::FreezeBroken, why),
             (_, None) => {

@@ -96,7 +96,7 @@ impl Runner {
                 .try_flatten_stream()
                 .boxed()
         };
-        let original = source.describe(&file.key).await?;
+        let original = source.describe_file(&file.key, &file.fingerprint).await?;
         upload(
             (&read, file.size()),
             &original,

@@ -225,7 +225,7 @@ impl Requested {
             && !self.skips(item)
             && let Ok(store) = context.mounts.store(source.mount)
             && let Some(to) = stored(context, top.above(context).await?, &top.to.1)?
-            && let Ok(original) = store.describe(&source.key).await
+            && let Ok(original) = store.describe_file(&source.key, &source.fingerprint).await
         {
             job.dropped(drops(&*to.store, &original)?);
         }
