@@ -24,7 +24,16 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         env::var("MODEL").context("run make test-hub")?,
         cluster.setting("HOST_IP")?,
     );
-    let (hub, repository) = (Hub::start(&host, &host)?, format!("models/{REPOSITORY}"));
+    // Clients tell a hub from its CDN by the host. The address goes with the bridge.
+    let cdn = format!("{}2", host.trim_end_matches('1'));
+    ensure!(
+        Command::new("ip")
+            .args(["address", "add", &cdn, "dev", &cluster.setting("BR")?])
+            .status()?
+            .success(),
+        "cannot add the address {cdn}"
+    );
+    let (hub, repository) = (Hub::start(&host, &cdn)?, format!("models/{REPOSITORY}"));
     let commit = hub.push(&repository, model.as_ref())?;
     hub.set(&repository, "gated", TOKEN)?;
     let official = Command::new(cluster.setting("BIN")? + "/torch/bin/python")

@@ -90,17 +90,12 @@ impl Bucket {
 
     /// Lets a bucket keep the earlier versions of its objects.
     pub fn keep_versions(&self, name: &str) -> anyhow::Result<()> {
-        self.put(
-            &[
-                "-X",
-                "PUT",
-                "-H",
-                "Content-Type: text/xml",
-                "-d",
-                "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
-            ],
-            &format!("/{name}?versioning="),
-        )
+        let file = tempfile::NamedTempFile::new()?;
+        fs::write(
+            file.path(),
+            "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+        )?;
+        self.upload(file.path(), &format!("/{name}?versioning="))
     }
 
     /// Deletes the object under `path`.
