@@ -66,7 +66,7 @@ pub(crate) fn mount(txn: &mut Txn, spec: &MountSpec, configured: bool) -> Result
         Some((id, row))
             if row.spec.uri == spec.uri && !freeze::mixes_commits(txn, id, &row.spec, spec) =>
         {
-            return Ok(update(txn, id, &row, spec, configured));
+            return update(txn, id, &row, spec, configured);
         }
         Some((_, row)) if row.spec.is_scratch() || spec.is_scratch() => {
             let reason = format!(
@@ -164,12 +164,19 @@ pub(crate) fn set_stores(
     };
     freeze::require_unnested(txn, spec)?;
     txn.batch.delete(schema::file_system(id));
-    Ok(update(txn, id, &row, spec, configured))
+    update(txn, id, &row, spec, configured)
 }
 
-fn update(txn: &mut Txn, id: MountId, old: &MountRow, spec: &MountSpec, configured: bool) -> Reply {
+fn update(
+    txn: &mut Txn,
+    id: MountId,
+    old: &MountRow,
+    spec: &MountSpec,
+    configured: bool,
+) -> Result<Reply, Fault> {
     if old.spec.frozen() != spec.frozen() {
         freeze::forget(txn, id);
+        problem::forget_changed(txn, id)?;
         txn.invalidated.all = true;
     }
     if old.spec.access() != spec.access() {
@@ -185,7 +192,7 @@ fn update(txn: &mut Txn, id: MountId, old: &MountRow, spec: &MountSpec, configur
             configured,
         },
     );
-    Reply::Mount(id)
+    Ok(Reply::Mount(id))
 }
 
 /// Returns a directory on the path of a mount point, and creates it if it is missing. It belongs to the

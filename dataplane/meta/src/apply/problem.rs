@@ -94,6 +94,24 @@ pub(super) fn add(
     Ok(true)
 }
 
+/// For a frozen list that is given up. No listing reaches the directories that are gone.
+pub(super) fn forget_changed(txn: &mut Txn, mount: MountId) -> Result<()> {
+    let Some(mut totals) = txn.state.problems.get(&mount).copied() else {
+        return Ok(());
+    };
+    let range = schema::problems();
+    for row in txn.kv.scan(range.start.as_slice()..range.end.as_slice()) {
+        let (key, value) = row?;
+        let row: ProblemRow = schema::decode(&value, "problem")?;
+        if (row.mount, row.reason) == (mount, ProblemReason::Changed) {
+            txn.batch.delete(key);
+            totals.recorded -= 1;
+        }
+    }
+    put_totals(txn, mount, totals);
+    Ok(())
+}
+
 /// For a directory that is deleted.
 pub(crate) fn forget_directory(txn: &mut Txn, dir: Ino, mount: Option<MountId>) -> Result<()> {
     let rows = in_directory(txn.kv, dir)?;

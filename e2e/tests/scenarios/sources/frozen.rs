@@ -71,12 +71,11 @@ fn names_and_versions_stay_until_the_name_changes() {
     assert_eq!((world.server.stats() - before).get, 0);
     assert_same(&world.at("d/new"), &new);
     assert_same(&world.at("d/replaced"), &replacement);
-    // Those of a removed directory go when it is reaped.
-    eventually("the reports are gone", PATIENCE, || {
+    assert!(
         world
             .fs(&["problems"], "d")
             .starts_with("no failed uploads")
-    });
+    );
     assert_eq!(freeze("frozen=v3")["digest"], second["digest"]);
 
     mount(&world, "/d", &["sync=always"]).unwrap();
