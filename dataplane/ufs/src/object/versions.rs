@@ -256,11 +256,28 @@ mod tests {
         };
         let found = || Search::Found("7".into());
         for (body, result) in [
-(s3("a+b", "old"), found()), (s3("a+b", "new"), Search::Continues("n".into())), (s3("a+bc", "old"), Search::Missing),
-("<Version><Key>a b</Key><Generation>7</Generation><ETag>\"old\"</ETag></Version>".into(), found()),
-("<NextGenerationMarker>5</NextGenerationMarker><NextMarker>a b</NextMarker>".into(), Search::Continues("5".into())),
-("<Blobs><Blob><Name>a b</Name><VersionId>7</VersionId><Properties><Etag>old</Etag></Properties></Blob></Blobs>".into(), found()),
-("<Blobs/><NextMarker/>".into(), Search::Missing),
-] { assert_eq!(search(format!("<R>{body}</R>").as_bytes(), b"a b", &expected).unwrap(), result, "{body}"); }
+            (s3("a+b", "old"), found()),
+            (s3("a+b", "new"), Search::Continues("n".into())),
+            (s3("a+bc", "old"), Search::Missing),
+            (
+                "<Version><Key>a b</Key><Generation>7</Generation><ETag>\"old\"</ETag></Version>".into(),
+                found(),
+            ),
+            (
+                "<NextGenerationMarker>5</NextGenerationMarker><NextMarker>a b</NextMarker>".into(),
+                Search::Continues("5".into()),
+            ),
+            (
+                "<Blobs><Blob><Name>a b</Name><VersionId>7</VersionId><Properties><Etag>old</Etag></Properties></Blob></Blobs>".into(),
+                found(),
+            ),
+            ("<Blobs/><NextMarker/>".into(), Search::Missing),
+        ] {
+            assert_eq!(
+                search(format!("<R>{body}</R>").as_bytes(), b"a b", &expected).unwrap(),
+                result,
+                "{body}"
+            );
+        }
     }
 }
