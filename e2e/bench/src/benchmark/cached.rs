@@ -4,7 +4,7 @@ use super::{
     Group, Row, Scale, op,
     rclone::Rclone,
     stage::{BUCKET, Stage, room},
-    table::Unit,
+    table::{Round, Side, Unit},
 };
 use anyhow::Context;
 use forebay_testkit::{
@@ -14,38 +14,62 @@ use forebay_testkit::{
 use std::{
     fs::{self, File},
     io::Write,
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
+
+/// Other file systems that take turns with Forebay.
+#[derive(Debug, clap::Args)]
+pub struct Peers {
+    /// Also measure cached reads through a mount by this rclone
+    #[arg(long, value_name = "PROGRAM")]
+    rclone: Option<PathBuf>,
+    /// Also measure cached reads in this writable directory, such as a mount of JuiceFS
+    #[arg(long, value_name = "DIR")]
+    beside: Option<PathBuf>,
+}
+
+/// Directories with the same files.
+type Sides = [(Side, PathBuf)];
 
 pub(super) fn run(
     groups: &[Group],
     scale: &Scale,
-    rclone: Option<&Path>,
+    peers: &Peers,
     say: &dyn Fn(&str),
 ) -> anyhow::Result<Vec<Row>> {
-    let copies = 2 + u64::from(rclone.is_some());
-    let mut stage = Stage::new(room(scale, copies, copies))?;
-    say("making the files and their copies in the bucket");
-    stage.server.fill(BUCKET, "large/", 1, 0, scale.large)?;
-    stage
-        .server
-        .fill(BUCKET, "small/", scale.files, 0, scale.file_size)?;
+    let beside = peers
+        .beside
+        .as_ref()
+        .map(tempfile::tempdir_in)
+        .transpose()
+        .context("--beside needs a writable directory")?;
+    let copies = 3 + u64::from(peers.rclone.is_some());
+    say("loading the caches");
+    let stage = loaded(scale, copies, &[])?;
+    let writable = loaded(scale, 1, &["write=back"])?;
     let native = stage.scratch.make("native")?;
-    write_files(&native.join("large"), 1, scale.large)?;
-    write_files(&native.join("small"), scale.files, scale.file_size)?;
-    stage.mount(room(scale, 1, 1), None)?;
-    say("loading the cache");
-    stage.load(Path::new("large"))?;
-    stage.load(Path::new("small"))?;
-    let mount = stage.mount_point();
-    let rclone = rclone
+    write_tree(&native, scale)?;
+    let mut sides = vec![
+        (Side::Native, native.clone()),
+        (Side::Ours, stage.mount_point()),
+        (Side::Writable, writable.mount_point()),
+    ];
+    if let Some(beside) = &beside {
+        write_tree(beside.path(), scale)?;
+        sides.push((Side::Beside, beside.path().to_owned()));
+    }
+    let rclone = peers
+        .rclone
+        .as_ref()
         .map(|program| Rclone::mount(program, &stage))
         .transpose()?;
-    let mut sides = vec![native.as_path(), mount.as_path()];
-    sides.extend(rclone.as_ref().map(|rclone| rclone.mount_point.as_path()));
-    for mount in &sides[1..] {
-        same_bytes(&[sides[0], mount].map(|side| side.join("large/00000000")))?;
+    if let Some(rclone) = &rclone {
+        sides.push((Side::Rclone, rclone.mount_point.clone()));
+    }
+    for (_, mount) in &sides[1..] {
+        read_tree(mount, scale)?;
+        same_bytes(&[&native, mount].map(|side| side.join("large/00000000")))?;
     }
 
     let mut rows = Vec::new();
@@ -60,8 +84,34 @@ pub(super) fn run(
         });
     }
     drop(rclone);
+    writable.finish()?;
     stage.finish()?;
     Ok(rows)
+}
+
+/// A mount with all files in its cache, on a disk with room for `copies` of them.
+fn loaded(scale: &Scale, copies: u64, options: &[&str]) -> anyhow::Result<Stage> {
+    let mut stage = Stage::new(room(scale, copies, copies))?;
+    stage.server.fill(BUCKET, "large/", 1, 0, scale.large)?;
+    stage
+        .server
+        .fill(BUCKET, "small/", scale.files, 0, scale.file_size)?;
+    stage.mount_with(room(scale, 1, 1), None, options)?;
+    stage.load(Path::new("large"))?;
+    stage.load(Path::new("small"))?;
+    Ok(stage)
+}
+
+/// Reads every file once, which fills the cache of a peer.
+fn read_tree(root: &Path, scale: &Scale) -> anyhow::Result<()> {
+    op::sequential(&root.join("large/00000000"))?;
+    let paths = op::paths(&root.join("small"), scale.files);
+    op::read_files(&paths, scale.file_size, Duration::ZERO).map(drop)
+}
+
+fn write_tree(root: &Path, scale: &Scale) -> anyhow::Result<()> {
+    write_files(&root.join("large"), 1, scale.large)?;
+    write_files(&root.join("small"), scale.files, scale.file_size)
 }
 
 fn write_files(directory: &Path, count: u64, size: u64) -> anyhow::Result<()> {
@@ -80,7 +130,7 @@ fn write_files(directory: &Path, count: u64, size: u64) -> anyhow::Result<()> {
 }
 
 /// Speed without the right bytes is worth nothing: looked at once, at some places.
-fn same_bytes(paths: &[std::path::PathBuf; 2]) -> anyhow::Result<()> {
+fn same_bytes(paths: &[PathBuf; 2]) -> anyhow::Result<()> {
     use std::os::unix::fs::FileExt;
     let [native, ours] = paths.each_ref().map(File::open);
     let (native, ours) = (native?, ours.context("the mount lacks the file")?);
@@ -105,31 +155,30 @@ impl ColdAndWarm {
     /// Runs `measure` on all sides in turn; it gets the shortest time to go on for.
     fn run(
         mut self,
-        sides: &[&Path],
+        sides: &Sides,
         scale: &Scale,
         mut measure: impl FnMut(&Path, Duration) -> anyhow::Result<f64>,
     ) -> anyhow::Result<Vec<Row>> {
         let drops = can_drop_caches();
         for _ in 0..scale.rounds {
-            let mut cold = vec![0.0; sides.len()];
-            let mut warm = vec![0.0; sides.len()];
-            for (side, path) in sides.iter().enumerate() {
+            let (mut cold, mut warm) = (Round::new(), Round::new());
+            for (side, path) in sides {
                 if drops {
                     drop_caches()?;
                 }
-                cold[side] = measure(path, Duration::ZERO)?;
-                warm[side] = measure(path, scale.warm)?;
+                cold.insert(*side, measure(path, Duration::ZERO)?);
+                warm.insert(*side, measure(path, scale.warm)?);
             }
             if drops {
-                self.cold.round_of(&cold);
+                self.cold.round_of(cold);
             }
-            self.warm.round_of(&warm);
+            self.warm.round_of(warm);
         }
         Ok(vec![self.cold, self.warm])
     }
 }
 
-fn sequential(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn sequential(sides: &Sides, scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("sequential reads");
     ColdAndWarm {
         cold: Row::ratio(
@@ -145,7 +194,7 @@ fn sequential(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Res
     })
 }
 
-fn random(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn random(sides: &Sides, scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("random direct reads");
     let mut rows = [
         Row::ratio("rand-1", "4 KiB random direct, 1 job", Unit::PerS, 0.90),
@@ -153,17 +202,18 @@ fn random(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<
     ];
     for _ in 0..scale.rounds {
         for (row, jobs) in rows.iter_mut().zip([1, 4]) {
-            let mut rates = vec![0.0; sides.len()];
-            for (rate, side) in rates.iter_mut().zip(sides) {
-                *rate = op::random_direct(&side.join("large/00000000"), jobs, scale.random)?;
+            let mut rates = Round::new();
+            for (side, path) in sides {
+                let file = path.join("large/00000000");
+                rates.insert(*side, op::random_direct(&file, jobs, scale.random)?);
             }
-            row.round_of(&rates);
+            row.round_of(rates);
         }
     }
     Ok(rows.into())
 }
 
-fn small(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn small(sides: &Sides, scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("small files");
     ColdAndWarm {
         cold: Row::ratio(
@@ -185,7 +235,7 @@ fn small(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<V
     })
 }
 
-fn stat(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn stat(sides: &Sides, scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("stat by path");
     ColdAndWarm {
         cold: Row::ratio(
@@ -201,7 +251,7 @@ fn stat(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Ve
     })
 }
 
-fn list(sides: &[&Path], scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
+fn list(sides: &Sides, scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
     say("listing names");
     ColdAndWarm {
         cold: Row::ratio(

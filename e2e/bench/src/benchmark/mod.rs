@@ -20,24 +20,24 @@ mod table;
 mod tls;
 mod writing;
 
+pub use cached::Peers;
 pub use scale::{Group, Scale};
 pub use table::{Outcome, Row};
 
 use std::path::Path;
 
-/// Runs the groups and returns their rows; `say` is told what is going on. With the program `rclone`,
-/// the rows that read cached data measure its mount, too.
+/// Runs the groups and returns their rows; `say` is told what is going on.
 pub fn run(
     groups: &[Group],
     scale: &Scale,
-    rclone: Option<&Path>,
+    peers: &Peers,
     say: &dyn Fn(&str),
 ) -> anyhow::Result<Vec<Row>> {
     let mut rows = Vec::new();
     let chosen = |group: Group| groups.is_empty() || groups.contains(&group);
     let cached: Vec<Group> = Group::CACHED.into_iter().filter(|g| chosen(*g)).collect();
     if !cached.is_empty() {
-        rows.extend(cached::run(&cached, scale, rclone, say)?);
+        rows.extend(cached::run(&cached, scale, peers, say)?);
     }
     if chosen(Group::FirstRead) || chosen(Group::Amplification) {
         rows.extend(cold::reads(

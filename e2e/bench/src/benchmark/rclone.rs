@@ -1,17 +1,14 @@
 //! A mount of the benchmark's bucket by rclone, the peer of the rows that read cached data.
 
 use super::stage::{BUCKET, Stage};
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use forebay_testkit::{interrupt::Entered, process::detach};
 use std::{
-    fs::File,
-    io,
     os::unix::net::UnixDatagram,
     path::{Path, PathBuf},
     process::{Child, Command},
     time::Duration,
 };
-use walkdir::WalkDir;
 
 /// Caches files on the disk, and names and attributes for longer than the benchmark runs.
 const SETTINGS: [&str; 10] = [
@@ -35,7 +32,7 @@ pub(super) struct Rclone {
 }
 
 impl Rclone {
-    /// Mounts the bucket with `program`, and reads all of it into the cache.
+    /// Mounts the bucket with `program`.
     pub(super) fn mount(program: &Path, stage: &Stage) -> anyhow::Result<Rclone> {
         let mount_point = stage.scratch.make("rclone")?;
         // It reports that it is ready as it would to systemd.
@@ -68,23 +65,8 @@ impl Rclone {
                 .recv(&mut message)
                 .context("rclone has not mounted the bucket within 30 s")?;
         }
-        rclone.load()?;
-        Ok(rclone)
-    }
 
-    fn load(&self) -> anyhow::Result<()> {
-        for entry in WalkDir::new(&self.mount_point) {
-            let entry = entry?;
-            if entry.file_type().is_file() {
-                let read = io::copy(&mut File::open(entry.path())?, &mut io::sink())?;
-                ensure!(
-                    read == entry.metadata()?.len(),
-                    "{} is short",
-                    entry.path().display()
-                );
-            }
-        }
-        Ok(())
+        Ok(rclone)
     }
 }
 

@@ -4,8 +4,8 @@ use super::Scale;
 use anyhow::Context;
 use comfy_table::CellAlignment;
 use forebay_testkit::report::markdown_table;
-use serde::Serialize;
-use std::{fs, path::Path};
+use serde::{Serialize, Serializer};
+use std::{collections::BTreeMap, fs, path::Path};
 
 /// What a figure counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -92,6 +92,7 @@ pub struct Row {
     what: String,
     unit: Unit,
     target: Target,
+    #[serde(serialize_with = "with_native")]
     rounds: Vec<Round>,
 }
 
@@ -108,13 +109,29 @@ enum Target {
     None,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Round {
-    /// Absent where there is nothing to compare with.
-    native: Option<f64>,
-    ours: f64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rclone: Option<f64>,
+/// Where a figure was taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Side {
+    Native,
+    Ours,
+    Rclone,
+    /// Forebay with `write=back`.
+    Writable,
+    /// The directory of `--beside`.
+    Beside,
+}
+
+/// The figures of the sides that took part.
+pub(super) type Round = BTreeMap<Side, f64>;
+
+/// Each round has the field `native`, which is null where there is nothing to compare with.
+fn with_native<S: Serializer>(rounds: &[Round], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(rounds.iter().map(|round| {
+        let mut fields = BTreeMap::from([(Side::Native, None)]);
+        fields.extend(round.iter().map(|(side, figure)| (*side, Some(figure))));
+        fields
+    }))
 }
 
 impl Row {
@@ -152,11 +169,7 @@ impl Row {
             what: what.to_owned(),
             unit,
             target: Target::None,
-            rounds: vec![Round {
-                native: None,
-                ours: figure,
-                rclone: None,
-            }],
+            rounds: vec![Round::from([(Side::Ours, figure)])],
         }
     }
 
@@ -168,51 +181,35 @@ impl Row {
 
     /// Adds one round of both sides.
     pub(super) fn round(&mut self, native: f64, ours: f64) {
-        self.round_of(&[native, ours]);
+        self.round_of(Round::from([(Side::Native, native), (Side::Ours, ours)]));
     }
 
-    /// Adds one round of the native directory, Forebay and, if it was measured, rclone.
-    pub(super) fn round_of(&mut self, sides: &[f64]) {
-        self.rounds.push(Round {
-            native: Some(sides[0]),
-            ours: sides[1],
-            rclone: sides.get(2).copied(),
-        });
+    /// Adds one round of any sides.
+    pub(super) fn round_of(&mut self, round: Round) {
+        self.rounds.push(round);
     }
 
-    /// The median of the rounds' ratios, rclone over native.
-    fn rclone_ratio(&self) -> Option<f64> {
+    fn median_of(&self, side: Side) -> Option<f64> {
         median(
             self.rounds
                 .iter()
-                .filter_map(|round| Some(round.rclone? / round.native?)),
+                .filter_map(|round| round.get(&side).copied()),
         )
     }
 
-    fn native(&self) -> Option<f64> {
-        median(self.rounds.iter().filter_map(|round| round.native))
-    }
-
-    fn ours(&self) -> Option<f64> {
-        median(self.rounds.iter().map(|round| round.ours))
-    }
-
-    /// The median of the rounds' ratios, ours over native.
-    fn measured(&self) -> Option<f64> {
-        median(
-            self.rounds
-                .iter()
-                .filter_map(|round| Some(round.ours / round.native?)),
-        )
+    /// The median of the rounds' ratios, `side` over native.
+    fn ratio_of(&self, side: Side) -> Option<f64> {
+        let ratio = |round: &Round| Some(round.get(&side)? / round.get(&Side::Native)?);
+        median(self.rounds.iter().filter_map(ratio))
     }
 
     /// How it ended.
     pub fn outcome(&self) -> Outcome {
         let met = match self.target {
             Target::None => return Outcome::Info,
-            Target::Ratio(least) => self.measured().map(|ratio| ratio >= least),
-            Target::AtMost(most) => self.ours().map(|figure| figure <= most),
-            Target::AtLeast(least) => self.ours().map(|figure| figure >= least),
+            Target::Ratio(least) => self.ratio_of(Side::Ours).map(|ratio| ratio >= least),
+            Target::AtMost(most) => self.median_of(Side::Ours).map(|figure| figure <= most),
+            Target::AtLeast(least) => self.median_of(Side::Ours).map(|figure| figure >= least),
         };
         match met {
             None => Outcome::Skipped,
@@ -236,7 +233,8 @@ fn median(figures: impl Iterator<Item = f64>) -> Option<f64> {
 
 pub(super) fn print(rows: &[Row]) {
     let mut table = markdown_table([
-        "ROW", "WHAT", "NATIVE", "FOREBAY", "RATIO", "TARGET", "OUTCOME", "RCLONE",
+        "ROW", "WHAT", "NATIVE", "FOREBAY", "RATIO", "TARGET", "OUTCOME", "RCLONE", "WRITABLE",
+        "BESIDE",
     ]);
     for row in rows {
         let show = |figure: Option<f64>| figure.map_or("–".to_owned(), |f| row.unit.show(f));
@@ -256,15 +254,17 @@ pub(super) fn print(rows: &[Row]) {
         table.add_row([
             row.name.as_str(),
             &row.what,
-            &show(row.native()),
-            &show(row.ours()),
-            &ratio(row.measured()),
+            &show(row.median_of(Side::Native)),
+            &show(row.median_of(Side::Ours)),
+            &ratio(row.ratio_of(Side::Ours)),
             &target,
             outcome,
-            &ratio(row.rclone_ratio()),
+            &ratio(row.ratio_of(Side::Rclone)),
+            &ratio(row.ratio_of(Side::Writable)),
+            &ratio(row.ratio_of(Side::Beside)),
         ]);
     }
-    for column in [2, 3, 4, 5, 7] {
+    for column in [2, 3, 4, 5, 7, 8, 9] {
         if let Some(column) = table.column_mut(column) {
             column.set_cell_alignment(CellAlignment::Right);
         }
@@ -287,6 +287,10 @@ struct Entry<'a> {
     ratio: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rclone_ratio: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    writable_ratio: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    beside_ratio: Option<f64>,
     outcome: Outcome,
 }
 
@@ -297,10 +301,12 @@ pub(super) fn write_json(rows: &[Row], scale: &Scale, path: &Path) -> anyhow::Re
             .iter()
             .map(|row| Entry {
                 row,
-                native: row.native(),
-                ours: row.ours(),
-                ratio: row.measured(),
-                rclone_ratio: row.rclone_ratio(),
+                native: row.median_of(Side::Native),
+                ours: row.median_of(Side::Ours),
+                ratio: row.ratio_of(Side::Ours),
+                rclone_ratio: row.ratio_of(Side::Rclone),
+                writable_ratio: row.ratio_of(Side::Writable),
+                beside_ratio: row.ratio_of(Side::Beside),
                 outcome: row.outcome(),
             })
             .collect(),
@@ -323,7 +329,10 @@ mod tests {
             row.round(native, ours);
         }
         assert_eq!(row.outcome(), Outcome::Pass);
-        assert_eq!(row.measured().map(|r| (r * 100.0).round()), Some(92.0));
+        assert_eq!(
+            row.ratio_of(Side::Ours).map(|r| (r * 100.0).round()),
+            Some(92.0)
+        );
         row.round(100.0, 50.0);
         assert_eq!(row.outcome(), Outcome::Miss);
         assert_eq!(
@@ -337,6 +346,18 @@ mod tests {
         assert_eq!(
             Row::figure("f", "", Unit::Mib, 1.0).outcome(),
             Outcome::Info
+        );
+    }
+
+    #[test]
+    fn a_round_names_its_sides_and_always_the_native_one() {
+        let mut row = Row::figure("f", "", Unit::Mib, 1.0);
+        row.round_of(Round::from([(Side::Native, 4.0), (Side::Beside, 1.0)]));
+        assert_eq!(row.ratio_of(Side::Beside), Some(0.25));
+        assert_eq!(row.ratio_of(Side::Rclone), None);
+        assert_eq!(
+            serde_json::to_value(&row).unwrap()["rounds"],
+            serde_json::json!([{"native": null, "ours": 1.0}, {"native": 4.0, "beside": 1.0}])
         );
     }
 

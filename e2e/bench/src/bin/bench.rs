@@ -1,7 +1,7 @@
 //! `make bench`: what Forebay costs and saves, against a native directory on the same disk.
 
 use clap::Parser;
-use forebay_bench::benchmark::{self, Group, Outcome, Scale};
+use forebay_bench::benchmark::{self, Group, Outcome, Peers, Scale};
 use forebay_testkit::{
     disk::{can_drop_caches, load_average, target_directory},
     interrupt::clean_up_on_signals,
@@ -30,9 +30,8 @@ struct Args {
     /// Where the figures go [default: bench.json in the target directory]
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Also measure cached reads through a mount by this rclone
-    #[arg(long, value_name = "PROGRAM")]
-    rclone: Option<PathBuf>,
+    #[command(flatten)]
+    peers: Peers,
     /// Exit with status 1 if a target is missed
     #[arg(long)]
     strict: bool,
@@ -77,7 +76,7 @@ fn run() -> anyhow::Result<ExitCode> {
     }
     let begun = Instant::now();
     let say = |what: &str| eprintln!("{:>5.0} s  {what}", begun.elapsed().as_secs_f64());
-    let rows = benchmark::run(&args.only, &scale, args.rclone.as_deref(), &say)?;
+    let rows = benchmark::run(&args.only, &scale, &args.peers, &say)?;
     eprintln!();
     benchmark::publish(&rows, &scale, &json)?;
     eprintln!("\nwritten to {}", json.display());
