@@ -127,6 +127,20 @@ fn what_the_bucket_would_refuse_is_refused_at_once() {
 }
 
 #[test]
+fn the_doctor_warns_of_a_mistyped_prefix() {
+    let world = World::new();
+    world.put("train/cats/1", 1, 1000);
+    for (prefix, verdict) in [("train", "ok"), ("trian", "warning")] {
+        let uri = format!("s3://{BUCKET}/{prefix}");
+        let doctor = Forebay::new("doctor").unwrap();
+        let doctor = doctor.s3(&world.server.endpoint, Some(&world.credentials));
+        let said = String::from_utf8(doctor.arg(&uri).run().unwrap().stdout).unwrap();
+        let line = said.lines().find(|line| line.contains(&uri)).unwrap();
+        assert!(line.starts_with(verdict), "{said}");
+    }
+}
+
+#[test]
 fn a_stray_blank_is_named() {
     let world = World::new();
     for name in ["a", "b "] {

@@ -5,6 +5,8 @@ use crate::{args::DoctorArgs, default_dir, failure::Failure, mount_arg, output, 
 use forebay_client::Master;
 use forebay_rpc::Dialer;
 use forebay_types::{Addresses, MountSpec};
+use forebay_ufs::Depth;
+use futures::{TryStreamExt, future::ready};
 use rustix::{
     fs::{statfs, statvfs},
     process::geteuid,
@@ -113,10 +115,16 @@ async fn store(mount: &MountSpec) -> Finding {
     let probe = async {
         let store = forebay_ufs::UnderStores::default().open(mount)?;
         store.probe().await?;
-        store.alive().await
+        store.alive().await?;
+        let listing = store.list(b"", Depth::Directory);
+        listing.try_any(|page| ready(!page.is_empty())).await
     };
     match timeout(PATIENCE, probe).await {
-        Ok(Ok(())) => finding(&mount.uri, Verdict::Ok, "can be listed and read"),
+        Ok(Ok(true)) => finding(&mount.uri, Verdict::Ok, "can be listed and read"),
+        Ok(Ok(false)) => {
+            let text = "can be listed, but is empty: check the path, unless it is new";
+            finding(&mount.uri, Verdict::Warning, text)
+        }
         Ok(Err(error)) => {
             let text = forebay_types::error::chain(&error);
             finding(&mount.uri, Verdict::Problem, text)
