@@ -87,7 +87,7 @@ pub fn check_device() -> Result<(), MountError> {
         .open("/dev/fuse");
     let Err(error) = open else { return Ok(()) };
     let remedy = if error.kind() == io::ErrorKind::PermissionDenied {
-        "run as root, or add yourself to the group that owns it"
+        "run as root, or ask for access to it: its usual mode is 0666"
     } else {
         "load the module with 'modprobe fuse', or give the container the device"
     };

@@ -279,7 +279,7 @@ impl Dirty {
             }
         }
         for (uri, files) in elsewhere {
-            tracing::warn!(%uri, files, "files wait in the cache until this under store is mounted again, so that it can be written");
+            tracing::warn!(%uri, files, "files wait in the cache until this under store is mounted again with the option write");
         }
         Ok(drafts)
     }
