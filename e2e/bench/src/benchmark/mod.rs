@@ -26,7 +26,7 @@ pub use table::{Outcome, Row};
 
 use std::path::Path;
 
-/// Runs the groups and returns their rows; `say` is told what is going on.
+/// Runs the groups and returns their rows; `say` reports progress.
 pub fn run(
     groups: &[Group],
     scale: &Scale,
