@@ -12,12 +12,15 @@ fn playground(world: &World, program: &Path, masters: &str) -> Playground {
     Playground::start(command.args(["--masters", masters, "/=scratch:"])).unwrap()
 }
 
-/// Starts `program` in place of a member.
-fn replace(member: &Member, program: &Path) -> forebay_testkit::process::Running {
+fn stop(member: &Member) {
     kill(member.pid);
     if let Some(mount_point) = &member.mount_point {
         forebay_testkit::process::detach(mount_point);
     }
+}
+
+/// Starts `program` in place of a stopped member.
+fn replace(member: &Member, program: &Path) -> forebay_testkit::process::Running {
     Forebay::at(program, &member.role)
         .arg("--config")
         .arg(&member.config)
@@ -34,6 +37,11 @@ fn clients_and_workers_of_one_version_are_refused_by_masters_of_the_other() {
         let playground = playground(&world, master, "1");
         for role in ["fuse", "worker"] {
             let member = playground.role(role).next().unwrap();
+            stop(member);
+            if role == "worker" && *other == old {
+                // It would refuse the format of this directory before it calls a master.
+                fs::remove_dir_all(world.dir.path().join("pg/worker-0")).unwrap();
+            }
             let process = replace(member, other);
             let what = format!("{role} of {} says why", other.display());
             eventually(&what, PATIENCE, || {
@@ -64,6 +72,7 @@ fn masters_of_both_versions_log_why_they_do_not_talk() {
     let old = program("0.1");
     let playground = playground(&world, &old, "3");
     let members: Vec<_> = playground.role("master").collect();
+    stop(members[2]);
     let mut upgraded = replace(members[2], &forebay().unwrap());
     eventually("both say why", PATIENCE, || {
         upgraded.stderr().contains(MESSAGE)
