@@ -108,11 +108,12 @@ impl Volume {
     /// Saves all drafts before this process ends. What cannot be saved becomes an unsent file.
     pub async fn save_all(&self) {
         for draft in self.drafts.all() {
-            if let Err(failure) = self.save(&draft, Durability::Crash).await
-                && draft.is_changed()
-                && !draft.is_safe()
-                && draft.set_aside(&failure).await
-            {
+            let Err(failure) = self.save(&draft, Durability::Crash).await else {
+                continue;
+            };
+            // Its last writer may be setting it aside.
+            let _alone = self.drafts.openings.take(draft.id).await;
+            if draft.is_changed() && !draft.is_safe() && draft.set_aside(&failure).await {
                 draft.give_up().await;
             }
         }
