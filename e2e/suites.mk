@@ -220,7 +220,7 @@ endif
 OLD_KERNEL_TESTS := reading:: writing:: write_back:: editing:: old_kernel::
 old-kernel: test-build
 	FOREBAY_KERNEL_FEATURES=off $(NEXTEST) --workspace --test scenarios -- $(OLD_KERNEL_TESTS) \
-		node::replacement:: node::crash_matrix:: node::cluster_locks:: node::scratch::
+		node::replacement:: node::crash_matrix:: node::cluster_locks:: node::scratch:: node::renamed_elsewhere::
 	scripts/install-deps old-kernel
 	PATH=/usr/bin:$$PATH FOREBAY_BIN=$(TEST_BIN)/forebay CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=$(CURDIR)/scripts/on-old-kernel \
 		$(TEST_CARGO) test $(TEST_PROFILE) --workspace --test scenarios -- --test-threads=1 $(OLD_KERNEL_TESTS) \

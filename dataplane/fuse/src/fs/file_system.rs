@@ -320,10 +320,7 @@ impl<B: Backing> Fs<B> {
     }
 
     async fn find(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Found>>> {
-        let Leased { value, mut valid } = self
-            .vfs
-            .patiently(dir, || self.volume().lookup(dir, name))
-            .await?;
+        let Leased { value, mut valid } = self.find_entry(dir, name).await?;
         let value = if let Some(Entry { attr, draft }) = value {
             let ino = draft.map_or_else(|| self.node_of(&attr), |draft| Ino(draft.0));
             Some((Attr { ino, ..attr }, draft.is_some()))

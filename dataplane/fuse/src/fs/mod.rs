@@ -22,6 +22,7 @@ mod names;
 pub(crate) mod nodes;
 mod open_drafts;
 pub(crate) mod ownership;
+mod parting;
 mod reading;
 mod request;
 mod serial;

@@ -137,9 +137,13 @@ impl Table {
         moved.or(derived).filter(|ino| *ino != RETIRED)
     }
 
-    fn node(&mut self, ino: Ino) -> Ino {
+    fn peek(&self, ino: Ino) -> Ino {
         let node = self.nodes.get(&ino).copied();
-        let node = node.unwrap_or(Ino(DERIVED + ino.0));
+        node.unwrap_or(Ino(DERIVED + ino.0))
+    }
+
+    fn node(&mut self, ino: Ino) -> Ino {
+        let node = self.peek(ino);
         match self.inodes.get_mut(&node) {
             Some(moved) if moved.ino == RETIRED => {
                 let node = self.allocate();
@@ -209,8 +213,7 @@ impl Nodes {
 
     /// The same, without counting as a use.
     pub(super) fn peek(&self, ino: Ino) -> Ino {
-        let node = self.0.lock().nodes.get(&ino).copied();
-        node.unwrap_or(Ino(DERIVED + ino.0))
+        self.0.lock().peek(ino)
     }
 
     /// Moves a node on to the inode that this mount has published for it.
@@ -218,6 +221,15 @@ impl Nodes {
         let mut table = self.0.lock();
         if table.ino(node) != Some(ino) {
             table.set(node, ino);
+        }
+    }
+
+    /// Gives a file a new node if it still has `node`, which keeps its own content.
+    pub(super) fn part(&self, ino: Ino, node: Ino) {
+        let mut table = self.0.lock();
+        if table.peek(ino) == node {
+            let new = table.allocate();
+            table.set(new, ino);
         }
     }
 

@@ -6,7 +6,7 @@ use crate::{
     namespace::Leased,
 };
 use forebay_client::{Error, Result};
-use forebay_types::{Attr, Code, FileKind, Ino, Op, SetAttr, XattrChange, Xattrs};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, Op, SetAttr, XattrChange, Xattrs};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -29,6 +29,12 @@ impl Volume {
     /// The attributes of a draft, if there is one with this id. Its inode is 0 until it is published.
     pub fn draft_attr(&self, id: DraftId) -> Option<Attr> {
         Some(self.drafts.get(id)?.attr())
+    }
+
+    /// Whether it is being written or dirty, and not under this name.
+    pub fn is_written_elsewhere(&self, id: DraftId, dir: Ino, name: &Name) -> bool {
+        let draft = self.drafts.get_shown(id);
+        draft.is_some_and(|draft| !draft.is_at(dir, name))
     }
 
     /// Its permission bits, without a call to the disk.

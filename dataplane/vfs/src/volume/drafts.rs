@@ -115,6 +115,11 @@ impl Drafts {
         Some(self.table.lock().get(&id)?.draft.clone())
     }
 
+    /// The same, if its name leads to it.
+    pub(super) fn get_shown(&self, id: DraftId) -> Option<Arc<Draft>> {
+        best(self.table.lock().get(&id).into_iter(), false)
+    }
+
     /// Of the matching drafts with a name, one to which the name leads; with `or_read`, else one that is only read.
     pub(super) fn find(
         &self,

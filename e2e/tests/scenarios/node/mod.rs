@@ -16,6 +16,7 @@ mod old_kernel;
 mod one_winner;
 pub(crate) mod program;
 mod provisioned;
+mod renamed_elsewhere;
 mod replacement;
 mod restore;
 mod scratch;

@@ -1,0 +1,64 @@
+//! One node renames a file that another one is writing, as in the rotation of a log.
+
+use super::{
+    program::Program,
+    writing::{volume_at, writable_volume},
+    *,
+};
+
+fn contents(dir: &Path) -> Vec<String> {
+    let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
+    names(dir).into_iter().map(read).collect()
+}
+
+fn rotate(node: &Node, volumes: &[PathBuf; 2]) {
+    node.await_workers();
+    // What the writer does between two appends, and what the renamed file has in the end.
+    let cases = [
+        ("pass", "1"),
+        ("os.stat('rotated')", "1"),
+        ("write('rotated', b'new')", "new"),
+    ];
+    for (number, (step, rotated)) in cases.into_iter().enumerate() {
+        let [here, there] = volumes.each_ref().map(|at| at.join(number.to_string()));
+        fs::create_dir(&there).unwrap();
+        let mut rotator = Program::start(&there);
+        rotator.run("write('log', b'1')");
+        eventually("the log is seen", PATIENCE, || here.join("log").exists());
+        let mut writer = Program::start(&here);
+        writer.run("log = open('log', 'ab', 0); log.write(b'22')");
+        writer.run("head = open('log', 'r+b', 0); head.write(b'0')");
+        rotator.run("os.rename('log', 'rotated')");
+        eventually("the rename is seen", PATIENCE, || {
+            names(&here) == ["log", "rotated"]
+        });
+        writer.run(step);
+        writer.run("log.write(b'3'); head.close()");
+        // With `back`, only the log of the FUSE host reports the conflict.
+        writer.send("log.close()");
+        assert!(matches!(writer.answer().as_deref(), Some("ESTALE" | "ok")));
+        for at in [&there, &here] {
+            let what = format!("after {step}, {} has both files", at.display());
+            eventually(&what, PATIENCE, || {
+                names(at)[0].starts_with("log.conflict-") && contents(at) == ["0223", rotated]
+            });
+        }
+        writer.end();
+        rotator.end();
+    }
+}
+
+#[test]
+fn each_name_has_its_own_bytes_in_a_bucket() {
+    for mode in ["through", "back"] {
+        let node = Node::in_cluster(1, 2);
+        let here = writable_volume(&node, mode);
+        rotate(&node, &[here, node.attach(&volume_at(&node, 1)).unwrap()]);
+    }
+}
+
+#[test]
+fn each_name_has_its_own_bytes_in_scratch() {
+    let node = Node::in_cluster(1, 2);
+    rotate(&node, &scratch::volumes(&node));
+}
