@@ -129,7 +129,7 @@ impl Draft {
             parent = found.ok_or_else(gone)?.ino;
         }
         let attr = vfs.lookup(parent, &name).await?.value.ok_or_else(gone)?;
-        self.settle((parent, name), attr.ino).await
+        self.settle((parent, name), attr).await
     }
 
     /// Counts what the kernel may have written by itself as a change.

@@ -7,8 +7,9 @@ use super::{
     file::{Content, Draft},
     progress::Custody,
 };
+use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
-use forebay_types::{Attr, Code, FileKind, Ino};
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino, Level};
 use std::sync::Arc;
 use tokio::sync::MutexGuard;
 
@@ -24,6 +25,16 @@ pub(crate) async fn turns<'a>(
         turns.push(draft.turn.lock().await);
     }
     turns
+}
+
+/// Whether a published file is the version that a draft continues.
+fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
+    let own = match draft.attr.ino {
+        // A predecessor may have published it for the rename.
+        Ino(0) if draft.attr.serial == found.serial => found.ino,
+        ino => ino,
+    };
+    file.id.ino == own || draft.stored.as_ref() == Some(&file.fingerprint)
 }
 
 impl Draft {
@@ -176,11 +187,24 @@ impl Draft {
         (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
     }
 
-    /// Records the name and the key that it has after a rename. `ino`: what the masters have there.
-    pub(crate) async fn settle(&self, place: Place, ino: Ino) -> Result<()> {
-        let namespace = self.context.vfs.namespace();
+    /// Records the name and the key that it has after a rename. `found`: what the masters have there. If that is the version
+    /// of another program, the draft keeps its own base, so that its next upload is a conflict.
+    pub(crate) async fn settle(&self, place: Place, found: Attr) -> Result<()> {
+        let (namespace, ino) = (self.context.vfs.namespace(), found.ino);
         namespace.distrust(ino);
         let file = namespace.file_ref(ino, true).await?;
+        let record = self.record();
+        // Below that level, a file gets a new inode with a new place, and only its size tells.
+        let is_copy = namespace.level() < Level::V0_3
+            && record.place.as_ref() != Some(&place)
+            && record
+                .stored
+                .as_ref()
+                .is_none_or(|it| it.size == found.size);
+        if !is_copy && !is_base_of(&record, &found, &file) {
+            self.set_key(place, file.key).await;
+            return Ok(());
+        }
         {
             let mut state = self.state.lock();
             if state.progress.custody == Custody::Unfetched && state.record.attr.ino != ino {
@@ -200,6 +224,16 @@ impl Draft {
         Ok(())
     }
 
+    async fn set_key(&self, place: Place, key: Bytes) {
+        {
+            let record = &mut self.state.lock().record;
+            (record.place, record.key) = (Some(place), key);
+        }
+        if self.is_dirty() {
+            self.report_record().await;
+        }
+    }
+
     /// Makes the next upload check the key, which the rename of a directory may have changed.
     pub(crate) fn suspect_move(&self) {
         let mut state = self.state.lock();
@@ -216,18 +250,11 @@ impl Draft {
             vfs.namespace().await_renames(dir).await?;
             let key = [&vfs.keys_in(dir).await?.1, name.as_bytes()].concat();
             if key != record.key {
-                let ino = match record.attr.ino {
-                    // A predecessor may have published it for the rename.
-                    Ino(0) => vfs.lookup(dir, &name).await?.value.map(|attr| attr.ino),
-                    ino => Some(ino),
-                };
-                if let Some(ino) = ino {
-                    self.settle((dir, name), ino).await?;
-                } else {
-                    self.state.lock().record.key = key.into();
-                    if self.is_dirty() {
-                        self.report_record().await;
+                match vfs.lookup(dir, &name).await?.value {
+                    Some(found) if found.kind == FileKind::File => {
+                        self.settle((dir, name), found).await?;
                     }
+                    _ => self.set_key((dir, name), key.into()).await,
                 }
             }
         }

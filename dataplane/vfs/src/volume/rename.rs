@@ -117,7 +117,7 @@ impl Volume {
     /// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
     async fn arrive(&self, draft: &Draft, to: &Place, renamed: Option<Attr>) -> Result<()> {
         match renamed {
-            Some(attr) => draft.settle(to.clone(), attr.ino).await?,
+            Some(attr) => draft.settle(to.clone(), attr).await?,
             None => draft.set_place(to.clone()),
         }
         self.settled(draft).await;

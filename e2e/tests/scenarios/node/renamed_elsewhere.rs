@@ -1,4 +1,4 @@
-//! One node renames a file that another one is writing, as in the rotation of a log.
+//! Renames of a file that one node is writing while another one uses it, as in the rotation of a log.
 
 use super::{
     program::Program,
@@ -61,4 +61,40 @@ fn each_name_has_its_own_bytes_in_a_bucket() {
 fn each_name_has_its_own_bytes_in_scratch() {
     let node = Node::in_cluster(1, 2);
     rotate(&node, &scratch::volumes(&node));
+}
+
+/// Node 1 writes `old/log`, which node 0 has open. Then the node `renamer` renames the file or its directory.
+fn rename_after_overwrite(save: &str, renamer: usize, rename: &str) {
+    let node = Node::in_cluster(1, 2);
+    let here = writable_volume(&node, "through");
+    let there = node.attach(&volume_at(&node, 1)).unwrap();
+    node.await_workers();
+    let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
+    writer.run("os.mkdir('old'); log = open('old/log', 'ab', 0); log.write(b'1')");
+    writer.run(save);
+    other.run("os.getxattr('.', 'user.forebay.current'); write('old/log', b'theirs')");
+    [&mut writer, &mut other][renamer].run(rename);
+    writer.send("log.write(b'2'); log.close()");
+    assert!(matches!(writer.answer().as_deref(), Some("ESTALE" | "ok")));
+    for at in [there.join("new"), here.join("new")] {
+        eventually("both versions are there", PATIENCE, || {
+            at.exists() && contents(&at) == ["theirs", "12"]
+        });
+    }
+}
+
+#[test]
+fn a_rename_does_not_let_a_writer_replace_the_version_of_another_node() {
+    rename_after_overwrite(
+        "os.fsync(log.fileno())",
+        0,
+        "os.mkdir('new'); os.rename('old/log', 'new/log')",
+    );
+}
+
+#[test]
+fn nor_does_the_rename_of_its_directory() {
+    for save in ["os.fsync(log.fileno())", "pass"] {
+        rename_after_overwrite(save, 1, "os.rename('old', 'new')");
+    }
 }
