@@ -152,6 +152,19 @@ impl Draft {
         read.map_err(|error| failed("read", &error))
     }
 
+    /// Whether its content begins with all the bytes of a published file.
+    pub(super) async fn starts_with(&self, ino: Ino) -> Result<bool> {
+        let published = self.context.vfs.open_file(ino, true).await?;
+        for offset in (0..published.size()).step_by(PIECE as usize) {
+            let range = offset..published.size().min(offset + PIECE);
+            let own = self.read(range.clone()).await?;
+            if *own != *published.read_patiently(range).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     fn unfetched(&self) -> Option<(Ino, Arc<OnceCell<OpenFile>>)> {
         let state = self.state.lock();
         let is_unfetched = state.progress.custody == Custody::Unfetched;

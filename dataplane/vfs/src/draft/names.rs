@@ -9,7 +9,7 @@ use super::{
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
-use forebay_types::{Attr, Code, FileKind, FileRef, Ino, Level};
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino};
 use std::sync::Arc;
 use tokio::sync::MutexGuard;
 
@@ -193,15 +193,7 @@ impl Draft {
         let (namespace, ino) = (self.context.vfs.namespace(), found.ino);
         namespace.distrust(ino);
         let file = namespace.file_ref(ino, true).await?;
-        let record = self.record();
-        // Below that level, a file gets a new inode with a new place, and only its size tells.
-        let is_copy = namespace.level() < Level::V0_3
-            && record.place.as_ref() != Some(&place)
-            && record
-                .stored
-                .as_ref()
-                .is_none_or(|it| it.size == found.size);
-        if !is_copy && !is_base_of(&record, &found, &file) {
+        if !is_base_of(&self.record(), &found, &file) && !self.is_copied_in(&found).await {
             self.set_key(place, file.key).await;
             return Ok(());
         }
@@ -222,6 +214,20 @@ impl Draft {
             self.report_record().await;
         }
         Ok(())
+    }
+
+    /// Whether a file with another inode and fingerprint is a copy of the draft's base, as the renames of version 0.2 make
+    /// them. Only its bytes can tell. In doubt it is not, which costs a conflict copy and loses nothing.
+    async fn is_copied_in(&self, found: &Attr) -> bool {
+        let base = self.record().stored;
+        if base.map_or(self.attr().size, |base| base.size) != found.size {
+            return false;
+        }
+        let compared = Box::pin(self.starts_with(found.ino)).await;
+        compared.unwrap_or_else(|error| {
+            tracing::debug!(%error, "cannot compare an open file with what has its new name");
+            false
+        })
     }
 
     async fn set_key(&self, place: Place, key: Bytes) {

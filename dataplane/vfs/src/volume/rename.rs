@@ -144,6 +144,13 @@ impl Volume {
             .map(|draft| async move { self.queue.commit_now(&draft).await })
             .buffer_unordered(UPLOADS);
         committed.try_collect::<()>().await?;
+        if self.namespace().level() < Level::V0_3 {
+            // The files get other inodes.
+            for draft in &below {
+                let draft = Some(draft.clone());
+                self.retain(&Named { attr: None, draft }).await;
+            }
+        }
         let _alone = turns(&below).await;
         let _parked = self
             .holder

@@ -4,6 +4,7 @@
 mod dirty_files;
 mod last_release;
 mod open_files;
+mod renames;
 
 use super::{write_back::RECOVERY, *};
 use crate::releases::{command, program, run};

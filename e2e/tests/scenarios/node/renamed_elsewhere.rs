@@ -63,38 +63,60 @@ fn each_name_has_its_own_bytes_in_scratch() {
     rotate(&node, &scratch::volumes(&node));
 }
 
-/// Node 1 writes `old/log`, which node 0 has open. Then the node `renamer` renames the file or its directory.
-fn rename_after_overwrite(save: &str, renamer: usize, rename: &str) {
-    let node = Node::in_cluster(1, 2);
-    let here = writable_volume(&node, "through");
-    let there = node.attach(&volume_at(&node, 1)).unwrap();
+pub(super) const RENAME_FILE: &str = "os.mkdir('new'); os.rename('old/log', 'new/log')";
+pub(super) const RENAME_DIRECTORY: &str = "os.rename('old', 'new')";
+pub(super) const FSYNC: &str = "os.fsync(log.fileno())";
+
+/// Node 1 writes `old/log`, which node 0 has open, and keeps its size. Then the node `renamer` renames the file or its
+/// directory.
+pub(super) fn rename_after_overwrite(node: &Node, save: &str, renamer: usize, rename: &str) {
+    let here = writable_volume(node, "through");
+    let there = node.attach(&volume_at(node, 1)).unwrap();
     node.await_workers();
     let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
     writer.run("os.mkdir('old'); log = open('old/log', 'ab', 0); log.write(b'1')");
     writer.run(save);
-    other.run("os.getxattr('.', 'user.forebay.current'); write('old/log', b'theirs')");
+    other.run("os.getxattr('.', 'user.forebay.current'); write('old/log', b'X')");
     [&mut writer, &mut other][renamer].run(rename);
     writer.send("log.write(b'2'); log.close()");
     assert!(matches!(writer.answer().as_deref(), Some("ESTALE" | "ok")));
     for at in [there.join("new"), here.join("new")] {
         eventually("both versions are there", PATIENCE, || {
-            at.exists() && contents(&at) == ["theirs", "12"]
+            at.exists() && contents(&at) == ["X", "12"]
         });
     }
 }
 
+/// The same with a tool that writes to the under store, of which the masters know nothing.
+pub(super) fn rename_after_overwrite_in_store(node: &Node, rename: &str) {
+    let at = writable_volume(node, "through");
+    let mut writer = Program::start(&at);
+    writer.run("os.mkdir('old'); log = open('old/log', 'ab', 0); log.write(b'1')");
+    writer.run(FSYNC);
+    node.world.put_bytes("x/old/log", b"X");
+    writer.run(rename);
+    writer.send("log.write(b'2'); log.close()");
+    assert_eq!(writer.answer().as_deref(), Some("ESTALE"));
+    eventually("both versions are there", PATIENCE, || {
+        contents(&at.join("new")) == ["X", "12"]
+    });
+}
+
 #[test]
 fn a_rename_does_not_let_a_writer_replace_the_version_of_another_node() {
-    rename_after_overwrite(
-        "os.fsync(log.fileno())",
-        0,
-        "os.mkdir('new'); os.rename('old/log', 'new/log')",
-    );
+    rename_after_overwrite(&Node::in_cluster(1, 2), FSYNC, 0, RENAME_FILE);
 }
 
 #[test]
 fn nor_does_the_rename_of_its_directory() {
-    for save in ["os.fsync(log.fileno())", "pass"] {
-        rename_after_overwrite(save, 1, "os.rename('old', 'new')");
+    for save in [FSYNC, "pass"] {
+        rename_after_overwrite(&Node::in_cluster(1, 2), save, 1, RENAME_DIRECTORY);
+    }
+}
+
+#[test]
+fn nor_is_the_version_of_another_tool_replaced() {
+    for rename in [RENAME_DIRECTORY, RENAME_FILE] {
+        rename_after_overwrite_in_store(&Node::start(), rename);
     }
 }
