@@ -127,6 +127,13 @@ impl Store {
             .any(|it| self.is_spare(size, it.taken, it.limit))
     }
 
+    /// The same for all the quotas of a mount.
+    pub fn has_spare_quota(&self, mount: MountId, size: u64) -> bool {
+        self.tenants_of(mount)
+            .iter()
+            .all(|tenant| self.is_spare(size, tenant.taken(&self.accounts), tenant.limit()))
+    }
+
     fn is_spare(&self, size: u64, taken: u64, limit: u64) -> bool {
         self.watermarks
             .is_low(taken.saturating_add(size.min(limit / SHARE)), limit)

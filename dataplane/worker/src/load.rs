@@ -155,6 +155,18 @@ impl Engine {
         }
     }
 
+    /// Queries skip columns, so their files never become whole, and each open has to ask the under store. The rest is
+    /// fetched if it costs no more than what was read, and the cache has room to spare.
+    fn is_worth_completing(&self, file: &CachedFile) -> bool {
+        let (treatment, cached) = (file.treatment(), file.cached_bytes());
+        let missing = file.size().saturating_sub(cached);
+        treatment.has_footer
+            && treatment.is_admitted
+            && missing <= cached
+            && self.store.has_spare_room(file.mount(), missing)
+            && self.store.has_spare_quota(file.mount(), missing)
+    }
+
     /// Starts to fetch what the format or a rule says that the reader of a file will need.
     pub(crate) fn prefetch(
         self: &Arc<Self>,
@@ -165,7 +177,8 @@ impl Engine {
         let (treatment, pages) = (file.treatment(), page_count(file.size()));
         let fits = || file.size() <= file.tier_size() / WHOLE_SHARE;
         let is_wanted = treatment.prefetch == Prefetch::Whole
-            || treatment.prefetch == Prefetch::AfterHeader && is_past_header;
+            || treatment.prefetch == Prefetch::AfterHeader && is_past_header
+            || self.is_worth_completing(file);
         let whole = (is_wanted && fits()).then_some(0..pages);
         let footer = treatment.has_footer.then(|| pages.saturating_sub(1)..pages);
         let wanted: Vec<_> = footer.into_iter().chain(whole).collect();

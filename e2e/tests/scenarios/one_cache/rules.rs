@@ -2,7 +2,7 @@
 
 use super::{Cluster, MIB, fill};
 use crate::{
-    world::{BUCKET, World, eventually, read_range},
+    world::{BUCKET, World, assert_same, eventually, read_range},
     writing::PATIENCE,
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
@@ -105,6 +105,32 @@ fn footers_are_fetched_when_opened_and_models_when_a_tensor_is_read() {
     });
     read_range(&cluster.at(0, "t.parquet"), 20 * MIB - 8, 8).unwrap();
     assert_eq!(cluster.fetched(), wanted.iter().sum::<u64>());
+}
+
+#[test]
+fn a_table_of_which_most_was_read_is_completed_and_then_opens_without_the_store() {
+    let world = World::new();
+    // How many of its 20 pages are read, from the end, so that nothing is read ahead.
+    let files = [
+        ("other.bin", 14),
+        ("narrow.parquet", 6),
+        ("wide.parquet", 14),
+    ];
+    let contents = files.map(|(name, _)| world.put(name, 1, 20 * MIB));
+    let cluster = Cluster::start(world, 1, 256 * MIB, &["sync=1h"]);
+    for (name, pages) in files {
+        for page in (20 - pages..20).rev() {
+            read_range(&cluster.at(0, name), page * MIB + MIB / 2, 1).unwrap();
+        }
+    }
+    eventually("only the wide table is completed", PATIENCE, || {
+        let _open = files.map(|(name, _)| File::open(cluster.at(0, name)).unwrap());
+        files.map(|(name, _)| cached(&cluster, &format!("/{name}")) / MIB) == [14, 6, 20]
+    });
+    let requests = || cluster.world.server.stats().requests();
+    let before = requests();
+    assert_same(&cluster.at(0, "wide.parquet"), &contents[2]);
+    assert_eq!((requests(), cluster.fetched()), (before, 40 * MIB));
 }
 
 #[test]
