@@ -187,7 +187,9 @@ impl Cluster {
             make_dir(&mount_point)?;
             let config = FuseFile {
                 mount_point: &mount_point,
-                writable: mounts.iter().any(MountSpec::is_writable),
+                writable: mounts
+                    .iter()
+                    .any(|mount| mount.is_writable() || mount.is_scratch()),
                 master: &masters,
                 worker_socket: sockets.get(usize::from(n)).map(PathBuf::as_path),
                 http,

@@ -275,6 +275,17 @@ fn all_masters_killed_at_once_come_back_with_everything() {
 }
 
 #[test]
+fn a_playground_with_only_scratch_can_be_written() {
+    let world = World::new();
+    let dir = world.dir.path().join("pg");
+    let command = Forebay::new("playground").unwrap().arg(&dir);
+    let _playground = Playground::start(command.args(["--masters=1", "/=scratch:"])).unwrap();
+    let file = dir.join("mount-0/file");
+    std::fs::write(&file, "text").unwrap();
+    assert_eq!(std::fs::read(&file).unwrap(), b"text");
+}
+
+#[test]
 fn a_playground_of_masters_alone_names_them_and_their_leader() {
     let world = World::new();
     let command = Forebay::new("playground").unwrap();

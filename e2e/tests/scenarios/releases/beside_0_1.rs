@@ -42,6 +42,11 @@ fn clients_and_workers_of_one_version_are_refused_by_masters_of_the_other() {
                 // It would refuse the format of this directory before it calls a master.
                 fs::remove_dir_all(world.dir.path().join("pg/worker-0")).unwrap();
             }
+            if role == "fuse" && *other == old {
+                // It would refuse this setting, which it does not know.
+                let config = fs::read_to_string(&member.config).unwrap();
+                fs::write(&member.config, config.replace("writable = true\n", "")).unwrap();
+            }
             let process = replace(member, other);
             let what = format!("{role} of {} says why", other.display());
             eventually(&what, PATIENCE, || {
