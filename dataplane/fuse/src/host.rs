@@ -166,6 +166,7 @@ impl FuseHost {
         follow_leases(&fs, shutdown);
         count_stale(&fs, shutdown);
         let adapter = Adapter {
+            mount_point: mount_point.clone(),
             mounter: mounter.clone(),
             invalidations,
             cpu_latency,

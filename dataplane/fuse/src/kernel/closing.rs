@@ -4,14 +4,16 @@
 //! file, duplicates the descriptor and closes the original before anything is written.
 
 use super::features;
+use forebay_service::mount_table::MountTable;
 use forebay_types::Ino;
 use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, StatxFlags, open, readlinkat_raw, statx};
+use serde::{Deserialize, Serialize};
 use std::{
     cell::Cell,
     fs::{self, File},
     io::Read as _,
     iter,
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
@@ -47,20 +49,28 @@ fn has_thread(process: u32, thread: u32) -> bool {
     thread == process || Path::new(&format!("/proc/{process}/task/{thread}")).exists()
 }
 
+/// The kernel shows a file as its node id `ino`, or after a `stat` as its `serial` number. Other mounts use both, too.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ClosedFile {
+    pub(crate) ino: Ino,
+    pub(crate) serial: Ino,
+    pub(crate) mount_point: PathBuf,
+}
+
 /// Whether a file stays open for writing that `thread` has closed. `opener`: the process that opened it. Another one has
-/// inherited the descriptor. The kernel shows the file as its node id `ino`, or after a `stat` as its `serial` number.
-pub(crate) fn stays_open(opener: u32, thread: u32, ino: Ino, serial: Ino) -> bool {
+/// inherited the descriptor.
+pub(crate) fn stays_open(opener: u32, thread: u32, file: &ClosedFile) -> bool {
     if opener == 0 {
         return false;
     }
     if has_thread(opener, thread) {
-        return writes(opener, ino, serial);
+        return writes(opener, file);
     }
     process_of(thread) != 0
 }
 
 /// Whether a process has a descriptor to write to a file.
-fn writes(process: u32, ino: Ino, serial: Ino) -> bool {
+fn writes(process: u32, file: &ClosedFile) -> bool {
     let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
     let Ok(links) = open(format!("/proc/{process}/fd"), flags, Mode::empty()).and_then(Dir::new)
     else {
@@ -74,13 +84,16 @@ fn writes(process: u32, ino: Ino, serial: Ino) -> bool {
         if flags & ACCESS == 0 {
             return false;
         }
-        let is_ours = || field(&text, "mnt_id:", 10).is_some_and(|id| is_forebay(process, id));
+        let is_ours = || is_mount_of(process, field(&text, "mnt_id:", 10)?, &file.mount_point);
         match field(&text, "ino:", 10).filter(|_| !features::are_off()) {
-            // A serial number may be small, and belong to a file of another file system, too.
-            Some(shown) => Ino(shown) == ino || (Ino(shown) == serial && is_ours()),
+            // A node id is too large for other file systems, and a serial number is not.
+            Some(shown) if Ino(shown) == file.ino => is_ours() != Some(false),
+            Some(shown) => Ino(shown) == file.serial && is_ours() == Some(true),
             // Before Linux 5.14.
             None => {
-                is_ours() && inode_of(process, number).is_some_and(|it| it == ino || it == serial)
+                is_ours() == Some(true)
+                    && inode_of(process, number)
+                        .is_some_and(|it| it == file.ino || it == file.serial)
             }
         }
     })
@@ -113,12 +126,16 @@ fn descriptors_of_files(mut links: Dir) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Whether a mount of a process is one of Forebay.
-fn is_forebay(process: u32, mount: u64) -> bool {
-    let table = fs::read(format!("/proc/{process}/mountinfo")).unwrap_or_default();
+/// Whether a mount of a process shows the file system at `mount_point`. `None`: that mount is detached.
+fn is_mount_of(process: u32, mount: u64, mount_point: &Path) -> Option<bool> {
+    let table = fs::read(format!("/proc/{process}/mountinfo")).ok()?;
     let (table, id) = (String::from_utf8_lossy(&table), format!("{mount} "));
-    let mut lines = table.lines();
-    lines.any(|line| line.starts_with(&id) && line.contains(" - fuse.forebay "))
+    let line = table.lines().find(|line| line.starts_with(&id))?;
+    Some(match MountTable::read().ok()?.at(mount_point) {
+        Some(own) => line.split(' ').nth(2) == Some(&own.device.0),
+        // Only bind mounts of it are left.
+        None => line.contains(" - fuse.forebay "),
+    })
 }
 
 /// The first lines of a file of `/proc`, with one `read` instead of eight.
@@ -155,12 +172,24 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let reader = File::open(file.path()).unwrap();
         let ino = Ino(reader.metadata().unwrap().ino());
-        assert!(stays_open(own, own, ino, ino));
-        assert!(!stays_open(0, own, ino, ino) && !stays_open(own, u32::MAX, ino, ino));
-        assert!(!stays_open(own, own, Ino(0), ino), "another file system");
+        let mounts = MountTable::read().unwrap();
+        let home = file.path().ancestors().find(|at| mounts.at(at).is_some());
+        let [here, there] = [home.unwrap(), Path::new("/proc")].map(|at| ClosedFile {
+            ino,
+            serial: ino,
+            mount_point: at.to_owned(),
+        });
+        assert!(stays_open(own, own, &here));
+        assert!(!stays_open(0, own, &here) && !stays_open(own, u32::MAX, &here));
+        assert!(!stays_open(own, own, &there), "another mount");
+        let by_serial = ClosedFile {
+            ino: Ino(0),
+            ..there
+        };
+        assert!(!stays_open(own, own, &by_serial), "another file system");
         drop(file);
-        assert!(!stays_open(own, own, ino, ino));
+        assert!(!stays_open(own, own, &here));
         let parent = std::os::unix::process::parent_id();
-        assert!(stays_open(parent, own, ino, ino), "it was inherited");
+        assert!(stays_open(parent, own, &here), "it was inherited");
     }
 }

@@ -1,7 +1,6 @@
 //! The privileged actions, which are also the requests to a mounter.
 
 use crate::kernel::{closing, cpu_latency, features::KernelFeatures, mount};
-use forebay_types::Ino;
 use serde::{Deserialize, Serialize};
 use std::{
     fs::File,
@@ -25,8 +24,7 @@ pub(super) enum Action {
     StaysOpen {
         opener: u32,
         thread: u32,
-        ino: Ino,
-        serial: Ino,
+        file: closing::ClosedFile,
     },
 }
 
@@ -72,10 +70,9 @@ impl Action {
             Action::StaysOpen {
                 opener,
                 thread,
-                ino,
-                serial,
+                file,
             } => (
-                Outcome::Flag(closing::stays_open(*opener, *thread, *ino, *serial)),
+                Outcome::Flag(closing::stays_open(*opener, *thread, file)),
                 None,
             ),
         })

@@ -7,11 +7,10 @@ mod server;
 
 pub use server::serve;
 
-use crate::kernel::features::KernelFeatures;
+use crate::kernel::{closing::ClosedFile, features::KernelFeatures};
 use action::{Action, Outcome};
 use forebay_client::seqpacket::{self, Packet};
 use forebay_proto::v1::Volume;
-use forebay_types::Ino;
 use parking_lot::Mutex;
 use std::{
     fs::File,
@@ -104,12 +103,11 @@ impl Mounter {
     }
 
     /// Whether a file stays open for writing that a thread has closed. In doubt it does not, and is stored.
-    pub(crate) async fn stays_open(&self, opener: u32, thread: u32, ino: Ino, serial: Ino) -> bool {
+    pub(crate) async fn stays_open(&self, opener: u32, thread: u32, file: ClosedFile) -> bool {
         let action = Action::StaysOpen {
             opener,
             thread,
-            ino,
-            serial,
+            file,
         };
         let outcome = match self {
             // It only reads `/proc`.

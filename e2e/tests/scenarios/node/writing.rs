@@ -281,3 +281,16 @@ fn a_writer_on_another_node_follows_its_renamed_directory() {
     );
     program.end();
 }
+
+#[test]
+fn close_stores_a_file_that_its_process_also_has_open_in_another_mount() {
+    let node = Node::in_cluster(1, 2);
+    node.world.put_bytes("x/file", b"old");
+    let here = writable_volume(&node, "through");
+    let there = node.attach(&volume_at(&node, 1)).unwrap().join("file");
+    let mut program = Program::start(&here);
+    program.run(&format!("other = open('{}', 'ab')", there.display()));
+    let _refusal = node.refuse_uploads("file");
+    program.send("write('file', b'new')");
+    assert_eq!(program.answer().as_deref(), Some("EACCES"));
+}

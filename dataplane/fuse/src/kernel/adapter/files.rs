@@ -11,7 +11,7 @@ use crate::{
     fs::{Access, Fs, Opened},
     kernel::{
         backing::{BackingFile, Device},
-        closing::process_of,
+        closing::{ClosedFile, process_of},
         features,
         protocol::{
             abi::{
@@ -315,11 +315,17 @@ impl Adapter {
         if opener.is_none() && !fs.has_cluster_locks() {
             return reply.ok();
         }
+        let mount_point = self.mount_point.clone();
+        let file = move |serial| ClosedFile {
+            ino: node,
+            serial,
+            mount_point: mount_point.clone(),
+        };
         let flushed = async move {
             let saved = match (opener, fs.changed_serial(node)) {
                 (None, _) => Ok(()),
                 (Some(opener), Some(serial))
-                    if mounter.stays_open(opener, thread, node, serial).await =>
+                    if mounter.stays_open(opener, thread, file(serial)).await =>
                 {
                     fs.save_at_release(node, Some(opener));
                     Ok(())

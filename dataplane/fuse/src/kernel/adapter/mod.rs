@@ -27,6 +27,7 @@ use crate::{fs::Fs, metrics::Op, mounter::Mounter};
 use killed::killed;
 use std::{
     future::Future,
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -42,6 +43,7 @@ pub(crate) struct Adapter {
     pub(crate) fs: Arc<Fs<BackingFile>>,
     pub(crate) device: Device,
     pub(crate) mounter: Mounter,
+    pub(crate) mount_point: PathBuf,
     pub(crate) invalidations: Invalidations,
     /// What the kernel supports, by its first message.
     pub(crate) capabilities: u64,
