@@ -70,6 +70,8 @@ impl Volume {
         }
         let alone = turns(moved.draft.iter().chain(&replaced.draft)).await;
         let renamed = self.apply_in(&dirs, rename).await?;
+        // The kernel moves what it remembers of the old name, where the report of another writer's change misses it.
+        self.namespace().report_change(to.0, to.1.clone());
         if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
             // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
             self.namespace().distrust(attr.ino);

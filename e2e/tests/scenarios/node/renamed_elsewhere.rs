@@ -5,6 +5,7 @@ use super::{
     writing::{volume_at, writable_volume},
     *,
 };
+use crate::store::Store;
 
 fn contents(dir: &Path) -> Vec<String> {
     let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
@@ -118,5 +119,36 @@ fn nor_does_the_rename_of_its_directory() {
 fn nor_is_the_version_of_another_tool_replaced() {
     for rename in [RENAME_DIRECTORY, RENAME_FILE] {
         rename_after_overwrite_in_store(&Node::start(), rename);
+    }
+}
+
+/// A tool overwrites `old`, whose name the kernel remembers. After the `steps` of its writer, `name` has one of `allowed`.
+fn overwrite_known_name(steps: &str, name: &str, allowed: &[&str]) {
+    for store in Store::both(["--option", "write=through", "--option", "sync=1h"]) {
+        store.put("old", b"0");
+        let _local = store.mount();
+        let mut writer = Program::start(&store.world.at(""));
+        writer.run("os.stat('old'); log = open('old', 'ab', 0); log.write(b'1')");
+        writer.run(FSYNC);
+        store.put("old", b"XY");
+        writer.send(steps);
+        assert!(matches!(writer.answer().as_deref(), Some("ESTALE" | "ok")));
+        eventually(&format!("{name} has its own bytes"), PATIENCE, || {
+            fs::read_to_string(store.world.at(name)).is_ok_and(|it| allowed.contains(&&*it))
+        });
+        store.assert_has(name, "XY");
+    }
+}
+
+#[test]
+fn a_name_does_not_lead_to_its_conflict_copy() {
+    // The masters need not know of the tool before the next sync.
+    overwrite_known_name("log.write(b'2'); log.close()", "old", &["XY", "01"]);
+}
+
+#[test]
+fn a_new_name_leads_to_the_version_that_was_renamed() {
+    for rest in ["log.close()", "log.write(b'2'); log.close()"] {
+        overwrite_known_name(&format!("os.rename('old', 'new'); {rest}"), "new", &["XY"]);
     }
 }
