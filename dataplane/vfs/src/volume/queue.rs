@@ -3,7 +3,7 @@
 use super::{compat::MissingQueue, drafts::Drafts};
 use crate::draft::{Context, Draft, DraftId};
 use forebay_client::{Due, OwnedFile, Result};
-use forebay_types::{Code, ContentId};
+use forebay_types::{Code, ContentId, Ino};
 use std::{
     collections::{HashMap, HashSet},
     sync::{Arc, atomic::Ordering},
@@ -166,7 +166,7 @@ async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
         // If another program has put something else under the name, both versions are published by now.
         && draft.is_changed()
     {
-        let is_hopeless = draft.is_uploaded() || error.code == Code::NotFound;
+        let is_hopeless = draft.is_uploaded() || matches!(error.code, Code::NotFound | Code::Stale);
         let refusal = refusal(context, draft, is_hopeless && draft.writers() == 0).await;
         let era = context
             .vfs
@@ -197,7 +197,11 @@ async fn refusal(context: &Context, draft: &Draft, is_likely: bool) -> Option<Co
     match context.vfs.keys_in(dir).await {
         Ok((_, prefix)) => {
             let has_moved = [&prefix, name.as_bytes()].concat() != record.key;
-            has_moved.then_some(Code::NotFound)
+            // The masters keep the keys of a directory that has left the tree. The root has no name to find.
+            let found = context.vfs.namespace().resolve_inode(dir);
+            let is_gone =
+                dir != Ino::ROOT && found.await.is_err_and(|error| error.code == Code::NotFound);
+            (has_moved || is_gone).then_some(Code::NotFound)
         }
         Err(error) => Some(error.code),
     }

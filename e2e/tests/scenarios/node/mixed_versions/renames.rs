@@ -1,7 +1,16 @@
 //! Renames of open files at feature level 0, where a renamed file gets a new inode.
 
 use super::{Cluster, Version::*};
-use crate::node::{program::Program, renamed_elsewhere::*, writing::writable_volume, *};
+use crate::{
+    node::{
+        program::Program,
+        renamed_elsewhere::*,
+        write_back::RECOVERY,
+        writing::{volume_at, writable_volume},
+        *,
+    },
+    releases::run,
+};
 
 #[test]
 #[ignore = "needs the releases: make upgrades"]
@@ -37,4 +46,21 @@ fn a_writer_continues_its_own_version() {
         node.await_object("new/log", ("1".repeat(3_000_000) + "23").as_bytes());
         node.await_object("new/unfetched", b"Abc");
     }
+}
+
+#[test]
+#[ignore = "needs the releases: make upgrades"]
+fn a_dirty_file_becomes_unsent_when_another_node_has_renamed_its_directory() {
+    let cluster = Cluster::upgraded(New, New, New);
+    let node = &cluster.node;
+    node.world.put_bytes("x/old/below/log", b"1");
+    let mut writer = Program::start(&writable_volume(node, "back"));
+    writer.run("log = open('old/below/log', 'ab', 0)");
+    Program::start(&node.attach(&volume_at(node, 1)).unwrap()).run(RENAME_DIRECTORY);
+    writer.run("log.write(b'2'); log.close()");
+    eventually("the attempts end", RECOVERY, || {
+        let problems = run(&cluster.masters(), "fs problems /");
+        problems.contains("unsent") && !problems.contains("retrying")
+    });
+    node.await_object("new/below/log", b"1");
 }
