@@ -5,7 +5,10 @@ use crate::draft::{Draft, DraftId, Place, now_ns, turns};
 use forebay_client::Result;
 use forebay_types::{Attr, FileKind, Ino, Level, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    slice,
+    sync::{Arc, atomic::Ordering},
+};
 
 impl Volume {
     /// The draft with a name, even if it is only read.
@@ -28,9 +31,10 @@ impl Volume {
         };
         let dirs = [from.0, to.0];
         if moved.is_linked() || replaced.is_linked() {
-            return self
-                .change_links(&dirs, || rename, &[moved], Some(&replaced))
-                .await;
+            self.change_links(&dirs, || rename, slice::from_ref(&moved), Some(&replaced))
+                .await?;
+            self.follow_name(&moved, from, to).await;
+            return Ok(());
         }
         if let Some(dir) = moved.attr.filter(|attr| attr.kind == FileKind::Directory) {
             self.check_unwritten(to.0, &to.1).await?;
@@ -70,8 +74,7 @@ impl Volume {
         }
         let alone = turns(moved.draft.iter().chain(&replaced.draft)).await;
         let renamed = self.apply_in(&dirs, rename).await?;
-        // The kernel moves what it remembers of the old name, where the report of another writer's change misses it.
-        self.namespace().report_change(to.0, to.1.clone());
+        self.report_new_name(to);
         if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
             // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
             self.namespace().distrust(attr.ino);
@@ -92,6 +95,26 @@ impl Volume {
             self.arrive(&late, to, renamed).await?;
         }
         Ok(())
+    }
+
+    /// The kernel moves what it remembers of the old name, where the report of another writer's change misses it.
+    fn report_new_name(&self, (dir, name): &Place) {
+        self.namespace().report_change(*dir, name.clone());
+    }
+
+    /// Completes [`Volume::change_links`] for a file that another node may have replaced. Then the inode of its draft has
+    /// no name to find.
+    async fn follow_name(&self, file: &Named, from: &Place, to: &Place) {
+        if let Some(draft) = &file.draft {
+            let _alone = turns([draft]).await;
+            if draft.is_at(from.0, &from.1) {
+                draft.set_place(to.clone());
+                self.settled(draft).await;
+            }
+        }
+        if file.attr.is_none_or(|attr| attr.kind == FileKind::File) {
+            self.report_new_name(to);
+        }
     }
 
     /// Renames a dirty file without the masters, if that is possible.
@@ -262,10 +285,13 @@ impl Volume {
         let dirs = [one.0, other.0];
         let swap = Op::Exchange {
             parent: one.0,
-            name: one.1,
+            name: one.1.clone(),
             other_parent: other.0,
-            other_name: other.1,
+            other_name: other.1.clone(),
         };
-        self.change_links(&dirs, || swap, &both, None).await
+        self.change_links(&dirs, || swap, &both, None).await?;
+        self.follow_name(&both[0], &one, &other).await;
+        self.follow_name(&both[1], &other, &one).await;
+        Ok(())
     }
 }

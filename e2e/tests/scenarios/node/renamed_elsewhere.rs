@@ -152,3 +152,37 @@ fn a_new_name_leads_to_the_version_that_was_renamed() {
         overwrite_known_name(&format!("os.rename('old', 'new'); {rest}"), "new", &["XY"]);
     }
 }
+
+#[test]
+fn so_it_does_in_scratch_with_a_hard_link_or_an_exchange() {
+    let world = World::new();
+    let cluster = world.dir.path().join("pg");
+    let command = Forebay::new("playground").unwrap().arg(&cluster);
+    let command = command.args(["--masters=1", "--workers=2", "--mounts=2", "/=scratch:"]);
+    let _playground = Playground::start(command).unwrap();
+    let exchange =
+        "import ctypes; assert ctypes.CDLL(None).renameat2(-100, b'old', -100, b'new', 2) == 0";
+    let cases = [
+        ("os.link('old', 'other')", "os.rename('old', 'new')", "XY"),
+        ("write('new', b'N')", exchange, "N"),
+    ];
+    for (number, (prepare, rename, third)) in cases.into_iter().enumerate() {
+        let [here, there] = [0, 1].map(|node| cluster.join(format!("mount-{node}/{number}")));
+        fs::create_dir(&here).unwrap();
+        let mut writer = Program::start(&here);
+        writer.run(&format!("write('old', b'0'); {prepare}"));
+        let theirs = there.join("old");
+        eventually("the file is seen", PATIENCE, || {
+            names(&here).iter().all(|name| there.join(name).exists())
+        });
+        writer.run("os.stat('old'); log = open('old', 'ab', 0)");
+        writer.run(&format!("write('{}', b'XY'); {rename}", theirs.display()));
+        writer.send("log.write(b'1'); log.close()");
+        assert_eq!(writer.answer().as_deref(), Some("ESTALE"));
+        for at in [&here, &there] {
+            eventually("each name has its own bytes", PATIENCE, || {
+                contents(at) == ["XY", "01", third] && names(at)[1].starts_with("new.conflict-")
+            });
+        }
+    }
+}
