@@ -25,7 +25,7 @@ pub trait Observer: Send + Sync {
     /// The masters know the file of a draft as `ino` now.
     fn published(&self, id: DraftId, ino: Ino);
 
-    /// What was written to a draft will never be published.
+    /// What was written to a draft will never be published as the file that was opened.
     fn abandoned(&self, id: DraftId);
 
     /// The under store is about to lose the content of `ino`.

@@ -505,7 +505,17 @@ impl Draft {
 
     /// Reports the inode that the masters have for the draft.
     pub(crate) fn announce(&self, ino: Ino) {
-        if let Some(observer) = self.context.observer() {
+        let Some(observer) = self.context.observer() else {
+            return;
+        };
+        let has_left_names = {
+            let record = &self.state.lock().record;
+            record.conflict && record.attr.links > 1
+        };
+        if has_left_names {
+            // The other names of the file have not changed, so nothing else tells that they do not lead to the copy.
+            observer.abandoned(self.id);
+        } else {
             observer.published(self.id, ino);
         }
     }

@@ -153,13 +153,18 @@ fn a_new_name_leads_to_the_version_that_was_renamed() {
     }
 }
 
+/// Two nodes with a FUSE host each.
+fn scratch_playground(dir: &Path) -> Playground {
+    let command = Forebay::new("playground").unwrap().arg(dir);
+    Playground::start(command.args(["--masters=1", "--workers=2", "--mounts=2", "/=scratch:"]))
+        .unwrap()
+}
+
 #[test]
 fn so_it_does_in_scratch_with_a_hard_link_or_an_exchange() {
     let world = World::new();
     let cluster = world.dir.path().join("pg");
-    let command = Forebay::new("playground").unwrap().arg(&cluster);
-    let command = command.args(["--masters=1", "--workers=2", "--mounts=2", "/=scratch:"]);
-    let _playground = Playground::start(command).unwrap();
+    let _playground = scratch_playground(&cluster);
     let exchange =
         "import ctypes; assert ctypes.CDLL(None).renameat2(-100, b'old', -100, b'new', 2) == 0";
     let cases = [
@@ -184,5 +189,25 @@ fn so_it_does_in_scratch_with_a_hard_link_or_an_exchange() {
                 contents(at) == ["XY", "01", third] && names(at)[1].starts_with("new.conflict-")
             });
         }
+    }
+}
+
+#[test]
+fn a_hard_link_does_not_lead_to_the_conflict_copy_of_another_name() {
+    let world = World::new();
+    let cluster = world.dir.path().join("pg");
+    let _playground = scratch_playground(&cluster);
+    let [here, there] = ["mount-0", "mount-1"].map(|name| cluster.join(name));
+    let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
+    writer.run("write('old', b'0'); os.link('old', 'other')");
+    writer.run("os.getxattr('.', 'user.forebay.current'); os.stat('other')");
+    writer.run("log = open('old', 'ab', 0); log.write(b'1')");
+    other.run("os.getxattr('.', 'user.forebay.current'); os.rename('old', 'new')");
+    writer.send("log.close()");
+    assert_eq!(writer.answer().as_deref(), Some("ESTALE"));
+    for at in [&here, &there] {
+        eventually("each name has its own bytes", PATIENCE, || {
+            fs::read(at.join("other")).unwrap() == b"0" && contents(at) == ["0", "01", "0"]
+        });
     }
 }
