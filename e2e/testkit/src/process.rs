@@ -2,9 +2,9 @@
 
 use crate::interrupt::Entered;
 use anyhow::{Context, bail};
-use parking_lot::Mutex;
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
+    fs::{MemfdFlags, OFlags, fcntl_setfl, memfd_create},
     io::Errno,
     mount::{UnmountFlags, unmount},
     process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open},
@@ -13,14 +13,12 @@ use serde::Deserialize;
 use std::{
     env,
     ffi::{OsStr, OsString},
-    io::{BufRead, BufReader, Read},
-    os::unix::process::CommandExt,
+    fs::File,
+    io::{BufRead, BufReader},
+    os::unix::{fs::FileExt, process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{
-        Arc,
-        mpsc::{Receiver, RecvTimeoutError, TryRecvError, channel},
-    },
+    sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, channel},
     thread,
     time::{Duration, Instant},
 };
@@ -191,15 +189,17 @@ impl Forebay {
 
     /// Starts it in the background.
     pub fn spawn(mut self) -> anyhow::Result<Running> {
+        let errors = File::from(memfd_create("stderr", MemfdFlags::CLOEXEC)?);
+        // Its children write there too.
+        fcntl_setfl(&errors, OFlags::APPEND)?;
         let mut child = self
             .command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
+            .stderr(errors.try_clone()?)
             .spawn()
             .context("cannot start forebay")?;
         let stdout = child.stdout.take().context("no standard output")?;
-        let stderr = child.stderr.take().context("no standard error")?;
         let (send, lines) = channel();
         thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
@@ -207,21 +207,11 @@ impl Forebay {
                 let _ = send.send(line);
             }
         });
-        let errors = Arc::new(Mutex::new(Vec::new()));
-        let (gather, (gathering, gathered)) = (Arc::clone(&errors), channel());
-        thread::spawn(move || {
-            let (mut stderr, _gathering) = (stderr, gathering);
-            let mut buffer = [0; 4096];
-            while let Ok(read @ 1..) = stderr.read(&mut buffer) {
-                gather.lock().extend_from_slice(&buffer[..read]);
-            }
-        });
         Ok(Running {
             _entered: Entered::process(child.id()),
             child,
             lines,
             errors,
-            gathered,
         })
     }
 }
@@ -232,9 +222,8 @@ pub struct Running {
     _entered: Entered,
     child: Child,
     lines: Receiver<String>,
-    errors: Arc<Mutex<Vec<u8>>>,
-    /// Closes when standard error was read to its end.
-    gathered: Receiver<()>,
+    /// Its standard error. A file has each line as soon as it is written; the reader of a pipe can lag.
+    errors: File,
 }
 
 impl Running {
@@ -245,7 +234,12 @@ impl Running {
 
     /// What it wrote to standard error so far.
     pub fn stderr(&self) -> String {
-        String::from_utf8_lossy(&self.errors.lock()).into_owned()
+        let size = self.errors.metadata().expect("it is in memory").len();
+        let mut bytes = vec![0; size as usize];
+        self.errors
+            .read_exact_at(&mut bytes, 0)
+            .expect("it only grows");
+        String::from_utf8_lossy(&bytes).into_owned()
     }
 
     /// The next line of its standard output.
@@ -287,8 +281,6 @@ impl Running {
         let end = Instant::now() + limit;
         loop {
             if let Some(status) = self.child.try_wait()? {
-                // Its children may keep the pipe open.
-                let _ = self.gathered.recv_timeout(Duration::from_millis(500));
                 return Ok(status);
             }
             if Instant::now() >= end {
@@ -495,6 +487,36 @@ pub fn detach(mount_point: &Path) {
             if !helped.is_ok_and(|status| status.success()) {
                 return;
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Starts shells that write much to standard error, end it with `last`, and then run `next`.
+    fn complaining(next: &str) -> impl Iterator<Item = Running> {
+        let script = format!("printf '%60000s' last >&2; {next}");
+        (0..200).map(move |_| {
+            let shell = Forebay::at(Path::new("sh"), "-c");
+            shell.arg(&script).spawn().unwrap()
+        })
+    }
+
+    #[test]
+    fn the_error_of_a_process_that_ends_has_its_last_words() {
+        for mut process in complaining("exit 1") {
+            let said = process.line(READY).unwrap_err().to_string();
+            assert!(said.ends_with("last"), "cut after {} bytes", said.len());
+        }
+    }
+
+    #[test]
+    fn what_was_logged_before_a_line_is_there_with_the_line() {
+        for mut process in complaining("echo ready") {
+            assert_eq!(process.line(READY).unwrap(), "ready");
+            assert_eq!(process.stderr().len(), 60000);
         }
     }
 }

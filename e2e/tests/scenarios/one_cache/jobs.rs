@@ -56,9 +56,7 @@ fn loads_and_warm_ups_are_listed_and_can_be_cancelled() {
     );
     cancel(&mount, &when(&mount, "load", "running"));
     assert_eq!(load.wait(PATIENCE).unwrap().code(), Some(1));
-    eventually("the client says why", PATIENCE, || {
-        load.stderr().contains("was cancelled")
-    });
+    assert!(load.stderr().contains("was cancelled"), "{}", load.stderr());
 
     let spec = v1::WarmupSpec {
         path: "/set".into(),

@@ -28,8 +28,7 @@ fn assert_refused(world: &World, reason: &str) {
         .arg(format!("s3://{BUCKET}"))
         .spawn()
         .unwrap();
-    let said = local.line(super::PATIENCE).unwrap_err().to_string();
-    crate::world::eventually(&said, super::PATIENCE, || local.stderr().ends_with('\n'));
+    local.line(super::PATIENCE).unwrap_err();
     let said = local.stderr();
     assert!(said.contains(reason) && said.lines().count() == 1, "{said}");
     assert!(files(&state) == before, "files have changed: {said}");
