@@ -1,7 +1,7 @@
 //! A session with the masters: operations on the namespace that take effect exactly once, however often they are sent.
 
 use crate::{Error, Result, call::after_renames, compat, master::Master, sequence::Sequence};
-use forebay_proto::{operation::operation_to_wire, v1};
+use forebay_proto::{convert::status, operation::operation_to_wire, v1};
 use forebay_types::{Attr, Code, Level, Op, RequestId, SessionId};
 use parking_lot::Mutex;
 use std::sync::{
@@ -18,15 +18,18 @@ pub struct Author {
     pub extends: u64,
 }
 
+/// Called before each attempt to apply an operation. A permanent error ends the attempts.
+pub type Permit<'a> = &'a (dyn Fn() -> Result<()> + Sync);
+
 /// A session; clones are the same one.
 #[derive(Clone, Debug)]
 pub struct Session {
+    master: Master,
     shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
 struct Shared {
-    master: Master,
     client: String,
     cluster: String,
     level: Level,
@@ -46,8 +49,8 @@ impl Session {
     pub async fn open(master: &Master, client: &str) -> Result<Session> {
         let opened = open(master, client).await?;
         Ok(Session {
+            master: master.clone(),
             shared: Arc::new(Shared {
-                master: master.clone(),
                 client: client.to_owned(),
                 cluster: opened.cluster,
                 level: Level(opened.level),
@@ -58,6 +61,15 @@ impl Session {
                 ended: Notify::new(),
             }),
         })
+    }
+
+    /// The same session, but operations are retried for a minute.
+    #[must_use]
+    pub fn patient(&self) -> Session {
+        Session {
+            master: self.master.patient(),
+            ..self.clone()
+        }
     }
 
     /// The cluster's identity.
@@ -77,7 +89,7 @@ impl Session {
 
     /// Opens another session in the place of `old`, which the masters have forgotten.
     pub async fn renew(&self, old: SessionId) -> Result<()> {
-        let opened = open(&self.shared.master, &self.shared.client).await?;
+        let opened = open(&self.master, &self.shared.client).await?;
         let mut numbering = self.shared.numbering.lock();
         // Another caller may have been faster.
         if numbering.id == old {
@@ -90,7 +102,7 @@ impl Session {
     pub async fn apply_for_attr(&self, op: Op) -> Result<Attr> {
         let kind = op.kind();
         self.apply(op).await?.ok_or_else(|| {
-            let master = self.shared.master.address();
+            let master = self.master.address();
             let text = format!("{kind} at {master}: the answer has no attributes");
             Error::new(Code::Internal, text)
         })
@@ -99,24 +111,33 @@ impl Session {
     /// Applies an operation once: repeats the call with the same request id while it fails for transient reasons.
     /// Waits for background renames that concern it.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
-        let applied = after_renames(|| self.try_apply(&op, None)).await?;
+        let applied = after_renames(|| self.try_apply(&op, None, &|| Ok(()))).await?;
         Ok(applied.attr.map(Attr::from))
     }
 
     /// The same for a client that caches attributes: the answer may contain those of the changed directory.
-    pub async fn apply_with_directory(&self, op: Op, author: Author) -> Result<v1::Applied> {
-        after_renames(|| self.try_apply(&op, Some(author))).await
+    pub async fn apply_with_directory(
+        &self,
+        op: Op,
+        author: Author,
+        permit: Permit<'_>,
+    ) -> Result<v1::Applied> {
+        after_renames(|| self.try_apply(&op, Some(author), permit)).await
     }
 
     /// Each attempt gets a new id, because an id that waits for a rename would block all later requests.
-    async fn try_apply(&self, op: &Op, author: Option<Author>) -> Result<v1::Applied> {
+    async fn try_apply(
+        &self,
+        op: &Op,
+        author: Option<Author>,
+        permit: Permit<'_>,
+    ) -> Result<v1::Applied> {
         let mut renewed = false;
         loop {
             let request = self.begin().await;
             let id = request.id;
             let sent = AtomicU32::new(0);
             let answer = self
-                .shared
                 .master
                 .retrying(op.kind(), || {
                     let operation = v1::Operation {
@@ -127,8 +148,11 @@ impl Session {
                         extends: author.map_or(0, |it| it.extends),
                         ..operation_to_wire(id, op.clone())
                     };
-                    let calls = self.shared.master.calls();
-                    async move { calls.apply(operation).await }
+                    let calls = self.master.calls();
+                    async move {
+                        permit().map_err(|error| status(error.code, error.message))?;
+                        calls.apply(operation).await
+                    }
                 })
                 .await;
             match answer {

@@ -187,7 +187,7 @@ impl Worker {
                 engine: engine.clone(),
                 master: master.clone(),
                 open: opener(
-                    master.clone(),
+                    master.patient(),
                     under_stores,
                     engine.sources.activity.clone(),
                 ),

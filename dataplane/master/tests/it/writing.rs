@@ -231,6 +231,7 @@ async fn an_old_reference_leads_to_the_renamed_file_and_not_to_a_later_one() {
         let applied = session.apply_with_directory(
             rename(w, from, to),
             forebay_client::session::Author::default(),
+            &|| Ok(()),
         );
         let applied = applied.await.unwrap();
         let ino = applied.attr.map(|attr| attr.ino);

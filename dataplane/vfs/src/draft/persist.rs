@@ -383,6 +383,7 @@ impl Draft {
                     holder: 0,
                     extends,
                 },
+                &|| Ok(()),
             )
             .await;
         if record.attr.links > 1 {

@@ -105,7 +105,7 @@ impl Namespace {
         let session = Session::open(&master, &client).await?;
         let stream = Watch::open(&master, session.id(), || {}).await?;
         let mut namespace = Namespace::new(master.patient(), cache_bytes);
-        namespace.session = Some(session.clone());
+        namespace.session = Some(session.patient());
         let view = namespace.view.clone();
         view.progress.raise_level(session.first_level());
         view.cache.watched();

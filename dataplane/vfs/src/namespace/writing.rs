@@ -1,7 +1,11 @@
 //! What writers ask of the leader.
 
 use super::{Namespace, change_log::MetadataChange};
-use forebay_client::{Error, Result, call::after_renames, session::Author};
+use forebay_client::{
+    Error, Result,
+    call::after_renames,
+    session::{Author, Permit},
+};
 use forebay_proto::v1::{self, LeaseRequest};
 use forebay_types::{Attr, Code, FileRef, Ino, Name, Op};
 use std::time::{Duration, Instant};
@@ -76,10 +80,15 @@ impl Namespace {
 
     /// Applies an operation; returns the attributes of what it has created or changed.
     pub async fn apply(&self, op: Op) -> Result<Option<Attr>> {
-        self.apply_as(op, Author::default()).await
+        self.apply_as(op, Author::default(), &|| Ok(())).await
     }
 
-    pub(crate) async fn apply_as(&self, op: Op, author: Author) -> Result<Option<Attr>> {
+    pub(crate) async fn apply_as(
+        &self,
+        op: Op,
+        author: Author,
+        permit: Permit<'_>,
+    ) -> Result<Option<Attr>> {
         let none = || Error::new(Code::Unsupported, "operations need a session");
         let session = self.session.as_ref().ok_or_else(none)?;
         let (changes, is_publish) = (MetadataChange::by(&op), matches!(op, Op::Publish { .. }));
@@ -89,7 +98,7 @@ impl Namespace {
         if let Op::Remove { parent, .. } = op {
             cache.unfold(parent, asked);
         }
-        let applied = session.apply_with_directory(op, author).await;
+        let applied = session.apply_with_directory(op, author, permit).await;
         if let Ok(v1::Applied {
             directory: Some(directory),
             index,

@@ -143,6 +143,11 @@ impl Volume {
                     holder: self.holder.id,
                     ..Author::default()
                 },
+                // A lock can expire while the operation waits.
+                &|| {
+                    dirs.iter()
+                        .try_for_each(|dir| self.context.check_locks(*dir))
+                },
             )
             .await?;
         for dir in dirs {

@@ -117,6 +117,7 @@ impl Steps for Whole {
                             since,
                             ..Author::default()
                         },
+                        &|| Ok(()),
                     )
                     .await?;
                 Ok(None)

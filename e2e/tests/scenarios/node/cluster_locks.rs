@@ -3,6 +3,7 @@
 use super::{
     one_winner::two_programs, program::Program, write_back::RECOVERY, writing::volume_at, *,
 };
+use forebay_testkit::process::wait_for_end;
 
 const CLUSTER: [(&str, &str); 1] = [("locks", "cluster")];
 const OPEN: &str = "from fcntl import *; fd = os.open('file', os.O_RDWR | os.O_CREAT)";
@@ -117,4 +118,68 @@ fn a_silent_node_loses_its_locks_and_cannot_write() {
     silent.run("assert os.listdir() == ['file']");
     silent.end();
     other.end();
+}
+
+#[test]
+fn changes_wait_for_a_master_but_not_beyond_their_lock() {
+    let node = Node::in_cluster(1, 2);
+    let secret = &node.world.credentials.secret_key;
+    for key in [
+        "a/old",
+        "a/new",
+        "b/old",
+        "c/old",
+        "locked/file",
+        "locked/journal",
+    ] {
+        node.world.put_bytes(&format!("x/{key}"), b"old");
+    }
+    node.mount_with("/ns/x", "x", secret, "through", &CLUSTER)
+        .unwrap();
+    node.await_workers();
+    let at = node.attach(&volume_at(&node, 0)).unwrap();
+    let [mut holder, mut others @ ..] =
+        ["locked", "a", "b", "c"].map(|dir| Program::start(&at.join(dir)));
+    others[2].run("file = open('old', 'wb', 0); file.write(b'new')");
+    holder.run(&format!("{OPEN}; lockf(fd, LOCK_EX)"));
+    for program in others.iter_mut().chain([&mut holder]) {
+        // So that the changes wait, and not their lookups.
+        program.run("for name in os.listdir() + ['.']: os.stat(name)");
+    }
+
+    let master = node.playground.role("master").next().unwrap();
+    kill_process(
+        Pid::from_raw(master.pid.cast_signed()).unwrap(),
+        Signal::KILL,
+    )
+    .unwrap();
+    wait_for_end(master.pid, PATIENCE).unwrap();
+    let changes = [
+        "os.rename('old', 'new')",
+        "os.remove('old')",
+        "file.close()",
+    ];
+    for (program, change) in others.iter_mut().zip(changes) {
+        program.send(change);
+    }
+    // The lock counts for about 20 s more.
+    let locked = answer(&mut holder, "os.remove('journal')");
+    let _master = node.restart(master);
+
+    assert_eq!(
+        others.map(|program| program.answer().unwrap()),
+        ["ok"; 3],
+        "{}",
+        node.process.stderr()
+    );
+    assert_eq!(locked, "EIO");
+    assert_eq!(["a/old", "b/old"].map(|key| node.object(key)), [None, None]);
+    for (key, content) in [
+        ("a/new", b"old"),
+        ("c/old", b"new"),
+        ("locked/journal", b"old"),
+    ] {
+        node.await_object(key, content);
+    }
+    holder.end();
 }
