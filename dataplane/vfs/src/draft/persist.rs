@@ -168,9 +168,30 @@ impl Draft {
             if progress.custody == Custody::Shared && draft.is_changed() {
                 file = draft.copy_of(&file).await?;
             }
+            if file.metadata().is_ok_and(|file| file.len() == 0) {
+                Box::pin(draft.persist_earlier(&file)).await?;
+            }
             draft.persist_now(file, progress.latest()).await
         });
         persisted.await.map_err(|_| stopping())?
+    }
+
+    /// Persists the dirty copy of a draft that has been emptied since. An empty file waits for the dirty data of its
+    /// directory, and that copy could not get its turn meanwhile.
+    async fn persist_earlier(&self, empty: &Arc<File>) -> Result<()> {
+        let is_published = |revision| self.state.lock().progress.has_published(revision);
+        let dirty = self.state.lock().dirty.clone();
+        if let Some(dirty) =
+            dirty.filter(|it| !Arc::ptr_eq(&it.file, empty) && !is_published(it.revision))
+        {
+            let persisted = self.persist_now(dirty.file, dirty.revision).await;
+            // After a conflict, the empty content follows it to the other name.
+            if !is_published(dirty.revision) {
+                return persisted;
+            }
+            self.end_dirty().await;
+        }
+        Ok(())
     }
 
     /// Writers wait for a local copy, not for the under store.
