@@ -274,7 +274,10 @@ impl<B: Backing> Fs<B> {
         let (writer, _) = self.edit(node, OFlags::WRONLY | empties).await?;
         let resized = async {
             writer.resize(size).await?;
-            writer.sync(Durability::Crash).await
+            let saved = writer.sync(Durability::Crash).await;
+            // Another writer continues with the cut file, and its `close` has the failure. After an error here, the kernel
+            // would append at the old size, and after `ESTALE` also cut the version that has taken the name.
+            saved.or_else(|error| self.drafts.writer(node).map(drop).ok_or(error))
         };
         let resized = resized.await;
         // It fails in the same way.

@@ -260,6 +260,10 @@ impl Volume {
             return removed;
         }
         if let Some(draft) = &file.draft {
+            if draft.is_changed() || draft.writers() > 0 {
+                // The mount has shown this file, and discards it.
+                removed = Ok(());
+            }
             self.drop_name(draft).await;
         }
         drop(alone);

@@ -1,5 +1,6 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
+mod changed_elsewhere;
 mod cluster_locks;
 mod costs;
 mod crash_matrix;

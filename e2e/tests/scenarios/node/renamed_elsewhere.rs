@@ -7,7 +7,7 @@ use super::{
 };
 use crate::store::Store;
 
-fn contents(dir: &Path) -> Vec<String> {
+pub(super) fn contents(dir: &Path) -> Vec<String> {
     let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
     names(dir).into_iter().map(read).collect()
 }
