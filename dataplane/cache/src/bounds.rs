@@ -127,11 +127,17 @@ impl Store {
             .any(|it| self.is_spare(size, it.taken, it.limit))
     }
 
-    /// The same for all the quotas of a mount.
-    pub fn has_spare_quota(&self, mount: MountId, size: u64) -> bool {
-        self.tenants_of(mount)
-            .iter()
-            .all(|tenant| self.is_spare(size, tenant.taken(&self.accounts), tenant.limit()))
+    /// Whether the tier and the quotas of a file can take all that it lacks, and stay below their low watermarks.
+    pub fn has_room_to_complete(&self, file: &CachedFile) -> bool {
+        let missing = file.size().saturating_sub(file.cached_bytes());
+        let fits = |taken: u64, limit| self.watermarks.is_low(taken.saturating_add(missing), limit);
+        let tier = Arc::clone(&file.state.lock().tier);
+        let usage = tier.usage();
+        fits(usage.taken, usage.limit)
+            && self
+                .tenants_of(file.mount())
+                .iter()
+                .all(|tenant| fits(tenant.taken(&self.accounts), tenant.limit()))
     }
 
     fn is_spare(&self, size: u64, taken: u64, limit: u64) -> bool {

@@ -163,8 +163,7 @@ impl Engine {
         treatment.has_footer
             && treatment.is_admitted
             && missing <= cached
-            && self.store.has_spare_room(file.mount(), missing)
-            && self.store.has_spare_quota(file.mount(), missing)
+            && self.store.has_room_to_complete(file)
     }
 
     /// Starts to fetch what the format or a rule says that the reader of a file will need.

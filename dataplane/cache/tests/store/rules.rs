@@ -204,6 +204,24 @@ fn a_quota_applies_within_the_limit_of_its_namespace() {
 }
 
 #[test]
+fn a_file_is_completed_only_if_all_of_it_fits_its_tier_and_its_quota() {
+    // The low watermark is at a half.
+    for (tier, quota, fits) in [(48, 48, true), (32, 48, false), (48, 32, false)] {
+        let fixture = Fixture::new(&fast(), tier * MIB);
+        let store = fixture.open();
+        let limit = TenantConfig {
+            mounts: vec![MountId(1)],
+            cache: quota * MIB,
+            pinned: 0,
+        };
+        store.set_tenants(Vec::new(), vec![limit]);
+        let table = create(&store, 1, "t.parquet", 20 * MIB);
+        fill(&store, &table, 0..10).unwrap();
+        assert_eq!(store.has_room_to_complete(&table), fits, "{tier} {quota}");
+    }
+}
+
+#[test]
 fn eviction_waits_for_a_recalled_lease_but_not_for_ever() {
     for is_released in [true, false] {
         let fixture = Fixture::new(&fast(), 10 * MIB);
