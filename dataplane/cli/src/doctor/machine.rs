@@ -43,7 +43,12 @@ pub(super) async fn check(dialer: &Dialer, args: &DoctorArgs) -> Result<Vec<Find
 /// Judges a kernel by its release.
 fn kernel(release: &str) -> Finding {
     if has_passthrough(release) {
-        let text = format!("Linux {release} reads cached files directly from the disk");
+        let caveat = if geteuid().is_root() {
+            ""
+        } else {
+            ", but only if root runs Forebay"
+        };
+        let text = format!("Linux {release} reads cached files directly from the disk{caveat}");
         return finding("kernel", Verdict::Ok, text);
     }
     let text = format!(
