@@ -4,7 +4,7 @@ use super::{
     Node, PATIENCE,
     program::Program,
     write_back::{RECOVERY, start},
-    writing::writable_volume,
+    writing::volume_at,
 };
 use crate::{releases::run, world::eventually};
 use forebay_proto::v1::ResolveRequest;
@@ -44,7 +44,11 @@ fn start_with_slow_journal() -> (Node, PathBuf) {
         .unwrap()
         .env("LD_PRELOAD", library.to_str().unwrap());
     let node = Node::around(playground, &forebay().unwrap(), 1, 2);
-    let at = writable_volume(&node, "back");
+    let secret = &node.world.credentials.secret_key;
+    // Requests that a test holds would be repeated after their timeout, and count twice.
+    node.mount_with("/ns/x", "x", secret, "back", &[("request_timeout", "5m")])
+        .unwrap();
+    let at = node.attach(&volume_at(&node, 0)).unwrap();
     node.await_workers();
     (node, at)
 }
@@ -109,7 +113,8 @@ fn a_new_file_takes_two_calls_of_the_leader_and_shares_its_commit() {
         node.await_clean();
     });
     // Until the worker knows that the store enforces conditions, it repeats each 16th PUT (decision 33).
-    assert!((FILES..=FILES + FILES / 16).contains(&(node.world.server.stats() - before).put));
+    let puts = (node.world.server.stats() - before).put;
+    assert!((FILES..=FILES + FILES / 16).contains(&puts), "{puts}");
     assert!((FILES..FILES + FILES / 8).contains(&costs.opens));
     assert!(costs.lookups <= FILES / 8);
     assert!(costs.syncs <= FILES / 6);
