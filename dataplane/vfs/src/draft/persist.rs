@@ -219,11 +219,13 @@ impl Draft {
         };
         // A successor must know of the copy before the original is uploaded.
         self.context.changed(self.id).await;
-        if let Some(dirty) = dirty {
-            self.persist_now(dirty.file, dirty.revision).await?;
-        }
+        let persisted = match dirty {
+            Some(dirty) => self.persist_now(dirty.file, dirty.revision).await,
+            None => Ok(()),
+        };
+        // After a conflict, it is published under another name.
         self.end_dirty().await;
-        Ok(())
+        persisted
     }
 
     /// To be called in the draft's turn, while nobody writes to that file.

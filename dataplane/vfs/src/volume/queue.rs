@@ -165,6 +165,7 @@ async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
     if let Err(error) = draft.persist_dirty().await
         // If another program has put something else under the name, both versions are published by now.
         && draft.is_changed()
+        && draft.is_dirty()
     {
         let is_hopeless = draft.is_uploaded() || matches!(error.code, Code::NotFound | Code::Stale);
         let refusal = refusal(context, draft, is_hopeless && draft.writers() == 0).await;

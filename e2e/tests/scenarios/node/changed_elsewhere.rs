@@ -130,3 +130,16 @@ fn emptied_files_do_not_wait_for_the_dirty_copies_of_each_other() {
         pair.node.await_object(key, b"second");
     }
 }
+
+#[test]
+fn the_conflict_of_an_emptied_file_does_not_fail_the_rename_of_its_directory() {
+    let mut pair = Pair::start("back");
+    pair.here.run(&format!(
+        "{APPEND}; os.fsync(log.fileno()); log.truncate(0)"
+    ));
+    pair.there.run(RENAME);
+    pair.there.run("os.rename('../d', '../e')");
+    assert_eq!(pair.answer("log.write(b'again'); log.close()"), "ESTALE");
+    pair.dirs = pair.dirs.map(|at| at.with_file_name("e"));
+    pair.await_contents(&["again", "old"]);
+}
