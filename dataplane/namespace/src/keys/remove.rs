@@ -90,11 +90,20 @@ impl KeyChanges {
                 }
                 deleted => deleted?,
             }
-            return self
+            return match self
                 .journal
                 .propose(Command::Made { op, moved: None })
                 .await
-                .map(drop);
+            {
+                // The object is gone. MinIO can list it as a directory while it is deleted.
+                Err(error) if error.code == Code::IsDirectory => self
+                    .namespace
+                    .sync()
+                    .compare_name(parent, &name)
+                    .await
+                    .map(drop),
+                made => made.map(drop),
+            };
         }
         let text = format!("'{name}' changes all the time in the under store");
         Err(Error::new(Code::Busy, text))

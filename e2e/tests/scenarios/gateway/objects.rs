@@ -1,8 +1,8 @@
 //! Reading, writing and listing.
 
 use super::{Gateway, OPTIONS, noise};
-use crate::{store::Store, world::BUCKET};
-use forebay_testkit::s3::{Effect, Fault, Op};
+use crate::{store::Store, world::BUCKET, writing::PATIENCE};
+use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
 use std::{fs, thread};
 
 #[test]
@@ -423,4 +423,26 @@ fn quotas_apply_and_a_refused_upload_leaves_the_object() {
         }
         assert!(gateway.get("box/a").ok().body == noise(3, 800_000));
     }
+}
+
+#[test]
+fn an_object_that_is_listed_as_a_directory_while_it_is_deleted_leaves_nothing() {
+    let gateway = Gateway::on_bucket(&[]);
+    for key in ["box/d/", "box/d/file"] {
+        gateway.put(key, b"").ok();
+    }
+    let world = &gateway.store.world;
+    let held = world.server.inject(Fault::new(Effect::Hold).on(Op::Delete));
+    let mut deletion = gateway.request("DELETE", "box/d/file").start();
+    assert!(held.wait_for_hits(1, PATIENCE));
+    // What MinIO shows for a moment. Deleting a marker lists its directory.
+    world.store.delete(BUCKET, "box/d/file").unwrap();
+    world.put_bytes("box/d/file/", b"");
+    gateway.delete("box/d/").ok();
+    world.store.delete(BUCKET, "box/d/file/").unwrap();
+    drop(held);
+
+    deletion.response().ok();
+    assert_eq!(gateway.list("box", &[]), [""; 0]);
+    assert_eq!(world.stored("box/d/"), None);
 }
