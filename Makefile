@@ -1,6 +1,7 @@
 # make demo            see it work, no bucket needed
-# make test            the Rust tests, with formats and lints
+# make test            the Rust tests
 # make t CRATE=master  the tests of one crate; TEST=name selects some of them
+# make checks          lints, links, licences and released interfaces
 # make test-all        every suite; docs/internals/contributing.md lists them
 # make bench           measure; WHAT=list names the benchmarks
 # make build           the optimized programs; make package and make image pack them
@@ -17,14 +18,16 @@ export ROCKSDB_STATIC := 1
 CARGO := cargo
 PROFILE := --release --locked
 
-# Two flavours of our crates share the compiled dependencies (docs/decisions/0002-two-build-flavours.md).
-# What ships or is measured is optimized. Tests are quick, unless FLAVOUR=optimized.
+# There are two flavours (docs/decisions/0002-two-build-flavours.md). What ships or is measured is
+# optimized. The demo is quick, and so are tests, unless FLAVOUR=optimized.
+QUICK_ROCKSDB := $(CACHE)/rocksdb-quick
+QUICK := ROCKSDB_LIB_DIR=$(QUICK_ROCKSDB)
 BIN := $(CARGO_TARGET_DIR)/release
 FLAVOUR ?= quick
 ifeq ($(FLAVOUR),quick)
 # Cargo puts only the finished programs there, so they never replace the optimized ones.
 TEST_BIN := $(CARGO_TARGET_DIR)/quick/release
-TEST_CARGO := CARGO_BUILD_BUILD_DIR=$(CARGO_TARGET_DIR) CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/quick $(CARGO)
+TEST_CARGO := $(QUICK) CARGO_BUILD_BUILD_DIR=$(CARGO_TARGET_DIR) CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/quick $(CARGO)
 TEST_PROFILE := $(PROFILE) --config .cargo/quick.toml
 else ifeq ($(FLAVOUR),optimized)
 TEST_BIN := $(BIN)
@@ -36,15 +39,24 @@ endif
 # Without root, the tests that need it are skipped (.config/nextest.toml).
 UNPRIVILEGED := $(if $(filter 0,$(shell id -u)),,--profile unprivileged)
 NEXTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) nextest run $(TEST_PROFILE) $(UNPRIVILEGED)
+# The benchmarks have a target of their own, test-bench.
+TESTED := --workspace --exclude forebay-bench
 
-.PHONY: help deps build demo package image sbom reproducible test t test-tools test-build tests unit-tests \
+.PHONY: help deps deps-quick deps-optimized build demo package image sbom reproducible test t test-tools test-build tests test-bench unit-tests \
 	integration-tests manifests references interfaces record-interfaces interfaces-tools links fmt lint \
 	lint-programs lint-scripts check-build doc deny advisories fix checks test-clients test-ci
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
 
-deps:
+deps: deps-$(FLAVOUR)
+
+deps-quick:
+	@scripts/install-deps
+	@scripts/install-rocksdb $(QUICK_ROCKSDB) $(ROCKSDB_LIB_DIR)
+	@scripts/expire-builds $(CARGO_TARGET_DIR) $(QUICK_ROCKSDB)
+
+deps-optimized:
 	@scripts/install-deps
 	@scripts/build-rocksdb $(ROCKSDB_LIB_DIR)
 	@scripts/expire-builds $(CARGO_TARGET_DIR) $(ROCKSDB_LIB_DIR)
@@ -52,15 +64,15 @@ deps:
 ## What ships
 
 TARGETS ?= --bin forebay --bin forebay-operator --bin forebay-csi
-build: deps
+build: deps-optimized
 	$(CARGO) build $(PROFILE) --workspace $(TARGETS)
 
 # Only what the demo needs: the operator and its Kubernetes client would double the first build.
 # `make build` replaces the program with the optimized one.
 demo:
 	@scripts/announce-build 30 $(BIN)/forebay
-	@$(MAKE) --no-print-directory deps
-	$(CARGO) build $(PROFILE) --config .cargo/quick.toml --config .cargo/demo.toml \
+	@$(MAKE) --no-print-directory deps-quick
+	$(QUICK) $(CARGO) build $(PROFILE) --config .cargo/quick.toml --config .cargo/demo.toml \
 		--workspace --bin forebay --bin forebay-demo
 	$(BIN)/forebay-demo
 
@@ -91,7 +103,7 @@ reproducible: image
 
 test:
 	@scripts/announce-build $(if $(wildcard $(BIN)/forebay),30,55) $(TEST_BIN)/forebay
-	@MAKE="$(MAKE)" scripts/steps deps fmt test-build lint tests
+	@MAKE="$(MAKE)" scripts/steps deps fmt test-build tests
 
 # The Python package, the Hadoop jar, and S3 clients on the gateway. Needs Java and micromamba.
 test-clients:
@@ -108,19 +120,23 @@ test-tools:
 
 # Programs and tests in one run of Cargo, which keeps all cores busy.
 test-build: deps test-tools
-	$(TEST_CARGO) build $(TEST_PROFILE) --workspace --bins --tests
+	$(TEST_CARGO) build $(TEST_PROFILE) $(TESTED) --bins --tests
 
 tests: test-build
-	$(NEXTEST) --workspace
+	$(NEXTEST) $(TESTED)
 ifdef UNPRIVILEGED
 	@echo "Skipped, because they need root:"
-	@$(TEST_CARGO) nextest list $(TEST_PROFILE) $(UNPRIVILEGED) --workspace --cargo-quiet \
+	@$(TEST_CARGO) nextest list $(TEST_PROFILE) $(UNPRIVILEGED) $(TESTED) --cargo-quiet \
 		--ignore-default-filter --filterset 'not default()'
 endif
 unit-tests: test-build
-	$(NEXTEST) --workspace --lib --bins
+	$(NEXTEST) $(TESTED) --lib --bins
 integration-tests: test-build
-	$(NEXTEST) --workspace --test '*'
+	$(NEXTEST) $(TESTED) --test '*'
+
+# The programs of e2e/bench, each at a small size.
+test-bench: test-build
+	$(NEXTEST) --package forebay-bench --package forebay-features
 
 # Manifests, examples and Helm chart: they build, and the chart says what the manifests say. After a change: scripts/chart.
 manifests: deps test-tools
@@ -135,7 +151,7 @@ include clients/s3/s3.mk
 ## Checks
 
 checks:
-	@MAKE="$(MAKE)" scripts/steps --keep-going links lint-scripts check-build deny test-ci test-against references interfaces manifests
+	@MAKE="$(MAKE)" scripts/steps --keep-going lint links lint-scripts check-build deny test-ci test-against references interfaces manifests
 
 # How CI chooses its suites.
 test-ci:

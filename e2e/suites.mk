@@ -61,7 +61,7 @@ e2e:
 
 # The upgrade from the last commit without certificates, on such a cluster. The first run builds that commit.
 e2e-upgrade: test-build kubernetes
-	scripts/build-revision 22311e7 $(CACHE)/clear-text
+	$(QUICK) scripts/build-revision 22311e7 $(CACHE)/clear-text
 	$(SCENARIOS) --upgrade-from $(CACHE)/clear-text
 
 ## Releases (docs/internals/contributing.md)
@@ -74,9 +74,9 @@ LAST_RELEASE := 0.3
 
 # Builds each release once.
 releases: release-0.1 release-0.2 release-0.3
-release-%: deps
+release-%: deps-quick
 	$(if $(COMMIT_$*),,$(error there is no release '$*': use 0.1 to $(LAST_RELEASE)))
-	scripts/build-revision $(COMMIT_$*) $(RELEASES)/$*
+	$(QUICK) scripts/build-revision $(COMMIT_$*) $(RELEASES)/$*
 
 # From the last release and back under load: process by process, and on Kubernetes.
 upgrade-processes: test-build release-$(LAST_RELEASE)
@@ -104,6 +104,7 @@ fixtures: test-build release-$(RELEASE)
 SECONDS ?= 3600
 soak: soak-changes
 	@scripts/install-deps soak
+	$(TEST_CARGO) build $(TEST_PROFILE) --workspace --bin forebay-soak
 	$(TEST_BIN)/forebay-soak --seconds $(SECONDS)
 
 # Writes, renames and moves on MinIO while leaders are killed, with the checker of the simulation.
@@ -188,7 +189,7 @@ test-cargo-install: test-build
 
 ## As long as you like, and so without the time limits of nextest. `make test` runs a sample of each.
 
-UNLIMITED = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) test $(TEST_PROFILE) --workspace
+UNLIMITED = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) test $(TEST_PROFILE) $(TESTED)
 
 # Random calls on a mount and on a local directory, which must agree: make model RUNS=1000.
 RUNS ?= 200

@@ -32,12 +32,12 @@ MEASURE = FOREBAY_BIN=$(MEASURED) PYTHONPATH=clients/tests:e2e/tests/benchmarks 
 bench-other: $(AGAINST_PROGRAM)
 bench-program: bench-other $(if $(PROGRAM),$(MEASURED),build)
 
-bench-build: deps
+bench-build: deps-optimized
 	$(CARGO) build $(PROFILE) --workspace --bins
 
 $(RELEASES)/optimized/forebay-%:
 	$(if $(COMMIT_$*),,$(error there is no release '$*': use 0.1 to $(LAST_RELEASE), or the path of a program))
-	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory deps-optimized
 	scripts/build-optimized $(COMMIT_$*) $@
 
 bench-this-tree:
@@ -80,7 +80,7 @@ bench-many: bench-program
 	$(MEASURE) python3 -B -m many_files $(BENCH)
 
 #: pods            a Dataset against an emptyDir, in a pod; BENCH="--only create,large"
-bench-pods: bench-this-tree deps
+bench-pods: bench-this-tree deps-optimized
 	scripts/install-kubernetes
 	$(CARGO) build $(PROFILE) --workspace $(TARGETS) --bin forebay-bench-pods
 	$(BIN)/forebay-bench-pods $(BENCH)
