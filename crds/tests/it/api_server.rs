@@ -1,41 +1,74 @@
 //! What an API server does with an object before it stores it.
 
 use forebay_crds::crds;
-use kube::core::cel::{Validator, apply_defaults};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::core::cel::{CompiledSchema, Validator, apply_defaults, compile_schema};
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    sync::{LazyLock, OnceLock},
+};
+
+/// One CustomResourceDefinition. Its rules are compiled once, when a test first needs them.
+struct Kind {
+    name: String,
+    api_version: String,
+    schema: Value,
+    shape: jsonschema::Validator,
+    rules: OnceLock<CompiledSchema>,
+}
+
+static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| crds().iter().map(Kind::new).collect());
+
+impl Kind {
+    fn new(crd: &CustomResourceDefinition) -> Kind {
+        let version = &crd.spec.versions[0];
+        let schema = &version.schema.as_ref().unwrap().open_api_v3_schema;
+        let schema = serde_json::to_value(schema).unwrap();
+        Kind {
+            name: crd.spec.names.kind.clone(),
+            api_version: format!("{}/{}", crd.spec.group, version.name),
+            shape: jsonschema::validator_for(&schema).unwrap(),
+            rules: OnceLock::new(),
+            schema,
+        }
+    }
+
+    fn of(object: &Value) -> &'static Kind {
+        let kind = KINDS.iter().find(|kind| object["kind"] == kind.name);
+        let kind = kind.unwrap_or_else(|| panic!("no such kind: {object}"));
+        assert_eq!(object["apiVersion"], kind.api_version);
+        kind
+    }
+
+    fn rules(&self) -> &CompiledSchema {
+        self.rules.get_or_init(|| compile_schema(&self.schema))
+    }
+}
 
 /// The schema of the kind of `object`.
-pub(crate) fn schema(object: &Value) -> Value {
-    let crd = crds()
-        .into_iter()
-        .find(|crd| object["kind"] == crd.spec.names.kind)
-        .unwrap_or_else(|| panic!("no such kind: {object}"));
-    let version = &crd.spec.versions[0];
-    let api_version = format!("{}/{}", crd.spec.group, version.name);
-    assert_eq!(object["apiVersion"], api_version.as_str());
-    let schema = version.schema.as_ref().unwrap();
-    serde_json::to_value(&schema.open_api_v3_schema).unwrap()
+pub(crate) fn schema(object: &Value) -> &'static Value {
+    &Kind::of(object).schema
 }
 
 /// The object with its defaults, or what is wrong with it, each in a line: fields that nobody knows
 /// (`kubectl apply` asks for that), the schema, keys of lists, and the rules, also those of an edit of `old`.
 pub(crate) fn admit(object: &Value, old: Option<&Value>) -> Result<Value, Vec<String>> {
-    let schema = schema(object);
+    let kind = Kind::of(object);
+    let schema = &kind.schema;
     let mut wrong = Vec::new();
-    unknown(&schema, object, "", &mut wrong);
-    let object = apply_defaults(&schema, object);
-    let validator = jsonschema::validator_for(&schema).unwrap();
-    for error in validator.iter_errors(&object) {
+    unknown(schema, object, "", &mut wrong);
+    let object = apply_defaults(schema, object);
+    for error in kind.shape.iter_errors(&object) {
         wrong.push(format!(
             "{}: {error}",
             dotted(&error.instance_path().to_string())
         ));
     }
-    duplicates(&schema, &object, "", &mut wrong);
+    duplicates(schema, &object, "", &mut wrong);
     // As in an API server, rules are for what has the right shape.
     if wrong.is_empty()
-        && let Err(errors) = Validator::new().validate(&schema, &object, old)
+        && let Err(errors) = Validator::new().validate_compiled(kind.rules(), &object, old)
     {
         for error in errors.as_slice() {
             wrong.push(error.to_string());

@@ -94,7 +94,7 @@ fn every_rule_has_a_case() {
     let mut reasons = Vec::new();
     for file in files("tests/cases") {
         let documents = documents(&file);
-        messages(&schema(&documents[0]), &mut uncovered);
+        messages(schema(&documents[0]), &mut uncovered);
         for case in documents {
             let reason = case.get("refused").or_else(|| case.get("refusedEdit"));
             reasons.extend(reason.and_then(Value::as_str).map(str::to_owned));

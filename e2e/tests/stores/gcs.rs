@@ -1,4 +1,4 @@
-//! Google Cloud Storage: fake-gcs-server. It has no changes in the XML API: `dataplane/ufs/tests/gcs.rs` tests
+//! Google Cloud Storage: fake-gcs-server. It has no changes in the XML API: `dataplane/ufs/tests/it/gcs.rs` tests
 //! them.
 
 use super::{

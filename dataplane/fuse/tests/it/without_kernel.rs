@@ -1,13 +1,7 @@
 //! The file system without a kernel: real metadata client, a master and a worker in memory.
-#![allow(clippy::unwrap_used, reason = "tests and what supports them")]
 
-#[path = "support/local.rs"]
-#[expect(dead_code, reason = "shared with the tests of the mount")]
-mod local;
-#[path = "../../client/tests/support/master.rs"]
-#[expect(dead_code, reason = "shared with the tests of the client")]
-mod master;
-
+use crate::local::{Conduct, FakeLocal, bytes};
+use crate::master::{FakeMaster, ROOT};
 use forebay_client::{DraftRecord, LocalWorker, Master, ReadAhead, RemoteReader};
 use forebay_fuse::{
     fs::{Failure, Fs, MountRoot},
@@ -19,8 +13,6 @@ use forebay_rpc::Dialer;
 use forebay_types::{Code, Ino};
 use forebay_vfs::{DirtySnapshot, DraftId, Namespace, Snapshot, Source, Vfs};
 use futures::FutureExt;
-use local::{Conduct, FakeLocal, bytes};
-use master::{FakeMaster, ROOT};
 use std::{fs::File, io, pin::pin, sync::Arc, time::Duration};
 use tokio_util::sync::{CancellationToken, DropGuard};
 

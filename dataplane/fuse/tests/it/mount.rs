@@ -1,20 +1,9 @@
 //! The promises of SEMANTICS.md on a real mount. Needs root and `/dev/fuse`.
-#![allow(clippy::unwrap_used, reason = "tests and what supports them")]
 
-#[path = "support/fixture.rs"]
-#[expect(dead_code, reason = "shared with the measurements")]
-mod fixture;
-#[path = "support/local.rs"]
-#[expect(dead_code, reason = "shared with the tests without a kernel")]
-mod local;
-#[path = "../../client/tests/support/master.rs"]
-#[expect(dead_code, reason = "shared with the tests of the client")]
-mod master;
-
-use fixture::{Fixture, fixture, until};
+use crate::fixture::{Fixture, fixture, until};
+use crate::local::{Conduct, bytes};
+use crate::master::ROOT;
 use forebay_client::LeaseEvent;
-use local::{Conduct, bytes};
-use master::ROOT;
 use std::{
     fs::{self, File},
     io::{self, Read},

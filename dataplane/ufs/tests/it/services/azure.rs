@@ -1,4 +1,4 @@
-use crate::server::{Answer, MISSING, Server, version};
+use super::server::{Answer, MISSING, Server, version};
 use forebay_types::Code;
 use forebay_ufs::{Depth, Precondition};
 use futures::TryStreamExt as _;

@@ -1,4 +1,4 @@
-use crate::server::{Answer, MISSING, Server, version};
+use super::server::{Answer, MISSING, Server, version};
 use bytes::Bytes;
 use forebay_types::Code;
 use forebay_ufs::{Depth, Part, Precondition, Upload};

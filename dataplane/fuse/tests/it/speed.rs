@@ -1,19 +1,8 @@
 //! How fast the host is with files that are whole on the node, against the same files natively. Prints
 //! a table of rates and ratios; asserts nothing, since a busy machine would fail it.
-#![allow(clippy::unwrap_used, reason = "tests and what supports them")]
 
-#[path = "support/fixture.rs"]
-#[expect(dead_code, reason = "shared with the tests of the mount")]
-mod fixture;
-#[path = "support/local.rs"]
-#[expect(dead_code, reason = "shared with the tests of the mount")]
-mod local;
-#[path = "../../client/tests/support/master.rs"]
-#[expect(dead_code, reason = "shared with the tests of the client")]
-mod master;
-
-use fixture::{Fixture, fixture};
-use master::ROOT;
+use crate::fixture::{Fixture, fixture};
+use crate::master::ROOT;
 use std::{
     fs::{self, File},
     io::Read,
