@@ -46,4 +46,5 @@ pub use status::{Counters, TierStatus};
 pub use store::Store;
 pub use survey::Summary;
 pub use tenant::{ReachedLimits, TenantConfig};
+pub use tier::layout;
 pub use unsent::Unsent;

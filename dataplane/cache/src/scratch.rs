@@ -6,6 +6,7 @@ use crate::{
     tier::{
         Tier,
         device::{copy, give_name, make_dir},
+        layout::SCRATCH,
     },
 };
 use forebay_types::ScratchContent;
@@ -16,8 +17,6 @@ use std::{
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
-
-const SCRATCH: &str = "scratch";
 
 /// The bytes that count for a content. Holes do not, but every content counts.
 fn bytes(content: &Metadata) -> u64 {
@@ -31,9 +30,14 @@ pub(crate) fn total_bytes(tier: &Path) -> u64 {
         .flatten()
         .flatten();
     entries
+        .filter(|entry| name_of(entry).is_some())
         .filter_map(|entry| entry.metadata().ok())
         .map(|content| bytes(&content))
         .sum()
+}
+
+fn name_of(entry: &fs::DirEntry) -> Option<ScratchContent> {
+    ScratchContent::parse(entry.file_name().to_str()?)
 }
 
 fn path(tier: &Tier, name: ScratchContent) -> PathBuf {
@@ -107,8 +111,8 @@ impl Store {
             .tiers
             .iter()
             .flat_map(|tier| fs::read_dir(tier.dir.join(SCRATCH)));
-        let name = |entry: fs::DirEntry| ScratchContent::parse(entry.file_name().to_str()?);
-        dirs.flatten().flatten().filter_map(name).collect()
+        let entries = dirs.flatten().flatten();
+        entries.filter_map(|entry| name_of(&entry)).collect()
     }
 }
 

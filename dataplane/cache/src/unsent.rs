@@ -3,7 +3,10 @@
 
 use crate::{
     Error, Store,
-    tier::device::{give_name, make_dir, random},
+    tier::{
+        device::{give_name, make_dir, random},
+        layout::{RECORD, UNSENT, parse_random},
+    },
 };
 use forebay_types::Name;
 use rustix::{fs::CWD, io::Errno};
@@ -16,8 +19,6 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-const UNSENT: &str = "unsent";
-const RECORD: &str = "record";
 /// Older files are deleted when another one is added.
 const MAX_AGE: Duration = Duration::from_hours(7 * 24);
 
@@ -66,7 +67,7 @@ impl Store {
             .tiers
             .iter()
             .flat_map(|tier| fs::read_dir(tier.dir.join(UNSENT)));
-        let id = |entry: fs::DirEntry| u64::from_str_radix(entry.file_name().to_str()?, 16).ok();
+        let id = |entry: fs::DirEntry| parse_random(entry.file_name().to_str()?);
         dirs.flatten().flatten().filter_map(id).collect()
     }
 
@@ -116,9 +117,10 @@ fn remove(dir: &Path) -> io::Result<()> {
 
 fn remove_before(unsent: &Path, time: SystemTime) -> io::Result<()> {
     for entry in fs::read_dir(unsent)? {
-        let path = entry?.path();
-        if path.extension().is_none() && path.metadata()?.modified()? < time {
-            remove(&path)?;
+        let entry = entry?;
+        let is_own = entry.file_name().to_str().and_then(parse_random).is_some();
+        if is_own && entry.metadata()?.modified()? < time {
+            remove(&entry.path())?;
         }
     }
     Ok(())
@@ -146,7 +148,9 @@ mod tests {
         let now = unsent.metadata().unwrap().modified().unwrap();
         remove_before(&unsent, now - MAX_AGE).unwrap();
         assert_eq!(count(), 4);
+        fs::create_dir(unsent.join("mail")).unwrap();
         remove_before(&unsent, now + MAX_AGE).unwrap();
-        assert_eq!(count(), 0);
+        assert_eq!(count(), 1);
+        assert!(unsent.join("mail").exists());
     }
 }

@@ -1,10 +1,13 @@
 //! `forebay erase`: deletes the files of a stopped worker.
 
 use crate::{args::EraseArgs, failure::Failure, signal::StopSignals};
-use std::{fs, io, path::Path};
-
-/// What a worker creates in its directory. It renames `.worker.sock` to `worker.sock`.
-const WORKER_FILES: [&str; 5] = ["cache", "worker", "worker.sock", ".worker.sock", "tls"];
+use forebay_service::data_dir::DataDir;
+use forebay_worker::tier_layout;
+use std::{
+    fs, io,
+    os::unix::fs::FileTypeExt as _,
+    path::{Path, PathBuf},
+};
 
 pub(crate) async fn run(args: EraseArgs) -> Result<(), Failure> {
     let mut stop = StopSignals::install()?;
@@ -21,20 +24,16 @@ pub(crate) async fn run(args: EraseArgs) -> Result<(), Failure> {
 fn erase(dir: &Path, all: bool) -> Result<(), Failure> {
     let failed =
         |error: io::Error| Failure::run(format!("cannot erase {}: {error}", dir.display()));
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries.map_err(failed)?,
-    };
-    for entry in entries {
-        let name = entry.map_err(failed)?.file_name();
-        if !all && !WORKER_FILES.iter().any(|file| name == *file) {
-            return Err(Failure::run(format!(
-                "{} contains '{}', which no worker created; nothing was deleted. Use the directory \
-                 that a worker was configured with, or --all to delete everything in it",
-                dir.display(),
-                name.display()
-            )));
-        }
+    if !dir.try_exists().map_err(failed)? {
+        return Ok(());
+    }
+    if !all && let Some(path) = foreign_path(dir).map_err(failed)? {
+        return Err(Failure::run(format!(
+            "{} contains '{}', which no worker created; nothing was deleted. Use the directory \
+             that a worker was configured with, or --all to delete everything in it",
+            dir.display(),
+            path.strip_prefix(dir).unwrap_or(&path).display()
+        )));
     }
     let mut dirty = ["cache/dirty", "cache/pending"]
         .map(|it| dir.join(it))
@@ -50,6 +49,31 @@ fn erase(dir: &Path, all: bool) -> Result<(), Failure> {
     remove(dir).map_err(failed)?;
     println!("erased {}", dir.display());
     Ok(())
+}
+
+/// Something below `dir` that is not proved to be a worker's. A name alone proves nothing.
+fn foreign_path(dir: &Path) -> io::Result<Option<PathBuf>> {
+    let data_dir = dir.join("worker");
+    let has_own_data = DataDir::check(&data_dir, "worker").is_ok();
+    let has_run = tier_layout::is_tier(&dir.join("cache")) || has_own_data && data_dir.exists();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let is_own = match entry.file_name().to_str() {
+            Some("cache") => match tier_layout::foreign_path(&entry.path())? {
+                None => true,
+                found => return Ok(found),
+            },
+            Some("worker") => has_own_data,
+            Some("tls") => has_run,
+            // A worker renames the second to the first.
+            Some("worker.sock" | ".worker.sock") => entry.file_type()?.is_socket(),
+            _ => false,
+        };
+        if !is_own {
+            return Ok(Some(entry.path()));
+        }
+    }
+    Ok(None)
 }
 
 /// Empties a mount point instead of removing it, because its container cannot remove it.
@@ -78,21 +102,54 @@ fn remove(dir: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::net::UnixListener;
+
+    fn write(path: &Path) {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "x").unwrap();
+    }
+
+    fn fill_as_worker(dir: &Path) {
+        DataDir::open(&dir.join("worker"), "worker").unwrap();
+        for path in ["cache/tier.id", "cache/files/01/1.1", "tls/key"] {
+            write(&dir.join(path));
+        }
+        UnixListener::bind(dir.join(".worker.sock")).unwrap();
+    }
+
+    #[test]
+    fn the_names_of_a_worker_prove_nothing() {
+        for path in [
+            "cache/thesis",
+            "cache/files/01/1.1",
+            "worker/main.py",
+            "tls/key",
+            "worker.sock",
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            write(&dir.path().join(path));
+            erase(dir.path(), false).unwrap_err();
+            assert!(dir.path().join(path).exists(), "{path}");
+        }
+        let dir = tempfile::tempdir().unwrap();
+        fill_as_worker(dir.path());
+        write(&dir.path().join("cache/thesis"));
+        let refused = erase(dir.path(), false).unwrap_err().to_string();
+        assert!(refused.contains("'cache/thesis'"), "{refused}");
+    }
 
     #[test]
     fn only_files_of_workers_are_erased() {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("uid");
-        fs::create_dir_all(dir.join("cache/00")).unwrap();
-        fs::write(dir.join("cache/00/page"), "x").unwrap();
-        fs::write(dir.join(".worker.sock"), "").unwrap();
+        fill_as_worker(&dir);
         fs::write(dir.join("photo"), "y").unwrap();
         let refused = erase(&dir, false).unwrap_err().to_string();
         assert!(refused.contains("'photo'"), "{refused}");
-        assert!(dir.join("cache/00/page").exists());
+        assert!(dir.join("cache/files/01/1.1").exists());
         erase(&dir, true).unwrap();
         assert!(!dir.exists());
-        fs::create_dir_all(dir.join("worker")).unwrap();
+        fill_as_worker(&dir);
         erase(&dir, false).unwrap();
         assert!(!dir.exists());
         erase(&dir, false).unwrap();

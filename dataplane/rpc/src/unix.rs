@@ -2,7 +2,7 @@
 
 use std::{
     fs, io,
-    os::unix::fs::{MetadataExt, PermissionsExt},
+    os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
@@ -18,6 +18,8 @@ pub fn bind_private<L>(path: &Path, bind: impl FnOnce(&Path) -> io::Result<L>) -
     let mut hidden = std::ffi::OsString::from(".");
     hidden.push(name);
     let temporary = path.with_file_name(hidden);
+    require_socket_or_nothing(path)?;
+    require_socket_or_nothing(&temporary)?;
     match fs::remove_file(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -31,6 +33,19 @@ pub fn bind_private<L>(path: &Path, bind: impl FnOnce(&Path) -> io::Result<L>) -
         return Err(error);
     }
     Ok(listener)
+}
+
+fn require_socket_or_nothing(path: &Path) -> io::Result<()> {
+    match fs::symlink_metadata(path) {
+        Ok(found) if !found.file_type().is_socket() => Err(io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            format!(
+                "{} exists and is no socket: use another path",
+                path.display()
+            ),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Removes a socket when dropped, unless another process has replaced it.
@@ -87,5 +102,15 @@ mod tests {
         assert!(path.exists(), "the successor's");
         drop(second);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_file_is_not_replaced_by_a_socket() {
+        for name in ["s", ".s"] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join(name), "mine").unwrap();
+            bind_private(&dir.path().join("s"), |path| UnixListener::bind(path)).unwrap_err();
+            assert_eq!(fs::read(dir.path().join(name)).unwrap(), b"mine");
+        }
     }
 }

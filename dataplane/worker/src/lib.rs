@@ -10,6 +10,8 @@
 //! Invariants: a page is requested once at a time; a reader never sees bytes of another version
 //! than it opened; cache failures cost time, never an error; everything that waits has a bound.
 
+pub use forebay_cache::layout as tier_layout;
+
 use anyhow::Context as _;
 use api::{grpc::WorkerService, local::LocalSession, socket};
 use dirty::{

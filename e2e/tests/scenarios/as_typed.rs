@@ -163,3 +163,26 @@ fn a_stray_blank_is_named() {
         assert_eq!(said.contains("the URI ends in a blank"), is_named, "{said}");
     }
 }
+
+#[test]
+fn a_tier_is_refused_where_it_would_take_a_users_folder() {
+    let world = World::new();
+    let disk = world.dir.path().join("disk");
+    let invoice = disk.join("pending/invoice.pdf");
+    fs::create_dir_all(disk.join("pending")).unwrap();
+    fs::write(&invoice, "mine").unwrap();
+    fs::create_dir_all(world.mount_point()).unwrap();
+    let command = world
+        .with_store("local")
+        .arg("--data-dir")
+        .arg(world.dir.path().join("state"))
+        .arg(format!("--tier=SSD={}:64MiB", disk.display()));
+    let uri = format!("s3://{BUCKET}");
+    let started = Local::start(command, &world.mount_point(), [uri]);
+    let refusal = format!("{:#}", started.err().expect("the tier is refused"));
+    assert!(
+        refusal.contains("disk/pending was not created by Forebay"),
+        "{refusal}"
+    );
+    assert_eq!(fs::read(invoice).unwrap(), b"mine");
+}

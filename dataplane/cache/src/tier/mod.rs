@@ -27,6 +27,7 @@ use watermark::{Usage, Watermarks};
 pub(crate) mod admission;
 pub(crate) mod device;
 pub(crate) mod exclusive;
+pub mod layout;
 mod renumber;
 pub(crate) mod watermark;
 
@@ -105,6 +106,12 @@ impl Tier {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Err(Error::Config(format!(
                     "tier {} is in use by another process: give each worker its own directory",
+                    config.dir.display()
+                )));
+            }
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {
+                return Err(Error::Config(format!(
+                    "cannot start a tier in {0}: {error}, and the tier needs that name; use a directory of its own, such as {0}/forebay",
                     config.dir.display()
                 )));
             }

@@ -1,6 +1,6 @@
 //! Dirty files are named after their inode numbers, which change when a tier is copied or moved to another disk.
 
-use super::device::{RECORD, random};
+use super::{device::random, layout::RECORD};
 use std::{
     fs, io,
     os::unix::fs::MetadataExt as _,

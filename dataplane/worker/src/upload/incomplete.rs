@@ -6,6 +6,7 @@
 
 use super::writer_of;
 use crate::{dirty::table::random_id, source::from_ufs, upload::Uploads};
+use forebay_cache::layout::{UPLOADS, parse_random};
 use forebay_client::Result;
 use forebay_proto::v1::UploadRecord;
 use forebay_types::{Media, MountId, ShownMount, Side};
@@ -24,6 +25,8 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_mins(5);
 /// How long an abort is retried.
 const MAX_AGE: Duration = Duration::from_hours(7 * 24);
+/// Larger files, in bytes, are no records.
+const MAX_RECORD: u64 = 64 << 10;
 
 /// An upload under way. If it is dropped before [`Uploads::end_upload`], it is aborted later.
 pub(crate) struct Incomplete {
@@ -41,17 +44,25 @@ fn write_record(dir: &Path, record: &UploadRecord) -> io::Result<(PathBuf, File)
     Ok((path, file))
 }
 
-/// The record in a file that nobody has locked. Deletes one that is too old.
+/// The record in a file that nobody has locked. Deletes one that is too old. A tier's `uploads` may have a user's files, too.
 fn abandoned(path: &Path) -> Option<UploadRecord> {
+    parse_random(path.file_name()?.to_str()?)?;
     let file = File::open(path).ok()?;
     file.try_lock().ok()?;
-    let age = file.metadata().ok()?.modified().ok()?.elapsed();
-    let record = UploadRecord::decode(&fs::read(path).ok()?[..]);
-    if age.is_ok_and(|age| age > MAX_AGE) {
+    let metadata = file.metadata().ok().filter(|it| it.len() <= MAX_RECORD)?;
+    let bytes = fs::read(path).ok()?;
+    // An empty file is about to be locked, or its process was killed before that.
+    let record = UploadRecord::decode(&bytes[..]).ok();
+    let record = record.filter(|record| !record.id.is_empty());
+    let is_old = metadata
+        .modified()
+        .ok()?
+        .elapsed()
+        .is_ok_and(|age| age > MAX_AGE);
+    if is_old && (record.is_some() || bytes.is_empty()) {
         fs::remove_file(path).ok()?;
     }
-    // An empty one is about to be locked.
-    record.ok().filter(|record| !record.id.is_empty())
+    record
 }
 
 impl Uploads {
@@ -98,7 +109,7 @@ impl Uploads {
     }
 
     fn records_in_memory(&self) -> Option<PathBuf> {
-        Some(self.store.memory_dir()?.join("uploads"))
+        Some(self.store.memory_dir()?.join(UPLOADS))
     }
 
     /// To be called when the store has completed or aborted the upload.
@@ -185,5 +196,32 @@ mod tests {
         drop(owner);
         assert_eq!(abandoned(&path), Some(record));
         assert!(!path.exists(), "an old one is tried for the last time");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::SystemTime;
+
+    #[test]
+    fn only_old_records_are_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let record = UploadRecord {
+            id: "upload".into(),
+            ..UploadRecord::default()
+        };
+        let (own, _) = write_record(dir.path(), &record).unwrap();
+        let foreign = ["photo.jpg", "00000000000000aa"].map(|name| dir.path().join(name));
+        for path in &foreign {
+            fs::write(path, "mine").unwrap();
+        }
+        for path in foreign.iter().chain([&own]) {
+            let file = File::open(path).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            drop(file);
+            assert_eq!(abandoned(path).is_some(), *path == own);
+            assert_eq!(path.exists(), *path != own);
+        }
     }
 }

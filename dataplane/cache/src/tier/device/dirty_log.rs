@@ -4,7 +4,8 @@
 //! removals, and no entry can describe a later file with the same inode. An entry is [`MAGIC`], a CRC32C of the rest, the
 //! name, the length of the record, and the record; numbers are little endian. The last entry of a name counts.
 
-use super::{PENDING, RECORD, give_name, make_dir};
+use super::{give_name, make_dir};
+use crate::tier::layout::{DIRTY, DIRTY_LOG, NEXT_DIRTY_LOG, PENDING, RECORD, parse_random};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -16,8 +17,6 @@ use std::{
     sync::Arc,
 };
 
-const CONTENTS: &str = "dirty";
-const LOG: &str = "dirty.log";
 const MAGIC: [u8; 4] = *b"FBd1";
 const HEADER: usize = 20;
 const MAX_RECORD: usize = 4 << 20;
@@ -105,18 +104,22 @@ impl DirtyLog {
     /// kept. If the record may have been damaged, they are left to a person.
     pub(super) fn open(dir: &Path) -> io::Result<DirtyLog> {
         let mut state = State::default();
-        let log = unless_missing(File::options().read(true).write(true).open(dir.join(LOG)))?;
+        let log = unless_missing(
+            File::options()
+                .read(true)
+                .write(true)
+                .open(dir.join(DIRTY_LOG)),
+        )?;
         let (records, is_damaged) = log.as_ref().map_or(Ok((HashMap::new(), true)), scan)?;
-        for content in unless_missing(fs::read_dir(dir.join(CONTENTS)))?
+        for content in unless_missing(fs::read_dir(dir.join(DIRTY)))?
             .into_iter()
             .flatten()
         {
             let content = content?;
-            let name = content
-                .file_name()
-                .to_str()
-                .and_then(|name| u64::from_str_radix(name, 16).ok());
-            match name.and_then(|name| records.get_key_value(&name)) {
+            let Some(name) = content.file_name().to_str().and_then(parse_random) else {
+                continue;
+            };
+            match records.get_key_value(&name) {
                 Some((name, record)) => drop(state.live.insert(
                     content.metadata()?.ino(),
                     Logged {
@@ -141,7 +144,7 @@ impl DirtyLog {
                 .max()
                 .unwrap_or(0);
             log.set_len(state.end)?;
-            make_dir(&dir.join(CONTENTS), false)?;
+            make_dir(&dir.join(DIRTY), false)?;
             state.file = Some(Arc::new(log));
         }
         Ok(DirtyLog {
@@ -151,7 +154,7 @@ impl DirtyLog {
     }
 
     fn path_of(&self, name: u64) -> PathBuf {
-        self.dir.join(format!("{CONTENTS}/{name:016x}"))
+        self.dir.join(format!("{DIRTY}/{name:016x}"))
     }
 
     pub(super) fn path(&self, inode: u64) -> Option<PathBuf> {
@@ -203,7 +206,7 @@ impl DirtyLog {
                 content.sync_data()?;
             }
             if is_durable && !was_synced {
-                sync(&self.dir.join(CONTENTS))?;
+                sync(&self.dir.join(DIRTY))?;
             }
             let (entry, mut state) = (encode(name, record), self.state.lock());
             // It may have been removed meanwhile.
@@ -266,8 +269,8 @@ impl DirtyLog {
     }
 
     fn rewrite(&self, state: &mut State) -> io::Result<()> {
-        make_dir(&self.dir.join(CONTENTS), false)?;
-        let path = self.dir.join(LOG).with_extension("new");
+        make_dir(&self.dir.join(DIRTY), false)?;
+        let path = self.dir.join(NEXT_DIRTY_LOG);
         let mut new = File::options()
             .read(true)
             .write(true)
@@ -285,7 +288,7 @@ impl DirtyLog {
             }
         }
         new.sync_data()?;
-        fs::rename(path, self.dir.join(LOG))?;
+        fs::rename(path, self.dir.join(DIRTY_LOG))?;
         *state = State {
             file: Some(Arc::new(new)),
             end,
@@ -337,7 +340,7 @@ mod tests {
         }
         device.keep_pending(&b, b"2", (true, true)).unwrap();
         device.remove_pending(c.metadata().unwrap().ino()).unwrap();
-        assert!(dir.path().join(LOG).metadata().unwrap().len() < 2 * GROWTH);
+        assert!(dir.path().join(DIRTY_LOG).metadata().unwrap().len() < 2 * GROWTH);
         drop(device);
         keep(&Device::open(dir.path()).unwrap(), "d", "3");
         assert_eq!(after_restart(dir.path()), ["a=1", "b=2", "d=3"]);
@@ -351,9 +354,9 @@ mod tests {
             let [_, b] = ["a", "b"].map(|name| keep(&device, name, "1"));
             device.keep_pending(&b, b"2", (false, true)).unwrap();
             drop(device);
-            let mut log = fs::read(dir.path().join(LOG)).unwrap();
+            let mut log = fs::read(dir.path().join(DIRTY_LOG)).unwrap();
             log[at] ^= 1;
-            fs::write(dir.path().join(LOG), &log[..log.len() - 1 - at]).unwrap();
+            fs::write(dir.path().join(DIRTY_LOG), &log[..log.len() - 1 - at]).unwrap();
             assert_eq!(after_restart(dir.path()), ["a=", "b=1"]);
         }
     }

@@ -1,15 +1,14 @@
 //! The directory of a tier: files, holes, free space, and the tier's identity.
-//!
-//! Layout: `tier.id` (the identity, locked while a store uses the tier), `files/<2
-//! hex>/<inode>.<version>`, spread over 256 directories by the low byte of the inode,
-//! `pending/<number>` and `pending/<number>.record` for what an under store does not have yet,
-//! `unsent/` for what no under store would take, and `scratch/` for the contents of scratch files.
+//! [`layout`] describes its content.
 
 mod dirty_log;
 mod pending;
 
-use crate::tier::exclusive::{Exclusive, UnlinkedFile};
-use forebay_types::{ContentVersion, FileId, Ino, PAGE_SIZE};
+use crate::tier::{
+    exclusive::{Exclusive, UnlinkedFile},
+    layout::{self, FILES, IDENTITY, PENDING, parse_cached},
+};
+use forebay_types::{FileId, PAGE_SIZE};
 use parking_lot::Mutex;
 use rustix::{
     fs::{self, AtFlags, FlockOperation, IFlags, Mode, OFlags, ResolveFlags},
@@ -24,11 +23,6 @@ use std::{
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
-
-const IDENTITY: &str = "tier.id";
-const PENDING: &str = "pending";
-/// Extension of the record beside a pending file.
-pub(super) const RECORD: &str = "record";
 
 /// An open tier directory.
 #[derive(Debug)]
@@ -77,16 +71,6 @@ fn name(id: FileId) -> String {
     name
 }
 
-fn parse_name(name: &str) -> Option<FileId> {
-    let (ino, version) = name.split_once('.')?;
-    let id = FileId {
-        ino: Ino(ino.parse().ok()?),
-        version: ContentVersion(version.parse().ok()?),
-    };
-    // `+1.1` and `01.1` parse, too, but are not names of ours.
-    (format!("{}.{}", id.ino, id.version) == name).then_some(id)
-}
-
 pub(crate) fn make_dir(dir: &Path, recursive: bool) -> io::Result<()> {
     match std::fs::DirBuilder::new()
         .mode(0o700)
@@ -123,8 +107,12 @@ fn read_identity(lock: &mut File) -> io::Result<Option<u64>> {
 
 impl Device {
     /// Opens the tier in `dir`, which is created if missing. A tier without a readable identity
-    /// gets a new one.
+    /// gets a new one. `DirectoryNotEmpty`: a new tier would take somebody's files for its own.
     pub(crate) fn open(dir: &Path) -> io::Result<Device> {
+        if let Some(path) = layout::obstacle(dir) {
+            let text = format!("{} was not created by Forebay", path.display());
+            return Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, text));
+        }
         make_dir(dir, true)?;
         let mut lock = File::options()
             .read(true)
@@ -134,7 +122,7 @@ impl Device {
             .mode(0o600)
             .open(dir.join(IDENTITY))?;
         fs::flock(&lock, FlockOperation::NonBlockingLockExclusive)?;
-        let files_dir = dir.join("files");
+        let files_dir = dir.join(FILES);
         let known = read_identity(&mut lock)?;
         make_dir(&files_dir, false)?;
         make_dir(&dir.join(PENDING), false)?;
@@ -145,8 +133,8 @@ impl Device {
         )?;
         // Not every file system can.
         let _ = omit_access_times(&files);
-        for shard in 0..=255 {
-            make_dir(&files_dir.join(format!("{shard:02x}")), false)?;
+        for shard in layout::shards() {
+            make_dir(&dir.join(shard), false)?;
         }
         let identity = if let Some(identity) = known {
             identity
@@ -202,22 +190,18 @@ impl Device {
             && same(&self.dir.join(IDENTITY), &|| {
                 self.lock.metadata().map(|meta| (meta.dev(), meta.ino()))
             })
-            && same(&self.dir.join("files"), &|| {
+            && same(&self.dir.join(FILES), &|| {
                 let stat = fs::fstat(&self.files)?;
                 Ok((stat.st_dev, stat.st_ino))
             })
     }
 
-    /// Tests the tier by writing and deleting a file.
+    /// Tests the tier by writing a file without a name.
     pub(crate) fn try_write(&self) -> io::Result<()> {
-        let flags = OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC | OFlags::CLOEXEC;
-        let tried = || {
-            let file = File::from(fs::openat(&self.files, "probe", flags, Mode::from(0o600))?);
-            let written = (&file).write_all(b"probe");
-            fs::unlinkat(&self.files, "probe", AtFlags::empty())?;
-            written
-        };
-        match tried() {
+        let written = self
+            .open_unnamed()
+            .and_then(|mut file| file.write_all(b"probe"));
+        match written {
             // A full disk is not a broken one.
             Err(error) if classify(&error) == Fault::Full => Ok(()),
             done => done,
@@ -338,7 +322,7 @@ impl Device {
                 entry?
                     .file_name()
                     .to_str()
-                    .and_then(parse_name)
+                    .and_then(parse_cached)
                     .filter(|id| id.ino.0 as u8 == shard),
             );
         }
@@ -411,15 +395,16 @@ pub(crate) fn copy(from: &File, to: &File, mut range: std::ops::Range<u64>) -> i
 mod tests {
     use super::*;
     use crate::policy::tests::id;
+    use forebay_types::{ContentVersion, Ino};
     use rustix::mount::{OpenTreeFlags, open_tree};
     use std::{fs::FileTimes, os::unix::fs::FileExt, time::UNIX_EPOCH};
 
     #[test]
     fn names_read_back_and_strangers_are_left_alone() {
         assert_eq!(name(id(0x1ff)), "ff/511.1");
-        assert_eq!(parse_name("511.1"), Some(id(511)));
+        assert_eq!(parse_cached("511.1"), Some(id(511)));
         for other in ["", "511", "511.", ".1", "+5.1", "05.1", "5.1.tmp", "probe"] {
-            assert_eq!(parse_name(other), None, "{other}");
+            assert_eq!(parse_cached(other), None, "{other}");
         }
     }
 

@@ -1,8 +1,14 @@
 //! The directory `pending` of a tier: content that its under store does not have yet, each with a record file.
 //! From feature level 2 on, new content goes to the [log](super::dirty_log) instead.
 
-use super::{Device, PENDING, RECORD, give_name};
-use crate::{pending::Pending, tier::renumber::renumber};
+use super::{Device, give_name};
+use crate::{
+    pending::Pending,
+    tier::{
+        layout::{NEXT_RECORD, PENDING, RECORD, is_pending},
+        renumber::renumber,
+    },
+};
 use rustix::{fs, io::Errno};
 use std::{
     fs::File,
@@ -32,7 +38,7 @@ impl Device {
             Err(Errno::EXIST) => false,
             Err(error) => return Err(error.into()),
         };
-        let written = path.with_extension("new");
+        let written = path.with_extension(NEXT_RECORD);
         let write = || {
             let mut new = File::create(&written)?;
             new.write_all(record)?;
@@ -73,7 +79,12 @@ impl Device {
     pub(crate) fn pending(&self) -> io::Result<Vec<Pending>> {
         let mut paths = Vec::new();
         for entry in std::fs::read_dir(self.dir.join(PENDING))? {
-            let path = entry?.path();
+            let entry = entry?;
+            if !entry.file_name().to_str().is_some_and(is_pending) || !entry.file_type()?.is_file()
+            {
+                continue;
+            }
+            let path = entry.path();
             match path.extension() {
                 None => {}
                 Some(extension) if extension == RECORD => continue,
