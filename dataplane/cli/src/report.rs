@@ -218,11 +218,12 @@ fn print_mounts(report: &ReportResponse) {
                 if it.error.is_empty() { "" } else { ": " },
             );
             println!(
-                "{}: {} files, {left} left to move to the {} store, {} sources kept{colon}{}",
+                "{}: {} files, {left} left to move to the {} store, {} sources kept, {} hidden{colon}{}",
                 mount.path,
                 it.files_left,
                 it.to,
                 it.sources_kept,
+                it.files_hidden,
                 shown(it.error.as_bytes())
             );
         }
@@ -373,7 +374,7 @@ fn json(report: &ReportResponse) -> serde_json::Value {
             })),
             "move": usage.moving.as_ref().map(|it| serde_json::json!({
                 "to": it.to, "is_running": it.is_running, "files_left": it.files_left, "bytes_left": it.bytes_left,
-                "sources_kept": it.sources_kept, "files_failed": it.files_failed, "error": it.error,
+                "sources_kept": it.sources_kept, "files_hidden": it.files_hidden, "files_failed": it.files_failed, "error": it.error,
             })),
             "cached_bytes": usage.cached_bytes,
             "unique_bytes": usage.unique_bytes,

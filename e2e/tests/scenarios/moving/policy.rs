@@ -1,8 +1,11 @@
 //! A mount with two stores, and its policy.
 
 use super::{Cluster, PATIENCE, THROUGH};
-use crate::world::eventually;
-use forebay_testkit::s3::{Effect, Fault, Op};
+use crate::world::{BUCKET, eventually};
+use forebay_testkit::{
+    process::Forebay,
+    s3::{Backend as _, Effect, Fault, Op},
+};
 use std::{
     fs::{self, File},
     io::{ErrorKind, Write as _, read_to_string},
@@ -262,4 +265,32 @@ fn the_late_deletion_of_a_former_leader_loses_no_write() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn a_source_that_changed_after_the_records_were_lost_is_named() {
+    // What a cluster with an empty data directory finds.
+    let cluster = Cluster::start(1);
+    for (key, content) in [("d/f", "newer"), ("same", "copied")] {
+        cluster.old.put(key, content);
+        cluster.new.put(key, "copied");
+    }
+    cluster.mount_both(&[THROUGH, MIGRATE]);
+    cluster.fs("move /m");
+    let report = cluster.fs("move --dry-run /m");
+    assert_eq!(report["hidden"], serde_json::json!(["/m/d/f"]));
+    let command = Forebay::new("fs")
+        .unwrap()
+        .args(["--master", &cluster.masters]);
+    let text = command.args(["move", "--dry-run", "/m"]).output().unwrap();
+    assert!(
+        text.contains("1 files of the secondary store are hidden"),
+        "{text}"
+    );
+    assert!(text.contains("\n  /m/d/f"), "{text}");
+
+    cluster.old.put("d/f.newer", "newer");
+    cluster.old.objects.delete(BUCKET, "d/f").unwrap();
+    assert_eq!(cluster.fs("move /m")["hidden"], serde_json::json!([]));
+    assert_eq!(cluster.new.get("d/f.newer").unwrap(), b"newer");
 }

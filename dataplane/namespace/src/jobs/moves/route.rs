@@ -22,6 +22,9 @@ use std::{collections::HashSet, future::ready, sync::Arc, time::Duration};
 /// Objects that a survey looks at at the same time.
 const PARALLEL: usize = 32;
 
+/// Hidden objects that a survey names.
+const NAMED_HIDDEN: usize = 100;
+
 /// Records in one command.
 pub(super) const BATCH: usize = 1_000;
 
@@ -163,16 +166,18 @@ impl Route<'_> {
             };
             Ok((object, standing))
         });
-        let (mut survey, mut objects) = (
-            Survey::default(),
-            objects.try_buffer_unordered(PARALLEL).boxed(),
-        );
+        let (mut survey, mut objects) = (Survey::default(), objects.try_buffered(PARALLEL).boxed());
         let status = &mut survey.status;
         status.to = self.policy.to.to_string();
         while let Some((object, standing)) = objects.try_next().await? {
             match standing {
                 Standing::Ignored => {}
-                Standing::Hidden => status.files_hidden += 1,
+                Standing::Hidden => {
+                    status.files_hidden += 1;
+                    if status.hidden_paths.len() < NAMED_HIDDEN {
+                        status.hidden_paths.push(self.path(&object.key));
+                    }
+                }
                 Standing::Wanted => {
                     status.files_left += 1;
                     status.bytes_left += object.fingerprint.size;

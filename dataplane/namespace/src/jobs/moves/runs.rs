@@ -93,6 +93,7 @@ impl Runs {
             sources_kept,
             sources_due,
             files_hidden,
+            hidden_paths: survey.status.hidden_paths.clone(),
             ..status.clone()
         };
         Ok(survey)
