@@ -70,10 +70,11 @@ RELEASES := $(CACHE)/releases
 COMMIT_0.1 := e4ad3e5
 COMMIT_0.2 := 6126f7c
 COMMIT_0.3 := 9b8adc9
-LAST_RELEASE := 0.3
+COMMIT_0.4 := b9be1e7d
+LAST_RELEASE := 0.4
 
 # Builds each release once.
-releases: release-0.1 release-0.2 release-0.3
+releases: release-0.1 release-0.2 release-0.3 release-0.4
 release-%: deps-quick
 	$(if $(COMMIT_$*),,$(error there is no release '$*': use 0.1 to $(LAST_RELEASE)))
 	$(QUICK) scripts/build-revision $(COMMIT_$*) $(RELEASES)/$*
@@ -91,8 +92,9 @@ upgrades: upgrade-processes upgrade-kubernetes releases
 	RELEASES=$(RELEASES) KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it releases::
 	$(SCENARIOS) --release $(RELEASES)/0.1
 	$(SCENARIOS) --release $(RELEASES)/0.2
+	$(SCENARIOS) --release $(RELEASES)/0.3
 
-# Lets the program of a release write the archives that e2e/releases lacks: make fixtures RELEASE=0.3.
+# Lets the program of a release write the archives that e2e/releases lacks: make fixtures RELEASE=0.4.
 RELEASE ?= $(LAST_RELEASE)
 fixtures: test-build release-$(RELEASE)
 	$(subst $(TEST_BIN)/forebay,$(RELEASES)/$(RELEASE)/bin/forebay,$(IGNORED)) --test scenarios \

@@ -10,8 +10,8 @@ use forebay_testkit::{
 };
 use runs::Runs;
 use scenarios::{
-    FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_LEVEL_0, FROM_RELEASE, ON_REQUEST, SCENARIOS,
-    Scenario,
+    FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_LEVEL_0, FROM_LEVEL_1, FROM_RELEASE, ON_REQUEST,
+    SCENARIOS, Scenario,
 };
 use std::{iter, path::PathBuf, process::ExitCode, time::Instant};
 
@@ -81,6 +81,7 @@ impl Args {
             (Some(_), _) => &[FROM_CLEAR_TEXT],
             (_, Some(dir)) if dir.ends_with("0.1") => &[FROM_FIRST_RELEASE],
             (_, Some(dir)) if dir.ends_with("0.2") => &[FROM_LEVEL_0],
+            (_, Some(dir)) if dir.ends_with("0.3") => &[FROM_LEVEL_1],
             (_, Some(_)) => &[FROM_RELEASE],
             (None, None) => SCENARIOS,
         };

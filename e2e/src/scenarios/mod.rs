@@ -78,6 +78,13 @@ pub(crate) const FROM_RELEASE: Scenario = Scenario {
     run: upgrade::run,
 };
 
+/// The same for version 0.3.
+pub(crate) const FROM_LEVEL_1: Scenario = Scenario {
+    claim: "version 0.3 is upgraded and rolled back while pods read and write: no error",
+    run: upgrade::from_level_1,
+    ..FROM_RELEASE
+};
+
 /// The same for version 0.2, whose feature level is lower.
 pub(crate) const FROM_LEVEL_0: Scenario = Scenario {
     claim: "version 0.2 is upgraded and rolled back while pods read and write; a new option waits for it",

@@ -46,6 +46,10 @@ spec:
 "#;
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
+    there_and_back(trial, Level::V0_4)
+}
+
+pub(super) fn from_level_1(trial: &Trial) -> anyhow::Result<String> {
     there_and_back(trial, Level::V0_3)
 }
 

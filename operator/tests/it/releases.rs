@@ -133,6 +133,7 @@ async fn helm_upgrades_each_release_to_what_a_new_installation_has() {
             false,
         ),
         ("0.3", "hostPaths={/mnt/a},operator.replicas=2", false),
+        ("0.4", "hostPaths={/mnt/a},operator.replicas=2", false),
     ] {
         let image = "image=forebay:new";
         helm(&["install", "forebay", CHART, "--set", values, "--set", image]);

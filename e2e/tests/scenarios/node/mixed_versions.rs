@@ -4,7 +4,9 @@
 mod dirty_files;
 mod last_release;
 mod open_files;
+mod release_0_3;
 mod renames;
+mod rolling;
 
 use super::{write_back::RECOVERY, *};
 use crate::releases::{command, program, run};

@@ -9,6 +9,8 @@ mod bucket;
 mod data_0_1;
 mod data_0_2;
 mod data_0_3;
+mod data_0_4;
+mod features;
 mod refused;
 mod tree;
 
