@@ -179,7 +179,7 @@ fn a_tier_is_refused_where_it_would_take_a_users_folder() {
         .arg(format!("--tier=SSD={}:64MiB", disk.display()));
     let uri = format!("s3://{BUCKET}");
     let started = Local::start(command, &world.mount_point(), [uri]);
-    let refusal = format!("{:#}", started.err().expect("the tier is refused"));
+    let refusal = format!("{:#}", started.expect_err("the tier is refused"));
     assert!(
         refusal.contains("disk/pending was not created by Forebay"),
         "{refusal}"

@@ -86,8 +86,10 @@ pub(crate) fn obstacle(dir: &Path) -> Option<PathBuf> {
 /// Whether a tier creates this path, given by its components.
 fn is_own(path: &[&str]) -> bool {
     match path {
-        [IDENTITY | DIRTY_LOG | NEXT_DIRTY_LOG]
-        | [FILES | DIRTY | PENDING | UNSENT | SCRATCH | UPLOADS] => true,
+        [
+            IDENTITY | DIRTY_LOG | NEXT_DIRTY_LOG | FILES | DIRTY | PENDING | UNSENT | SCRATCH
+            | UPLOADS,
+        ] => true,
         [FILES, shard] => shard.len() == 2 && u8::from_str_radix(shard, 16).is_ok(),
         [FILES, _, name] => parse_cached(name).is_some(),
         [DIRTY | UPLOADS, name] | [UNSENT, name, _] => parse_random(name).is_some(),

@@ -182,6 +182,7 @@ impl Uploads {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::SystemTime;
 
     #[test]
     fn an_upload_is_abandoned_only_when_its_owner_is_gone() {
@@ -197,12 +198,6 @@ mod tests {
         assert_eq!(abandoned(&path), Some(record));
         assert!(!path.exists(), "an old one is tried for the last time");
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::time::SystemTime;
 
     #[test]
     fn only_old_records_are_deleted() {

@@ -395,7 +395,6 @@ pub(crate) fn copy(from: &File, to: &File, mut range: std::ops::Range<u64>) -> i
 mod tests {
     use super::*;
     use crate::policy::tests::id;
-    use forebay_types::{ContentVersion, Ino};
     use rustix::mount::{OpenTreeFlags, open_tree};
     use std::{fs::FileTimes, os::unix::fs::FileExt, time::UNIX_EPOCH};
 
