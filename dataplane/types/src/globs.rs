@@ -1,11 +1,16 @@
 //! Options that choose files by their keys.
 
-use crate::{MountSpec, mount_option::LIVE};
+use crate::{
+    MountSpec,
+    mount_option::{LIVE, MARKERS},
+};
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
 
 /// Most bytes of all globs of an option.
 const MAX_BYTES: usize = 32 << 10;
+/// Most globs of the options `live` and `markers`.
+const MAX_GLOBS: usize = 16;
 
 /// A glob that ends in `/` stands for everything below.
 pub(crate) fn globs(text: &str) -> Option<GlobSet> {
@@ -30,13 +35,42 @@ pub(crate) fn globs(text: &str) -> Option<GlobSet> {
     set.build().ok()
 }
 
+/// The globs in the value of an option, or one line on what is wrong with them.
+fn of_option(key: &str, text: &str, example: &str) -> Result<GlobSet, String> {
+    // These would silently match nothing.
+    let is_slip = |glob: &str| {
+        glob.trim().starts_with("./") || glob.contains(',') && !glob.contains(['{', '['])
+    };
+    let set = globs(text).filter(|set| set.len() <= MAX_GLOBS && !text.split(';').any(is_slip));
+    set.ok_or_else(|| {
+        let shown: String = text.escape_debug().take(100).collect();
+        format!(
+            "invalid value '{shown}' of option {key}: use at most {MAX_GLOBS} globs with ; between them, such as {example}"
+        )
+    })
+}
+
+/// The files of a mount that its option `markers` names.
+#[derive(Clone, Debug, Default)]
+pub struct Markers(GlobSet);
+
+impl Markers {
+    /// What the options of a mount ask for, or one line on what is wrong with them.
+    pub fn of<C>(mount: &MountSpec<C>) -> Result<Markers, String> {
+        let text = mount.options.get(MARKERS).map_or("", String::as_str);
+        of_option(MARKERS, text, "**/CURRENT;models/*/latest.json").map(Markers)
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.0.is_match(OsStr::from_bytes(key))
+    }
+}
+
 /// The files of a mount that are uploaded while they are open.
 #[derive(Clone, Debug, Default)]
 pub struct LiveFiles(GlobSet);
 
 impl LiveFiles {
-    pub const MAX_GLOBS: usize = 16;
-
     /// What the options of a mount ask for, or one line on what is wrong with them.
     pub fn of<C: PartialEq>(mount: &MountSpec<C>) -> Result<LiveFiles, String> {
         let Some(text) = mount.live() else {
@@ -47,14 +81,7 @@ impl LiveFiles {
                 "the option {LIVE} needs write=through or write=back"
             ));
         }
-        // These would silently match nothing.
-        let is_slip = |glob: &str| {
-            glob.trim().starts_with("./") || glob.contains(',') && !glob.contains(['{', '['])
-        };
-        globs(text).filter(|set| set.len() <= Self::MAX_GLOBS && !text.split(';').any(is_slip)).map(LiveFiles).ok_or_else(|| {
-let shown: String = text.escape_debug().take(100).collect();
-format!("invalid value '{shown}' of option {LIVE}: use at most {} globs with ; between them, such as logs/**;**/*.log", Self::MAX_GLOBS)
-})
+        of_option(LIVE, text, "logs/**;**/*.log").map(LiveFiles)
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {

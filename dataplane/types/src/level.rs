@@ -16,8 +16,10 @@ impl Level {
     pub const V0_3: Level = Level(1);
     /// Eras: a new cluster starts with ids that no earlier one has used. Workers log the records of dirty files.
     pub const V0_4: Level = Level(2);
+    /// The options that version 0.5 adds.
+    pub const V0_5: Level = Level(3);
     /// The highest level that this version knows.
-    pub const HIGHEST: Level = Level::V0_4;
+    pub const HIGHEST: Level = Level::V0_5;
 
     /// The format number of data directories, tables and backups at this level. Every version refuses a higher one
     /// than it knows.

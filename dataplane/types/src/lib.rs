@@ -16,6 +16,7 @@ pub mod file;
 mod globs;
 pub mod id;
 pub mod input;
+mod key;
 pub mod level;
 pub mod lock;
 pub mod mount;
@@ -32,6 +33,7 @@ pub mod quota;
 mod ranges;
 pub mod scratch;
 pub mod size;
+pub mod strict;
 pub mod text;
 pub mod tier;
 pub mod xattr;
@@ -43,8 +45,9 @@ pub use content::ContentId;
 pub use credential::{Credentials, Sealed, SealedId};
 pub use error::Code;
 pub use file::{FileId, FileRef, Fingerprint};
-pub use globs::LiveFiles;
+pub use globs::{LiveFiles, Markers};
 pub use id::{ContentVersion, Ino, MountId, SessionId, WorkerId};
+pub use key::KeyForm;
 pub use level::Level;
 pub use lock::{
     Conflict, Lock, LockFamily, LockKind, LockRange, LockSessionId, LockSet, LockedFile,

@@ -4,8 +4,8 @@ use crate::{
     Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
         CACHE_PREFIX, COMMIT, COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, ISOLATED, LINKS,
-        LINKS_COPY, LIVE, LOCKS, LOCKS_CLUSTER, QUOTA, READERS, READERS_SNAPSHOT, SECONDARY, UID,
-        WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+        LINKS_COPY, LISTING, LIVE, LOCKS, LOCKS_CLUSTER, MARKERS, QUOTA, READERS, READERS_SNAPSHOT,
+        SECONDARY, STRICT, STRICT_ON, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -186,6 +186,28 @@ impl<C: PartialEq> MountSpec<C> {
         self.uri == other.uri
             && self.store_options().eq(other.store_options())
             && self.credentials == other.credentials
+    }
+
+    /// Whether the option `listing` forbids listings of its store.
+    pub fn is_unlisted(&self) -> bool {
+        let listing = self.options.get(LISTING);
+        listing.is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+    }
+
+    /// Refuses options of strict metadata that could not take effect.
+    pub fn check_strict(&self) -> Result<(), String> {
+        let is_on = self.options.get(STRICT).is_some_and(|it| it == STRICT_ON);
+        if self.frozen().is_some() && (is_on || self.options.contains_key(MARKERS)) {
+            return Err(format!(
+                "a frozen mount does not follow its store: remove {FROZEN}, or {STRICT}={STRICT_ON} and {MARKERS}"
+            ));
+        }
+        if is_on && self.is_unlisted() {
+            return Err(format!(
+                "{STRICT}={STRICT_ON} needs listings: remove it, or {LISTING}=false"
+            ));
+        }
+        Ok(())
     }
 
     /// The options with which its stores are opened.

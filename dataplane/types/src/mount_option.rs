@@ -21,6 +21,12 @@ pub const LIVE: &str = "live";
 
 /// Requests per minute with which `sync: auto` compares unchanged directories.
 pub const SYNC_REQUESTS: &str = "sync_requests";
+/// Where listings and missing names are those of the store.
+pub const STRICT: &str = "strict";
+/// Globs of further files that are revalidated at each open, with `;` between them.
+pub const MARKERS: &str = "markers";
+/// Whether the store may be listed.
+pub const LISTING: &str = "listing";
 /// Whether open files show later writes of the same volume.
 pub const READERS: &str = "readers";
 /// What `link` does.
@@ -91,6 +97,15 @@ pub const LOCKS_CLUSTER: &str = "cluster";
 /// The value of [`READERS`] with which a reader keeps the version that it has opened.
 pub const READERS_SNAPSHOT: &str = "snapshot";
 
+/// The value of [`STRICT`] that applies it to gateways, and in mounts to table directories.
+pub const STRICT_AUTO: &str = "auto";
+
+/// The value of [`STRICT`] that applies it to all directories.
+pub const STRICT_ON: &str = "on";
+
+/// The value of [`STRICT`] with which all answers may be as old as the sync interval.
+pub const STRICT_OFF: &str = "off";
+
 /// The value of [`LINKS`] with which `link` copies a file.
 pub const LINKS_COPY: &str = "copy";
 
@@ -116,6 +131,8 @@ pub fn is_of_whole_mount(key: &str) -> bool {
         FROZEN,
         SECONDARY,
         SYNC_REQUESTS,
+        STRICT,
+        MARKERS,
     ]
     .contains(&key)
         || key.starts_with(CACHE_PREFIX)

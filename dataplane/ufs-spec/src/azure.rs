@@ -5,10 +5,10 @@ use crate::{
     moving,
     option::{
         ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, DefaultValue,
-        FILE_MODE, FROZEN, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LISTING, LIVE, LOCKS, NETWORKS,
-        QUOTA, READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS,
-        SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache,
-        endpoint, identity, of_new_objects,
+        FILE_MODE, FROZEN, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LISTING, LIVE, LOCKS, MARKERS,
+        NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, STRICT,
+        SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType, WRITE,
+        cache, endpoint, identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -70,6 +70,8 @@ pub static STORE: StoreSpec = StoreSpec {
         CONNECTIONS,
         RETRIES,
         RETRY_BUDGET,
+        STRICT,
+        MARKERS,
         FROZEN,
         EVENTS,
         moving::SECONDARY,

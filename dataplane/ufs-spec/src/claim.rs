@@ -4,8 +4,8 @@ use crate::{
     events::EVENTS,
     moving,
     option::{
-        COPIES, DIR_MODE, DefaultValue, FILE_MODE, FROZEN, GID, LINKS, LIVE, LOCKS, QUOTA, READERS,
-        SYMLINKS, StoreOption, UID, ValueType, WRITE, cache,
+        COPIES, DIR_MODE, DefaultValue, FILE_MODE, FROZEN, GID, LINKS, LIVE, LOCKS, MARKERS, QUOTA,
+        READERS, STRICT, SYMLINKS, StoreOption, UID, ValueType, WRITE, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -44,6 +44,8 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        STRICT,
+        MARKERS,
         FROZEN,
         EVENTS,
         moving::SECONDARY,

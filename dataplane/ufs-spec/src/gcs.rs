@@ -5,10 +5,10 @@ use crate::{
     moving,
     option::{
         ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE, FILE_MODE, FROZEN,
-        GID, IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS, NETWORKS, QUOTA,
-        READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, SYMLINKS, SYNC_REQUESTS,
-        SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint, identity,
-        of_new_objects,
+        GID, IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS, MARKERS, NETWORKS,
+        QUOTA, READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS, STRICT, SYMLINKS,
+        SYNC_REQUESTS, SYNC_TIMEOUT, TOKEN_ENDPOINT, UID, ValueType, WRITE, cache, endpoint,
+        identity, of_new_objects,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
@@ -60,6 +60,8 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        STRICT,
+        MARKERS,
         FROZEN,
         EVENTS,
         moving::SECONDARY,

@@ -5,9 +5,9 @@ use crate::{
     moving,
     option::{
         CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, FROZEN, GID, IDLE_TIMEOUT,
-        ISOLATED, LINKS, LIST_PARALLEL, LIVE, LOCKS, NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT,
-        RETRIES, RETRY_BUDGET, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, UID, ValueType,
-        WRITE, cache,
+        ISOLATED, LINKS, LIST_PARALLEL, LIVE, LOCKS, MARKERS, NETWORKS, QUOTA, READERS,
+        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STRICT, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT,
+        StoreOption, UID, ValueType, WRITE, cache,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
@@ -51,6 +51,8 @@ pub static STORE: StoreSpec = StoreSpec {
         LIST_PARALLEL,
         RETRIES,
         RETRY_BUDGET,
+        STRICT,
+        MARKERS,
         FROZEN,
         EVENTS,
         moving::SECONDARY,

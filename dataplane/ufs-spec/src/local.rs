@@ -4,8 +4,8 @@ use crate::{
     events::EVENTS,
     moving,
     option::{
-        COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, LINKS, LIVE, LOCKS, QUOTA, READERS, SYMLINKS,
-        UID, WRITE, cache,
+        COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, LINKS, LIVE, LOCKS, MARKERS, QUOTA, READERS,
+        STRICT, SYMLINKS, UID, WRITE, cache,
     },
     store::{Capabilities, StoreSpec},
 };
@@ -29,6 +29,8 @@ pub static STORE: StoreSpec = StoreSpec {
         DIR_MODE,
         UID,
         GID,
+        STRICT,
+        MARKERS,
         FROZEN,
         EVENTS,
         moving::SECONDARY,

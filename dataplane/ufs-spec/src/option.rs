@@ -2,7 +2,10 @@
 
 use forebay_types::{
     Level,
-    mount_option::{self, LOCKS_CLUSTER, LOCKS_LOCAL, WRITE_BACK, WRITE_OFF, WRITE_THROUGH},
+    mount_option::{
+        self, LOCKS_CLUSTER, LOCKS_LOCAL, STRICT_AUTO, STRICT_OFF, STRICT_ON, WRITE_BACK,
+        WRITE_OFF, WRITE_THROUGH,
+    },
 };
 
 /// An option of an under store.
@@ -126,7 +129,7 @@ pub const ANONYMOUS: StoreOption = StoreOption::new(
 );
 
 pub(crate) const LISTING: StoreOption = StoreOption::new(
-    "listing",
+    mount_option::LISTING,
     ValueType::Boolean,
     DefaultValue::Value("true"),
     "`false` for a bucket whose objects may be read but not listed: files open by path, and directories cannot be read",
@@ -274,6 +277,26 @@ pub const LIVE: StoreOption = StoreOption::new(
 
 pub(crate) const SYNC_REQUESTS: StoreOption = StoreOption::new(mount_option::SYNC_REQUESTS, ValueType::Number(1, 1_000_000), DefaultValue::Described("no limit"),
 "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour").since(Level::V0_4);
+
+/// Strict metadata. Masters read it.
+pub(crate) const STRICT: StoreOption = StoreOption::new(
+    mount_option::STRICT,
+    ValueType::OneOf(&[STRICT_AUTO, STRICT_ON, STRICT_OFF]),
+    DefaultValue::Value(STRICT_AUTO),
+    "Where listings, missing names and markers are those of the store: `auto` at gateways and in table directories, `on` everywhere",
+)
+.not_in_datasets()
+.since(Level::V0_5);
+
+/// Further markers of strict metadata. Masters read it.
+pub(crate) const MARKERS: StoreOption = StoreOption::new(
+    mount_option::MARKERS,
+    ValueType::Form("at most 16 globs such as `**/CURRENT;models/*/latest.json`"),
+    DefaultValue::Described("no further file"),
+    "Files that are revalidated at each open, in any directory",
+)
+.not_in_datasets()
+.since(Level::V0_5);
 
 pub(crate) const LINKS: StoreOption = StoreOption::new(
     mount_option::LINKS,

@@ -1,0 +1,68 @@
+//! Which answers about a directory must be those of the under store (decision 82). The masters decide, and clients keep such
+//! answers out of their caches.
+
+use crate::FileKind;
+
+/// Files that point to the newest version of a table, besides those that start with `_`.
+const MARKERS: [&[u8]; 3] = [b"version-hint.text", b"hoodie.properties", b"LATEST"];
+const COLUMNAR_SUFFIXES: [&[u8]; 3] = [b".parquet", b".orc", b".avro"];
+/// The labels of the images or sounds beside it.
+const LABELS: &[u8] = b"metadata.parquet";
+
+/// What is strict in a directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Scope {
+    /// All answers may be as old as the sync interval.
+    #[default]
+    Nothing,
+    /// Missing names.
+    Absences,
+    /// Listings, missing names and markers.
+    Everything,
+}
+
+impl Scope {
+    /// Whether the store must confirm what the metadata has under a name.
+    pub fn covers(self, name: &[u8], found: Option<FileKind>) -> bool {
+        match found {
+            None => self != Scope::Nothing,
+            Some(FileKind::File) => self == Scope::Everything && is_marker(name),
+            Some(FileKind::Directory) => false,
+        }
+    }
+}
+
+/// Whether writers of tables replace a file of this name to announce a commit.
+pub fn is_marker(name: &[u8]) -> bool {
+    name.starts_with(b"_") || MARKERS.contains(&name)
+}
+
+/// Whether a file of this name has rows of a table.
+pub fn is_columnar(name: &[u8]) -> bool {
+    let has_suffix = |suffix: &&[u8]| {
+        let start = name.len().saturating_sub(suffix.len());
+        name[start..].eq_ignore_ascii_case(suffix)
+    };
+    name != LABELS && COLUMNAR_SUFFIXES.iter().any(has_suffix)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_absences_and_markers_need_the_store() {
+        let file = Some(FileKind::File);
+        for (name, found, covered_from) in [
+            ("part-0.parquet", None, Some(Scope::Absences)),
+            ("part-0.parquet", file, None),
+            ("_SUCCESS", file, Some(Scope::Everything)),
+            ("version-hint.text", file, Some(Scope::Everything)),
+            ("_delta_log", Some(FileKind::Directory), None),
+        ] {
+            let mut scopes = [Scope::Nothing, Scope::Absences, Scope::Everything].into_iter();
+            let first = scopes.find(|scope| scope.covers(name.as_bytes(), found));
+            assert_eq!(first, covered_from, "{name}");
+        }
+    }
+}
