@@ -42,7 +42,7 @@ pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, Obje
 pub use open::{UnderStores, generation, open, settings_digest, sync_timeout};
 pub use same_bytes::has_same_bytes;
 pub use under_store::{
-    Body, Depth, Identity, KeyRange, Link, ListPage, Object, Requests, UnderStore,
+    Body, Depth, Identity, KeyRange, Link, ListPage, Object, PageQuery, Requests, UnderStore,
 };
 pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{

@@ -6,7 +6,7 @@
 use crate::{
     counter::Counter,
     error::{Error, Result},
-    under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore},
     writer::{Part, Precondition, StoreWriter, Upload},
 };
 use async_trait::async_trait;
@@ -27,8 +27,8 @@ const PAGE: usize = 1000;
 pub enum Operation {
     /// [`UnderStore::list`].
     List,
-    /// [`UnderStore::page_after`]. A stalled call has seen the objects already.
-    PageAfter,
+    /// [`UnderStore::page`]. A stalled call has seen the objects already.
+    Page,
     /// [`UnderStore::stat`].
     Stat,
     /// [`UnderStore::read`].
@@ -275,20 +275,19 @@ impl UnderStore for MemStore {
         )
     }
 
-    async fn page_after(&self, after: &[u8]) -> Result<Option<KeyRange>> {
-        let objects: Vec<_> = {
+    async fn page(&self, query: &PageQuery) -> Result<Option<KeyRange>> {
+        let query = PageQuery {
+            limit: query.limit.min(PAGE as u32),
+            ..query.clone()
+        };
+        let range = {
             let state = self.state.lock();
-            let later = state.objects.iter().filter(|(key, _)| key[..] > *after);
-            let page = later.take(PAGE).map(|(key, stored)| stored.object(key));
-            page.collect()
+            let objects = state.objects.iter().map(|(key, stored)| stored.object(key));
+            KeyRange::of_sorted(&query, objects)
         };
         self.counter.list();
-        self.pass(Operation::PageAfter).await?;
-        Ok(Some(KeyRange {
-            after: Bytes::copy_from_slice(after),
-            last: objects.get(PAGE - 1).map(|last| last.key.clone()),
-            objects,
-        }))
+        self.pass(Operation::Page).await?;
+        Ok(Some(range))
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {

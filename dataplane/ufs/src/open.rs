@@ -10,7 +10,7 @@ use crate::{
 };
 use forebay_seal::{SealError, SealKey};
 use forebay_types::{
-    Code, Credentials, LiveFiles, MountSpec, MovePolicy, Sealed, SealedId, Side,
+    Code, Credentials, LiveFiles, Markers, MountSpec, MovePolicy, Sealed, SealedId, Side,
     caching::CacheSettings,
     mount_option::{FROZEN, is_of_whole_mount},
 };
@@ -54,6 +54,8 @@ impl UnderStores {
         let primary = open(Side::Primary, &spec.uri)?;
         MovePolicy::of(spec).map_err(invalid)?;
         LiveFiles::of(spec).map_err(invalid)?;
+        Markers::of(spec).map_err(invalid)?;
+        spec.check_strict().map_err(invalid)?;
         let Some(uri) = spec.secondary() else {
             return Ok(primary);
         };

@@ -42,19 +42,83 @@ impl ListPage {
     }
 }
 
-/// The objects of a range of keys. A directory that the range covers is complete, or missing altogether: SeaweedFS skips the
+/// One request for a part of a listing.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct PageQuery {
+    /// What the keys begin with. It may end within a name.
+    pub prefix: Bytes,
+    pub depth: Depth,
+    /// Only what follows this key; empty: from the start.
+    pub after: Bytes,
+    /// Most objects and prefixes together, up to [`PageQuery::FULL`].
+    pub limit: u32,
+}
+
+impl PageQuery {
+    /// The length of a page of most stores.
+    pub const FULL: u32 = 1_000;
+
+    /// A full page of all objects below a prefix.
+    pub fn recursive(prefix: Bytes, after: Bytes) -> PageQuery {
+        PageQuery {
+            prefix,
+            depth: Depth::Recursive,
+            after,
+            limit: PageQuery::FULL,
+        }
+    }
+}
+
+/// What a [`PageQuery`] has found. A directory that the range covers is complete, or missing altogether: SeaweedFS skips the
 /// directory that is named by `after`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRange {
     /// The range starts after this key …
     pub after: Bytes,
     /// … and includes this one. `None`: it has no end.
     pub last: Option<Bytes>,
-    /// In the order of their keys.
     pub objects: Vec<Object>,
+    /// With [`Depth::Directory`], the subdirectories. They end in `/`.
+    pub prefixes: Vec<Bytes>,
 }
 
 impl KeyRange {
+    /// The answer to a query from all objects of a store, which come in the order of their keys.
+    pub fn of_sorted(query: &PageQuery, objects: impl IntoIterator<Item = Object>) -> KeyRange {
+        let mut range = KeyRange {
+            after: query.after.clone(),
+            ..KeyRange::default()
+        };
+        let mut previous = query.after.clone();
+        for object in objects {
+            let Some(rest) = object.key.strip_prefix(&query.prefix[..]) else {
+                continue;
+            };
+            let slash = rest.iter().position(|byte| *byte == b'/');
+            let slash = slash.filter(|_| query.depth == Depth::Directory);
+            let directory = slash.map(|at| object.key.slice(..=query.prefix.len() + at));
+            let key = directory.clone().unwrap_or_else(|| object.key.clone());
+            if key <= previous {
+                continue;
+            }
+            if range.objects.len() + range.prefixes.len() == query.limit as usize {
+                range.last = Some(previous);
+                break;
+            }
+            previous = key;
+            match directory {
+                Some(prefix) => range.prefixes.push(prefix),
+                None => range.objects.push(object),
+            }
+        }
+        range
+    }
+
+    /// Whether a key lies in the range.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        *key > *self.after && self.last.as_ref().is_none_or(|last| *key <= **last)
+    }
+
     /// Whether all keys that start with `prefix` lie in the range.
     pub fn covers(&self, prefix: &[u8]) -> bool {
         let is_before = |last: &Bytes| *prefix < **last && !last.starts_with(prefix);
@@ -81,7 +145,7 @@ pub struct Identity(
 );
 
 /// How far a listing reaches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Depth {
     /// One directory: stop at the next `/`.
     Directory,
@@ -116,9 +180,8 @@ pub trait UnderStore: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// The objects whose keys follow `after`, as many as fit in one page of a recursive listing. `None` if the store
-    /// cannot start there, or gains nothing by listing them together.
-    async fn page_after(&self, _after: &[u8]) -> Result<Option<KeyRange>> {
+    /// One page of a listing, with one request. `None` if the store has no pages, or cannot start there.
+    async fn page(&self, _query: &PageQuery) -> Result<Option<KeyRange>> {
         Ok(None)
     }
 
@@ -131,7 +194,15 @@ pub trait UnderStore: Send + Sync + 'static {
     /// The current version of `key`.
     async fn stat(&self, key: &[u8]) -> Result<Object>;
 
-    /// The same as a fingerprint; `None` if there is no such object.
+    /// The same with one request. `None` is no proof of absence, so it must not remove a name.
+    async fn head(&self, key: &[u8]) -> Result<Option<Object>> {
+        match self.stat(key).await {
+            Err(error) if error.code == Code::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// [`UnderStore::stat`] as a fingerprint; `None` if there is no such object.
     async fn version(&self, key: &[u8]) -> Result<Option<Fingerprint>> {
         match self.stat(key).await {
             Err(error) if error.code == Code::NotFound => Ok(None),
@@ -302,7 +373,7 @@ mod tests {
             let range = KeyRange {
                 after: after.into(),
                 last: last.map(Bytes::from),
-                objects: Vec::new(),
+                ..KeyRange::default()
             };
             let prefixes = ["", "a/", "a/b/", "a/c/", "b/", "b/c/", "b/d/", "c/"].into_iter();
             let covered = prefixes.filter(|prefix| range.covers(prefix.as_bytes()));

@@ -94,7 +94,7 @@ async fn a_page_compares_other_directories_but_neither_undoes_nor_removes_anythi
     let (store, cluster, dirs) = due(100).await;
     // As in a store whose recursive listing lacks something.
     store.delete("tree/030/1");
-    store.stall(Operation::PageAfter);
+    store.stall(Operation::Page);
     let before = store.requests().list;
     // Only the last one causes a page, which covers the first two.
     for n in [99, 20, 0, 1, 2, 3, 4, 5] {

@@ -9,6 +9,7 @@ pub use changes::writes;
 pub use object_api::objects;
 
 use crate::{
+    KeyRange, PageQuery,
     under_store::{Depth, ListPage, Object, UnderStore},
     writer::LargePart,
 };
@@ -331,13 +332,16 @@ async fn large_directory(store: &dyn UnderStore, put: &Put) {
     let (objects, _) = listed(store, "large/", Depth::Recursive).await;
     assert_eq!(objects.len(), FILES + 1);
     ranges(store).await;
+    single_pages(store).await;
 }
 
 /// A page that starts in the middle has all objects of the directories that it shows and covers, if the store offers one.
 async fn ranges(store: &dyn UnderStore) {
     let (all, _) = listed(store, "", Depth::Recursive).await;
     for after in ["", "dir", "dir/sub", "large/03000", "späce", "~~"] {
-        let range = store.page_after(after.as_bytes()).await;
+        let range = store
+            .page(&PageQuery::recursive(Bytes::new(), after.into()))
+            .await;
         let Some(range) = range.expect("it can be asked for") else {
             continue;
         };
@@ -353,6 +357,37 @@ async fn ranges(store: &dyn UnderStore) {
             });
             assert_eq!(page, store, "{prefix:?} in the page after '{after}'");
         }
+    }
+}
+
+/// A page of a directory has exactly the names in its range, also with a prefix that ends within a name.
+async fn single_pages(store: &dyn UnderStore) {
+    let (mut all, _) = listed(store, "", Depth::Recursive).await;
+    all.sort_by(|a, b| a.key.cmp(&b.key));
+    for (prefix, after) in [
+        ("dir/", ""),
+        ("large/", ""),
+        ("large/03", "large/03990"),
+        ("none/", ""),
+    ] {
+        let mut query = PageQuery {
+            prefix: prefix.into(),
+            depth: Depth::Directory,
+            after: after.into(),
+            limit: 100,
+        };
+        let Some(page) = store.page(&query).await.expect("it can be asked for") else {
+            continue;
+        };
+        query.limit = u32::MAX;
+        let keys = |range: &KeyRange| {
+            let objects = range.objects.iter().map(|object| object.key.clone());
+            let keys = objects.chain(range.prefixes.clone());
+            keys.filter(|key| key != prefix && page.contains(key))
+                .collect::<BTreeSet<_>>()
+        };
+        let expected = KeyRange::of_sorted(&query, all.clone());
+        assert_eq!(keys(&page), keys(&expected), "'{prefix}' after '{after}'");
     }
 }
 

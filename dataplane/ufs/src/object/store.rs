@@ -17,7 +17,7 @@ use crate::{
     location::Location,
     object_api::Headers,
     options::Options,
-    under_store::{Body, Depth, KeyRange, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -91,6 +91,24 @@ fn relative(bucket: &Bucket, prefix: &[u8], depth: Depth, mut page: Page) -> Res
     })
 }
 
+/// Whether a page has all keys from the start of its query to its own last one. Some stores ignore the start, and some list in
+/// any order.
+fn is_range(page: &Page, query: &ListQuery<'_>) -> bool {
+    if !query.delimiter && !page.prefixes.is_empty() {
+        return false;
+    }
+    if page.next.is_none() {
+        return true;
+    }
+    let start = query.start_after.unwrap_or_default();
+    let objects = page.objects.iter().map(|object| &object.key[..]);
+    [start].into_iter().chain(objects).is_sorted()
+        && page.prefixes.is_sorted()
+        // A store may repeat the directory that the start lies in.
+        && page.prefixes.iter().all(|it| **it > *start || start.starts_with(it))
+        && page.keys().any(|key| **key > *start)
+}
+
 /// The listing of one prefix.
 struct Folder {
     bucket: Arc<Bucket>,
@@ -161,36 +179,46 @@ impl UnderStore for ObjectStore {
         ))
     }
 
-    async fn page_after(&self, after: &[u8]) -> Result<Option<KeyRange>> {
-        if self.list_parallel < 2 {
+    async fn page(&self, asked: &PageQuery) -> Result<Option<KeyRange>> {
+        let start = (!asked.after.is_empty()).then(|| self.bucket.absolute(&asked.after));
+        if start.is_some() && self.list_parallel < 2 {
             // Its listings never start in the middle.
             return Ok(None);
         }
-        let (base, start) = (&self.bucket.base, self.bucket.absolute(after));
+        let prefix = self.bucket.absolute(&asked.prefix);
         let query = ListQuery {
-            prefix: base,
-            start_after: Some(&*start).filter(|_| !after.is_empty()),
-            ..ListQuery::default()
+            prefix: &prefix,
+            delimiter: asked.depth == Depth::Directory,
+            token: None,
+            start_after: start.as_deref(),
+            max_keys: Some(asked.limit).filter(|limit| *limit < PageQuery::FULL),
         };
         let page = self.bucket.page(&query).await.map_err(into_unavailable)?;
-        // Some stores ignore the start, and some list in any order.
-        let keys = page.keys().map(|key| &key[..]);
-        if !query.start_after.into_iter().chain(keys).is_sorted() || !page.prefixes.is_empty() {
+        let last = page.next.as_ref().and(page.keys().max()).cloned();
+        if !is_range(&page, &query) {
             return Ok(None);
         }
-        let last = match (&page.next, page.objects.last()) {
-            (None, _) => None,
-            (Some(_), Some(last)) => Some(last.key.clone()),
-            (Some(_), None) => return Ok(None),
-        };
-        let mut objects = relative(&self.bucket, base, Depth::Recursive, page)?.objects;
+        // The directory that the prefix ends in.
+        let slash = prefix.iter().rposition(|byte| *byte == b'/');
+        let directory = &prefix[..slash.map_or(0, |at| at + 1)];
+        let mut page = relative(&self.bucket, directory, asked.depth, page)?;
         // A marker comes earlier than the object that it is made from.
-        objects.retain(|object| after.is_empty() || *object.key > *after);
+        let follows = |key: &Bytes| start.is_none() || *key > asked.after;
+        page.objects.retain(|object| follows(&object.key));
+        page.prefixes.retain(follows);
         Ok(Some(KeyRange {
-            objects,
-            after: start.slice(base.len()..),
-            last: last.map(|last| last.slice(base.len()..)),
+            after: asked.after.clone(),
+            last: last.map(|last| last.slice(self.bucket.base.len()..)),
+            objects: page.objects,
+            prefixes: page.prefixes,
         }))
+    }
+
+    async fn head(&self, key: &[u8]) -> Result<Option<Object>> {
+        match self.bucket.stat(&self.bucket.absolute(key)).await {
+            Err(error) if error.code == Code::NotFound => Ok(None),
+            found => found.map(Some),
+        }
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {

@@ -8,7 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{Ino, Name};
-use forebay_ufs::ListPage;
+use forebay_ufs::{ListPage, PageQuery};
 use futures::{
     FutureExt, StreamExt, TryFutureExt,
     future::{BoxFuture, OptionFuture},
@@ -100,7 +100,8 @@ impl Listings {
         let begun = Begun::now(&self.context, moment, self.unlocked(&state, &Bytes::new()));
         let after = state.prefix.strip_suffix(b"/").unwrap_or_default();
         let store = self.context.mounts.store(mount)?;
-        let Some(mut range) = store.page_after(after).await? else {
+        let query = PageQuery::recursive(Bytes::new(), Bytes::copy_from_slice(after));
+        let Some(mut range) = store.page(&query).await? else {
             return Ok(0);
         };
         let mut top = (dir, state);
