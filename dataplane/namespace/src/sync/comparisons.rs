@@ -42,6 +42,8 @@ pub(crate) struct Comparisons {
     large: Cache<Ino, Large>,
     /// When comparisons have last found changes in directories, nanoseconds since the Unix epoch.
     changed: Cache<Ino, i64>,
+    /// When the newest whole listing of each directory was requested. The journal does not have those that found no change.
+    listed: Cache<Ino, Instant>,
 }
 
 /// A directory whose listing takes more than one request.
@@ -91,6 +93,7 @@ impl Default for Comparisons {
             long: Cache::new(COUNTED),
             large: Cache::new(REMEMBERED),
             changed: Cache::new(REMEMBERED),
+            listed: Cache::new(REMEMBERED),
         }
     }
 }
@@ -159,6 +162,21 @@ impl Comparisons {
 
     pub(crate) fn set_changed(&self, dir: Ino, at_ns: i64) {
         self.changed.insert(dir, at_ns);
+    }
+
+    /// When this master has last requested a whole listing of the directory that was then applied.
+    pub(crate) fn listed_at(&self, dir: Ino) -> Option<Instant> {
+        self.listed.get(&dir)
+    }
+
+    pub(crate) fn is_listed_since(&self, dir: Ino, moment: Instant) -> bool {
+        self.listed_at(dir) > Some(moment)
+    }
+
+    pub(crate) fn set_listed(&self, dir: Ino, requested: Instant) {
+        if !self.is_listed_since(dir, requested) {
+            self.listed.insert(dir, requested);
+        }
     }
 
     /// The directory was listed: wakes all that wait, and starts to count anew.

@@ -3,21 +3,36 @@
 use crate::error::Result;
 use forebay_meta::UfsKind;
 use forebay_types::Code;
-use forebay_ufs::UnderStore;
+use forebay_ufs::{Object, UnderStore};
 
-/// What a listing would show under `key`, found with two requests: for the object, and for the first key below.
+/// What a listing would show under `key`, found with two requests at a time: for the object, and for the first key below.
 pub(super) async fn find(store: &dyn UnderStore, key: &[u8]) -> Result<Option<UfsKind>> {
+    let object = async {
+        match store.stat(key).await {
+            Err(error) if error.code == Code::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    };
+    find_beside(store, key, object).await
+}
+
+/// The same for a key that a listing has lacked. That it is still missing needs no further proof.
+pub(super) async fn find_new(store: &dyn UnderStore, key: &[u8]) -> Result<Option<UfsKind>> {
+    find_beside(store, key, store.head(key)).await
+}
+
+async fn find_beside(
+    store: &dyn UnderStore,
+    key: &[u8],
+    object: impl Future<Output = forebay_ufs::Result<Option<Object>>>,
+) -> Result<Option<UfsKind>> {
     let prefix = [key, b"/"].concat();
-    let (object, directory) = futures::join!(store.stat(key), store.has_directory(&prefix));
+    let (object, directory) = futures::join!(object, store.has_directory(&prefix));
     if directory? {
         return Ok(Some(UfsKind::Directory { mtime_ns: 0 }));
     }
-    match object {
-        Ok(object) => Ok(Some(UfsKind::File {
-            fingerprint: object.fingerprint,
-            mtime_ns: object.mtime_ns,
-        })),
-        Err(error) if error.code == Code::NotFound => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+    Ok(object?.map(|object| UfsKind::File {
+        fingerprint: object.fingerprint,
+        mtime_ns: object.mtime_ns,
+    }))
 }

@@ -6,7 +6,7 @@ use super::{
     context::{Context, VOID_PAUSE},
     events::Reserved,
     existing::existing_file,
-    find::find,
+    find::{find, find_new},
     listings::Listings,
 };
 use crate::{
@@ -224,7 +224,10 @@ impl Names {
         }
         let lock = self.locks.of(dir);
         let mut no_listing = lock.try_read().ok();
-        let mut found = find(&*store, &key).await?;
+        let mut found = match state.synced_ns {
+            Some(_) => find_new(&*store, &key).await?,
+            None => find(&*store, &key).await?,
+        };
         if found.is_some() && no_listing.is_none() {
             // The running listing may not have seen it yet.
             no_listing = Some(progress.while_waiting_for(lock.read()).await);

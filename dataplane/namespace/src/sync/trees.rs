@@ -19,6 +19,10 @@ pub(super) struct Tree {
     objects: Vec<Object>,
     /// By prefix, which ends in `/`.
     below: BTreeMap<Bytes, Tree>,
+    /// Subdirectories whose content is unknown.
+    unread: Vec<Bytes>,
+    /// The store has shown nothing of it.
+    is_assumed: bool,
 }
 
 impl Tree {
@@ -26,21 +30,51 @@ impl Tree {
     pub(super) fn new(prefix: &[u8], objects: Vec<Object>) -> Tree {
         let mut root = Tree::default();
         for object in objects.into_iter().filter(|o| o.key.starts_with(prefix)) {
-            let (mut tree, mut start) = (&mut root, prefix.len());
-            while let Some(slash) = object.key[start..].iter().position(|b| *b == b'/') {
-                start += slash + 1;
-                tree = tree.below.entry(object.key.slice(..start)).or_default();
-            }
-            tree.objects.push(object);
+            let directory = root.descend(prefix, &object.key, false);
+            directory.objects.push(object);
         }
         root
     }
 
+    /// The directory that has the end of a key. `prefix` is that of this tree.
+    fn descend(&mut self, prefix: &[u8], key: &Bytes, is_assumed: bool) -> &mut Tree {
+        let mut tree = self;
+        let mut start = prefix.len();
+        while let Some(slash) = key[start..].iter().position(|b| *b == b'/') {
+            start += slash + 1;
+            let new = || Tree {
+                is_assumed,
+                ..Tree::default()
+            };
+            tree = tree.below.entry(key.slice(..start)).or_insert_with(new);
+        }
+        tree
+    }
+
+    /// Adds a directory that a listing of its parent has shown.
+    pub(super) fn add_unread(&mut self, prefix: &[u8], directory: Bytes) {
+        if directory.len() > prefix.len() && directory.starts_with(prefix) {
+            let own = directory.slice(..directory.len() - 1);
+            self.descend(prefix, &own, false).unread.push(directory);
+        }
+    }
+
+    /// Adds the directories above a key without listing them in their parents. To be called last.
+    pub(super) fn assume(&mut self, prefix: &[u8], key: &Bytes) {
+        if key.starts_with(prefix) {
+            self.descend(prefix, key, true);
+        }
+    }
+
     /// What a listing of the directory alone returns, and the directories in it by prefix.
     pub(super) fn split(self) -> (ListPage, BTreeMap<Bytes, Tree>) {
+        let shown = self.below.iter().filter(|(_, tree)| !tree.is_assumed);
         let page = ListPage {
             objects: self.objects,
-            prefixes: self.below.keys().cloned().collect(),
+            prefixes: shown
+                .map(|(prefix, _)| prefix.clone())
+                .chain(self.unread)
+                .collect(),
         };
         (page, self.below)
     }

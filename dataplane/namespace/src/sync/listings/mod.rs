@@ -26,7 +26,7 @@ use crate::{
     single_flight::{Flight, Join, Progress, SingleFlight},
 };
 use bytes::Bytes;
-use forebay_meta::{Command, DirState, UfsEntry, UfsKind};
+use forebay_meta::{Command, DirState, Problem, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, Name};
 use forebay_ufs::{Depth, ListPage, UnderStore};
@@ -38,6 +38,7 @@ use futures::{
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::{Instant, sleep};
 
+pub(super) mod ranges;
 mod recursive;
 
 /// Entries of one command.
@@ -51,6 +52,13 @@ const LOOKED_FOR: usize = 16;
 
 /// Entries read from the metadata at once.
 const SCAN: usize = 4_096;
+
+/// When the journal records that a directory was listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stamp {
+    Always,
+    IfChanged,
+}
 
 #[derive(Clone)]
 pub(super) struct Listings {
@@ -85,9 +93,13 @@ impl Listings {
 
     /// Lists a directory, or joins a listing that is under way.
     pub(super) fn list(&self, dir: Ino, join: Join) -> Flight<EntryChanges> {
+        self.list_with(dir, join, Stamp::Always)
+    }
+
+    pub(super) fn list_with(&self, dir: Ino, join: Join, stamp: Stamp) -> Flight<EntryChanges> {
         let listings = self.clone();
         self.running.join(dir, join, move |progress| {
-            async move { listings.run(dir, None, &progress).await }.boxed()
+            async move { listings.run(dir, None, stamp, &progress).await }.boxed()
         })
     }
 
@@ -120,6 +132,8 @@ impl Listings {
                 let begun = Begun {
                     moment,
                     unlocked: listings.unlocked(&state, &state.prefix),
+                    at: Instant::now(),
+                    stamp: Stamp::Always,
                     started_ns: listings.context.journal.now_ns(),
                     applied: listings.context.meta.applied(),
                     pages: match listings.first_pages(dir, &progress).await {
@@ -149,7 +163,9 @@ impl Listings {
                 if listings.context.dir_state(dir)?.synced_ns.is_some() {
                     return Ok(EntryChanges::default());
                 }
-                listings.run(dir, Some(begun), &progress).await
+                listings
+                    .run(dir, Some(begun), Stamp::Always, &progress)
+                    .await
             }
             .boxed()
         })
@@ -181,6 +197,7 @@ impl Listings {
         &self,
         dir: Ino,
         mut listed: Option<Begun>,
+        stamp: Stamp,
         progress: &Progress,
     ) -> Result<EntryChanges> {
         let begun = Instant::now();
@@ -194,7 +211,10 @@ impl Listings {
             } else {
                 let (moment, state) = self.context.begin_in(dir)?;
                 let unlocked = is_first.then(|| self.unlocked(&state, &state.prefix));
-                Begun::now(&self.context, moment, unlocked.flatten())
+                Begun {
+                    stamp,
+                    ..Begun::now(&self.context, moment, unlocked.flatten())
+                }
             };
             let moment = begun.moment.clone();
             match self.synchronize(dir, begun, !is_first, progress).await {
@@ -254,6 +274,8 @@ impl Listings {
         })?;
         let Begun {
             moment,
+            at,
+            stamp,
             started_ns,
             applied,
             pages,
@@ -326,7 +348,7 @@ impl Listings {
             .metrics
             .problem_keys
             .inc_by(problems.len() as u64 + more);
-        if !problems.is_empty() || self.context.meta.problem_count() > 0 {
+        if !self.has_recorded(dir, &problems)? {
             let prefix = state.prefix;
             pipeline
                 .push(Command::RecordProblems {
@@ -345,17 +367,34 @@ impl Listings {
         }
         // Last: the directory must not count as listed while a batch can still fail.
         let mut changes = pipeline.drain().await?;
-        let finish = Command::FinishSync {
-            dir,
-            started_ns,
-            entries: batch.take(),
-        };
-        pipeline.push(finish).await?;
-        changes += pipeline.drain().await?;
+        let entries = batch.take();
+        let is_unchanged =
+            state.synced_ns.is_some() && entries.is_empty() && changes == EntryChanges::default();
+        if stamp == Stamp::Always || !is_unchanged {
+            pipeline
+                .push(Command::FinishSync {
+                    dir,
+                    started_ns,
+                    entries,
+                })
+                .await?;
+            changes += pipeline.drain().await?;
+        }
+        self.comparisons.set_listed(dir, at);
         if state.synced_ns.is_some() && changes.added + changes.changed + changes.removed > 0 {
             self.comparisons.set_changed(dir, started_ns);
         }
         Ok(changes)
+    }
+
+    /// Whether the metadata has exactly these problems of a directory, which are sorted by key.
+    fn has_recorded(&self, dir: Ino, problems: &[Problem]) -> Result<bool> {
+        let meta = &self.context.meta;
+        if meta.problem_count() == 0 {
+            return Ok(problems.is_empty());
+        }
+        let (keys, beyond) = meta.problems_in(dir)?;
+        Ok(beyond == 0 && keys.iter().eq(problems.iter().map(|problem| &problem.key)))
     }
 
     /// Compares a whole listing, and proposes new and changed entries. The last of them stay in `batch`.
@@ -463,6 +502,8 @@ impl Listings {
 struct Begun {
     moment: Option<Moment>,
     unlocked: Option<Unlocked>,
+    at: Instant,
+    stamp: Stamp,
     started_ns: i64,
     /// The index of the journal at that time.
     applied: u64,
@@ -475,6 +516,8 @@ impl Begun {
         Begun {
             unlocked,
             moment,
+            at: Instant::now(),
+            stamp: Stamp::Always,
             started_ns: context.journal.now_ns(),
             applied: context.meta.applied(),
             pages: None,

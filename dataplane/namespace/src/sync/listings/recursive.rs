@@ -26,6 +26,8 @@ impl Begun {
         Begun {
             moment: self.moment.clone(),
             unlocked: self.unlocked.clone(),
+            at: self.at,
+            stamp: self.stamp,
             started_ns: self.started_ns,
             applied: self.applied,
             pages: Some(vec![page]),
@@ -130,7 +132,9 @@ impl Listings {
         };
         let unlisted = u64::try_from(part.started_ns.saturating_sub(synced_ns)).unwrap_or(0);
         // The directory was not locked while the store listed it. What was found since then must not be undone.
-        if Duration::from_nanos(unlisted) > age && attr.ctime_ns < part.started_ns {
+        let is_overtaken =
+            attr.ctime_ns >= part.started_ns || self.comparisons.is_listed_since(dir, part.at);
+        if Duration::from_nanos(unlisted) > age && !is_overtaken {
             match self.synchronize(dir, part, true, &Progress::new()).await {
                 Ok(changes) => self.record_success(dir, &changes, begun),
                 Err(error) => tracing::debug!(%dir, %error, "a directory stays due"),
@@ -141,7 +145,7 @@ impl Listings {
 
     /// Calls `apply` with each directory of a tree that the metadata has, its prefix and its listing, parents first.
     /// Returns how often that returned `true`.
-    async fn visit<F: Future<Output = Result<bool>>>(
+    pub(super) async fn visit<F: Future<Output = Result<bool>>>(
         &self,
         top: Ino,
         tree: Tree,
