@@ -185,6 +185,9 @@ impl Cursor {
         };
         self.read += entries.len();
         if let Some(lease) = lease.filter(|_| self.scope == Scope::Tree && entries.len() < PORTION)
+            && !self
+                .namespace
+                .has_named_marker(attr.ino, entries.iter().map(|entry| &entry.name))?
         {
             let without_file = |entry: &DirEntry| DirEntry {
                 name: entry.name.clone(),
@@ -200,6 +203,7 @@ impl Cursor {
                 tags,
                 lease,
                 settings,
+                scope: self.namespace.scope(attr.ino)?,
             });
         }
         self.levels.push(Level::new(attr.ino, entries, PORTION));

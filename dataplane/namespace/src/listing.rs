@@ -1,8 +1,8 @@
 //! What listings have for clients that open cached files without asking again (decision 70).
 
-use crate::{error::Result, tree::Namespace};
+use crate::{error::Result, sync::Asker, tree::Namespace};
 use forebay_meta::{DirEntry, Tagged};
-use forebay_types::{FileRef, Ino, Media, MountId, Name, Tag, caching::media};
+use forebay_types::{FileRef, Ino, Media, MountId, Name, Tag, caching::media, strict::Scope};
 use forebay_ufs::settings_digest;
 
 /// Most references in one answer: each may cost a signature.
@@ -43,6 +43,26 @@ impl Namespace {
             digest: (settings_digest(&row.spec, None) ^ u64::from(has_tags)).max(1),
             has_tags,
         })
+    }
+
+    /// The answers that programs in mounts must not get from a cached listing of a directory.
+    pub fn scope(&self, dir: Ino) -> Result<Scope> {
+        // Only a strict listing is refused.
+        if self.sync().require_listable(dir).is_err() {
+            return Ok(Scope::Everything);
+        }
+        self.sync().scope(dir, Asker::Mount)
+    }
+
+    /// Whether the option `markers` names one of these entries. Clients do not know that, so they must not cache the listing.
+    pub fn has_named_marker<'a>(
+        &self,
+        dir: Ino,
+        mut names: impl Iterator<Item = &'a Name>,
+    ) -> Result<bool> {
+        let state = self.meta().dir_state(dir)?;
+        let markers = state.and_then(|state| self.sync().named_markers(&state));
+        Ok(markers.is_some_and(|is_marker| names.any(|name| is_marker(name.as_bytes()))))
     }
 
     /// A part of a directory. Live files get no tag, because only their references say what they continue. Blocks on disks.

@@ -10,6 +10,7 @@ use self::{
     names::Names,
     refresh_ahead::RefreshAhead,
     renames::Renaming,
+    strict::Strict,
     walks::Walks,
 };
 use super::{
@@ -51,8 +52,15 @@ mod refresh_ahead;
 pub(super) mod renames;
 mod renewals;
 mod seen;
+mod strict;
+mod tables;
 mod trees;
+mod walkers;
 mod walks;
+
+pub use freshness::Asker;
+pub(crate) use listings::ranges::{Compared, Request};
+pub(crate) use strict::Call;
 
 /// How long an answer may be cached that could not be compared with the under store.
 const STALE_LEASE: Duration = Duration::from_secs(1);
@@ -76,6 +84,7 @@ pub struct Sync {
     walks: Walks,
     refresh_ahead: RefreshAhead,
     renewals: Arc<Renewals>,
+    strict: Arc<Strict>,
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     outages: Arc<Outages>,
@@ -123,6 +132,7 @@ impl Sync {
         let walks = Walks::new(context.clone(), listings.clone(), shutdown);
         let refresh_ahead = RefreshAhead::new(context.clone(), listings.clone(), shutdown);
         Sync {
+            strict: Arc::new(Strict::new(context.clone(), shutdown)),
             context,
             listings,
             names,
@@ -307,9 +317,11 @@ impl Sync {
         }
         let compared = async {
             let compared = self.names.compare(Key::Inode(ino), Join::fresh());
-            compared
+            let changes = compared
                 .result_within(self.context.sync_timeout(state))
-                .await
+                .await?;
+            self.surprised(dir, changes).await;
+            Ok(changes)
         };
         // A failed listing does not count: its cause may be gone, and this takes a single request.
         let outage = state.mount.and_then(|mount| self.outages.get(mount));
@@ -340,6 +352,12 @@ impl Sync {
             }
         });
         Ok(())
+    }
+
+    /// Whether the first lookup in a directory lists it.
+    pub(crate) fn awaits_first_listing(&self, state: &DirState) -> bool {
+        state.synced_ns.is_none()
+            && self.context.mounts.policy(state.mount) != Some(SyncPolicy::Always)
     }
 
     /// Whether the directory can be read with at most a few requests to its under store.
@@ -383,6 +401,13 @@ impl Sync {
         }
         let key = self.context.key(dir, name)?;
         self.names.compare(key, Join::fresh()).result().await
+    }
+
+    /// The same after the store has shown another version than the metadata has, which expires its directory.
+    pub async fn compare_surprising(&self, dir: Ino, name: &Name) -> Result<()> {
+        let changes = self.compare_name(dir, name).await?;
+        self.surprised(dir, changes).await;
+        Ok(())
     }
 
     /// Reports a write to the feed of its mount, if it reaches the tree by a comparison instead of an operation.
@@ -481,6 +506,18 @@ impl Sync {
         known: Option<Error>,
         comparison: impl Future<Output = Result<EntryChanges>>,
     ) -> Result<Option<Duration>> {
+        self.settle_for(dir, state, known, false, comparison).await
+    }
+
+    /// The same, but a caller that would act on the answer by writing gets the error, too.
+    async fn settle_for(
+        &self,
+        dir: Ino,
+        state: &DirState,
+        known: Option<Error>,
+        is_for_writer: bool,
+        comparison: impl Future<Output = Result<EntryChanges>>,
+    ) -> Result<Option<Duration>> {
         let Some(mount) = state.mount else {
             return Ok(None);
         };
@@ -511,12 +548,17 @@ impl Sync {
                 format!("directory with inode {dir} was removed"),
             ));
         }
-        if always {
+        if always || is_for_writer {
             let code = match error.code {
                 code if code.is_transient() => Code::Unconfirmed,
                 code => code,
             };
-            let text = format!("cannot ask the under store, as sync=always demands: {error}");
+            let who = if always {
+                "sync=always"
+            } else {
+                "a key that can write"
+            };
+            let text = format!("cannot ask the under store, as {who} demands: {error}");
             return Err(Error::new(code, text));
         }
         self.context.metrics.stale_answers.inc();

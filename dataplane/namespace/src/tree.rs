@@ -4,7 +4,7 @@
 //! Reads of single inodes run on the calling task: they are nearly always served from memory, and a switch to
 //! another thread would cost more.
 
-use super::sync::{Sync, events::require_outside_feed};
+use super::sync::{Asker, Sync, events::require_outside_feed};
 use crate::{
     change::{background_rename::require_renamed, prefix_in, run::check_key},
     error::{Error, Result},
@@ -15,7 +15,7 @@ use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name, SCRATCH_PREFIX,
-    Tag,
+    Tag, strict::Scope,
 };
 use std::{
     sync::{Arc, OnceLock},
@@ -54,6 +54,7 @@ pub struct SmallDir {
     pub lease: Duration,
     /// See [`Setting::digest`](crate::listing::Setting::digest).
     pub settings: u64,
+    pub scope: Scope,
 }
 
 /// Cheap to clone.
@@ -93,6 +94,11 @@ impl Namespace {
     /// A permit to have many entries of a listing in memory, if one is free.
     pub fn large_listing(&self) -> Option<OwnedSemaphorePermit> {
         self.large_listings.clone().try_acquire_owned().ok()
+    }
+
+    /// The time of day, in nanoseconds since the Unix epoch.
+    pub(crate) fn now_ns(&self) -> i64 {
+        self.journal.now_ns()
     }
 
     pub fn sync(&self) -> &Sync {
@@ -149,6 +155,22 @@ impl Namespace {
         Ok((self.meta.lookup(parent, name)?, lease))
     }
 
+    /// The same for a program that acts on the answer: the store is asked if the name is strict.
+    pub async fn lookup_strictly(
+        &self,
+        parent: Ino,
+        name: &Name,
+    ) -> Result<(Option<Attr>, Duration)> {
+        let lease = self.sync.name_strictly(parent, name).await?;
+        Ok((self.meta.lookup(parent, name)?, lease))
+    }
+
+    /// Whether programs in mounts must not get this answer to a lookup from a cache.
+    pub fn is_strict(&self, parent: Ino, name: &[u8], found: Option<&Attr>) -> Result<bool> {
+        let kind = found.map(|attr| attr.kind);
+        self.sync.is_strict(parent, name, kind, Asker::Mount)
+    }
+
     /// The attributes, and how long they may be cached. For a replaced file, those of the file that has its
     /// name now.
     pub async fn attr(&self, ino: Ino) -> Result<(Attr, Duration)> {
@@ -182,6 +204,16 @@ impl Namespace {
     /// The attributes of a directory, its parent, and how long its listing may be cached.
     pub async fn open_dir(&self, dir: Ino) -> Result<(Attr, Ino, Duration)> {
         let lease = self.sync.directory(dir).await?;
+        self.opened(dir, lease)
+    }
+
+    /// The same for a program that acts on the listing. See [`Sync::directory_strictly`].
+    pub async fn open_dir_strictly(&self, dir: Ino, walker: u64) -> Result<(Attr, Ino, Duration)> {
+        let lease = self.sync.directory_strictly(dir, walker).await?;
+        self.opened(dir, lease)
+    }
+
+    fn opened(&self, dir: Ino, lease: Duration) -> Result<(Attr, Ino, Duration)> {
         let attr = self.meta.attr(dir)?.ok_or_else(|| unknown(dir))?;
         let parent = self.meta.parent(dir)?.map_or(dir, |(parent, _)| parent);
         Ok((attr, parent, lease))
@@ -200,6 +232,10 @@ impl Namespace {
         let Some(mut entries) = self.meta.small_dir(dir, SMALL)? else {
             return Ok(None);
         };
+        let names = entries.iter().map(|entry| &entry.name);
+        if self.has_named_marker(dir, names)? {
+            return Ok(None);
+        }
         let placed = self.meta.attr_within(dir)?.ok_or_else(|| unknown(dir))?;
         self.sign(entries.iter_mut().filter_map(|entry| entry.file.as_mut()));
         let (tags, settings) = self.tags(dir, &entries)?;
@@ -210,6 +246,7 @@ impl Namespace {
             lease,
             tags,
             settings,
+            scope: self.scope(dir)?,
         }))
     }
 

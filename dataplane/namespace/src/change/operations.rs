@@ -109,8 +109,8 @@ impl WriteThrough {
         let content = match self.runner.link(&file, &key).await {
             Err(error) if error.code == Code::Stale => {
                 // The journal says which of the two has changed.
-                self.sync.compare_name(place.0, &place.1).await?;
-                self.sync.compare_name(parent, name).await?;
+                self.sync.compare_surprising(place.0, &place.1).await?;
+                self.sync.compare_surprising(parent, name).await?;
                 return Ok(None);
             }
             copied => copied?,
@@ -148,7 +148,7 @@ impl WriteThrough {
             self.keep_directory((parent, name)).await?;
             match self.runner.remove(&file, Removal::Asked).await {
                 Err(error) if error.code == Code::Stale => {
-                    self.sync.compare_name(parent, name).await?;
+                    self.sync.compare_surprising(parent, name).await?;
                 }
                 deleted => {
                     deleted?;
@@ -219,8 +219,8 @@ impl WriteThrough {
                 }
                 Err(error) if error.code == Code::Stale => {
                     drop(renaming);
-                    self.sync.compare_name(from.0, from.1).await?;
-                    self.sync.compare_name(to.0, to.1).await?;
+                    self.sync.compare_surprising(from.0, from.1).await?;
+                    self.sync.compare_surprising(to.0, to.1).await?;
                 }
                 Err(error) => return Err(cannot_rename(error)),
             }

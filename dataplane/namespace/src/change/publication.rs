@@ -61,7 +61,7 @@ impl WriteThrough {
             return Ok(());
         }
         if let Some(winner) = winner_of(name)
-            && let Err(error) = self.sync.compare_name(*parent, &winner).await
+            && let Err(error) = self.sync.compare_surprising(*parent, &winner).await
         {
             tracing::debug!(%error, "the other version of a conflict shows after the sync interval");
         }

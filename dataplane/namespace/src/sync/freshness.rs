@@ -1,6 +1,10 @@
 //! When the metadata may answer without asking the under store, and how long clients may cache the answer. Pure.
 
-use forebay_types::SyncPolicy;
+use forebay_types::{
+    MountSpec, SyncPolicy,
+    mount_option::{STRICT, STRICT_OFF, STRICT_ON, SYNC_REQUESTS},
+    strict::Scope,
+};
 use std::time::Duration;
 
 /// The longest lease.
@@ -98,9 +102,209 @@ pub(crate) fn tolerance(policy: SyncPolicy) -> Duration {
     }
 }
 
+/// Where the metadata of a mount is strict (decision 82).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Strictness {
+    /// Nowhere, for this reason.
+    Off(&'static str),
+    /// At gateways, and in table directories.
+    Auto,
+    On,
+    /// `sync=always`, with which no answer is cached in the first place.
+    Always,
+}
+
+impl Strictness {
+    /// `None`: the directory only leads to mounts.
+    pub(crate) fn of(mount: Option<&MountSpec>) -> Strictness {
+        let Some(mount) = mount.filter(|mount| !mount.is_scratch()) else {
+            return Strictness::Off("it has no under store");
+        };
+        match (mount.options.get(STRICT).map(String::as_str), mount.sync) {
+            _ if mount.frozen().or(mount.commit()).is_some() => {
+                Strictness::Off("its files do not change")
+            }
+            _ if mount.is_unlisted() => Strictness::Off("its mount has listing=false"),
+            (Some(STRICT_OFF), _) => Strictness::Off("its mount has strict=off"),
+            (_, SyncPolicy::Always) => Strictness::Always,
+            (Some(STRICT_ON), _) => Strictness::On,
+            // These settings ask for fewer requests.
+            (_, SyncPolicy::Never) => Strictness::Off("its mount has sync=never"),
+            (_, SyncPolicy::Interval(_)) => Strictness::Off("its mount has a sync interval"),
+            _ if mount.options.contains_key(SYNC_REQUESTS) => {
+                Strictness::Off("its mount has sync_requests")
+            }
+            (_, SyncPolicy::Auto) => Strictness::Auto,
+        }
+    }
+}
+
+/// Who asks for metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Asker {
+    Gateway,
+    /// A program in a FUSE mount.
+    Mount,
+}
+
+/// What a directory is to a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It lies in a table of this format.
+    Format(&'static str),
+    /// Most of its files are Parquet, ORC or Avro.
+    Columnar,
+    /// Its `key=value` directories lead to such files.
+    Partitioned,
+    /// It belongs to a table, and has no files at the moment.
+    Emptied,
+    /// A job prepares its files in it.
+    Staging,
+    Plain {
+        is_above_table: bool,
+        has_partitions: bool,
+    },
+}
+
+impl Role {
+    pub(crate) fn scope(self) -> Scope {
+        match self {
+            Role::Format(_) | Role::Columnar | Role::Partitioned | Role::Emptied => {
+                Scope::Everything
+            }
+            Role::Plain {
+                is_above_table: true,
+                ..
+            } => Scope::Absences,
+            Role::Plain { .. } | Role::Staging => Scope::Nothing,
+        }
+    }
+
+    /// Whether a partition that was not looked at could make it a table.
+    pub(crate) fn is_undecided(self) -> bool {
+        matches!(
+            self,
+            Role::Plain {
+                has_partitions: true,
+                ..
+            }
+        )
+    }
+}
+
+/// Which answers about a directory must be those of the store. `role` is called only if it matters.
+pub(crate) fn scope<E>(
+    strictness: Strictness,
+    asker: Asker,
+    role: impl FnOnce() -> Result<Role, E>,
+) -> Result<Scope, E> {
+    Ok(match (strictness, asker) {
+        (Strictness::Off(_), _) | (Strictness::Always, Asker::Mount) => Scope::Nothing,
+        (Strictness::On, _) | (Strictness::Auto | Strictness::Always, Asker::Gateway) => {
+            Scope::Everything
+        }
+        (Strictness::Auto, Asker::Mount) => role()?.scope(),
+    })
+}
+
+/// Whether every file is revalidated like a marker. A gateway then needs no request for the directories above it.
+pub(crate) fn revalidates_files(strictness: Strictness, asker: Asker) -> bool {
+    (strictness, asker) == (Strictness::Always, Asker::Gateway)
+}
+
+/// Whether a strict listing that finds no change is recorded in the journal: only once half of the interval has passed.
+pub(crate) fn needs_stamp(policy: Option<SyncPolicy>, found: Freshness) -> bool {
+    match (found, policy) {
+        (Freshness::Unloaded, _) => true,
+        (_, None | Some(SyncPolicy::Always)) => false,
+        (Freshness::Due, _) => true,
+        (Freshness::Fresh(lease), Some(policy)) => lease < tolerance(policy).min(LEASE_MAX) / 2,
+    }
+}
+
+/// The decision of [`scope`] for people.
+pub(crate) fn explain(strictness: Strictness, role: Role) -> String {
+    let (verdict, why) = match (strictness, role) {
+        (Strictness::Off(why), _) => ("no", why),
+        (Strictness::On, _) => ("yes", "its mount has strict=on"),
+        (Strictness::Always, _) => ("yes", "its mount has sync=always"),
+        (Strictness::Auto, Role::Format(format)) => {
+            return format!("yes: it belongs to a table of {format}");
+        }
+        (Strictness::Auto, Role::Columnar) => (
+            "yes",
+            "most files of the directory are Parquet, ORC or Avro",
+        ),
+        (Strictness::Auto, Role::Partitioned) => {
+            ("yes", "the directory has the partitions of a table")
+        }
+        (Strictness::Auto, Role::Emptied) => ("yes", "it is an empty directory of a table"),
+        (Strictness::Auto, Role::Staging) => ("only at gateways", "a job prepares its files here"),
+        (
+            Strictness::Auto,
+            Role::Plain {
+                is_above_table: true,
+                ..
+            },
+        ) => (
+            "at gateways, and in mounts for missing names",
+            "the directory has a table in it",
+        ),
+        (Strictness::Auto, Role::Plain { .. }) => (
+            "only at gateways",
+            "no table was found here; set strict=on for mounts",
+        ),
+    };
+    format!("{verdict}: {why}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mount_that_asks_for_fewer_requests_is_strict_only_on_request() {
+        use Scope::{Everything, Nothing};
+        let minute = SyncPolicy::Interval(Duration::from_mins(1));
+        // At a gateway, in a table directory of a mount, and in another one.
+        for (sync, option, expected) in [
+            (
+                SyncPolicy::Auto,
+                "events=webhook",
+                [Everything, Everything, Nothing],
+            ),
+            (SyncPolicy::Auto, "strict=on", [Everything; 3]),
+            (SyncPolicy::Never, "strict=on", [Everything; 3]),
+            (
+                SyncPolicy::Always,
+                "strict=auto",
+                [Everything, Nothing, Nothing],
+            ),
+            (SyncPolicy::Auto, "strict=off", [Nothing; 3]),
+            (minute, "strict=auto", [Nothing; 3]),
+            (SyncPolicy::Never, "strict=auto", [Nothing; 3]),
+            (SyncPolicy::Auto, "sync_requests=60", [Nothing; 3]),
+            (SyncPolicy::Auto, "listing=false", [Nothing; 3]),
+            (SyncPolicy::Auto, "frozen=v1", [Nothing; 3]),
+        ] {
+            let (key, value) = option.split_once('=').unwrap();
+            let mount = MountSpec {
+                path: "/m".to_owned(),
+                uri: "s3://b".to_owned(),
+                options: [(key.to_owned(), value.to_owned())].into(),
+                sync,
+                credentials: None,
+            };
+            let strictness = Strictness::of(Some(&mount));
+            let found = [
+                (Asker::Gateway, Role::Staging),
+                (Asker::Mount, Role::Columnar),
+                (Asker::Mount, Role::Staging),
+            ]
+            .map(|(asker, role)| scope(strictness, asker, || Ok::<_, ()>(role)).unwrap());
+            assert_eq!(found, expected, "{sync:?} {option}");
+        }
+    }
 
     #[test]
     fn a_limit_of_requests_stretches_the_interval_of_unchanged_directories_up_to_an_hour() {

@@ -1,0 +1,470 @@
+//! Strict metadata: answers that are those of the under store at the time of the call (decision 82).
+//!
+//! [`freshness`](super::freshness) decides which answers are strict. This module sends the requests, and the metadata then
+//! answers as usual.
+
+use super::{
+    QUICKLY_LISTED, STALE_LEASE, Sync,
+    comparisons::Key,
+    context::{Context, VOID_PAUSE},
+    freshness::{self, AUTO, Asker, Freshness, Strictness},
+    listings::{
+        Stamp,
+        ranges::{Compared, Request},
+    },
+    tables::{Tables, is_log, is_partition},
+    walkers::Walk,
+};
+use crate::{
+    error::{Error, Result},
+    pipeline::EntryChanges,
+    single_flight::{Join, Progress, SingleFlight},
+};
+use forebay_meta::DirState;
+use forebay_service::Shutdown;
+use forebay_types::{
+    Code, FileKind, Ino, KeyForm, Markers, Name, SyncPolicy,
+    mount_option::MARKERS,
+    strict::{Scope, is_columnar},
+};
+use forebay_ufs::PageQuery;
+use futures::FutureExt as _;
+use quick_cache::sync::Cache;
+use std::{convert::Infallible, sync::Arc, time::Duration};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep},
+};
+
+/// Processes whose walks are followed.
+const WALKERS: usize = 256;
+/// Values of the option `markers` that stay compiled.
+const MARKER_OPTIONS: usize = 1_024;
+/// How long the pages of one listing of a client may share a listing of the store.
+const MAX_PAGING: Duration = Duration::from_mins(10);
+/// Listings that a call joins at most. One may have been made of older pages.
+const JOINS: usize = 3;
+
+/// A call that wants the answer of the store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call {
+    /// Only requests count that start after this moment.
+    since: Instant,
+    /// Without the store it fails, instead of getting the last known answer.
+    is_for_writer: bool,
+}
+
+impl Call {
+    pub(crate) fn now(is_for_writer: bool) -> Call {
+        Call::continuing(Duration::ZERO, is_for_writer)
+    }
+
+    /// The call for a further page of a listing of this age.
+    pub(crate) fn continuing(age: Duration, is_for_writer: bool) -> Call {
+        let now = Instant::now();
+        let since = now.checked_sub(age).filter(|_| age <= MAX_PAGING);
+        Call {
+            since: since.unwrap_or(now),
+            is_for_writer,
+        }
+    }
+}
+
+type Requests = SingleFlight<(Ino, Request), Option<Arc<Compared>>>;
+
+/// What a master remembers for strict answers.
+pub(super) struct Strict {
+    tables: Tables,
+    walks: Cache<u64, Arc<Mutex<Walk>>>,
+    markers: Cache<String, Arc<Markers>>,
+    requests: Arc<Requests>,
+}
+
+impl Strict {
+    pub(super) fn new(context: Context, shutdown: &Shutdown) -> Strict {
+        Strict {
+            tables: Tables::new(context),
+            walks: Cache::new(WALKERS),
+            markers: Cache::new(MARKER_OPTIONS),
+            requests: SingleFlight::new(shutdown.clone()),
+        }
+    }
+}
+
+/// Which answers are strict.
+impl Sync {
+    fn strictness(&self, state: &DirState) -> Strictness {
+        let mount = state.mount.and_then(|mount| self.context.meta.mount(mount));
+        Strictness::of(mount.as_ref().map(|mount| &*mount.spec))
+    }
+
+    /// What is strict in a directory.
+    pub fn scope(&self, dir: Ino, asker: Asker) -> Result<Scope> {
+        let state = self.context.dir_state(dir)?;
+        freshness::scope(self.strictness(&state), asker, || {
+            let role = self.strict.tables.role(dir, &state)?;
+            // The leader may know of a table further below.
+            if role.is_undecided() && !self.is_leader {
+                return Err(self.context.journal.not_leader());
+            }
+            Ok(role)
+        })
+    }
+
+    /// Whether the store must confirm what the metadata has under a name.
+    pub(crate) fn is_strict(
+        &self,
+        dir: Ino,
+        name: &[u8],
+        found: Option<FileKind>,
+        asker: Asker,
+    ) -> Result<bool> {
+        if found == Some(FileKind::File) {
+            let state = self.context.dir_state(dir)?;
+            if self
+                .named_markers(&state)
+                .is_some_and(|is_marker| is_marker(name))
+                || freshness::revalidates_files(self.strictness(&state), asker)
+            {
+                return Ok(true);
+            }
+        }
+        // Most names that exist need no look at their directory.
+        Ok(Scope::Everything.covers(name, found) && self.scope(dir, asker)?.covers(name, found))
+    }
+
+    /// Says of the files in a directory whether the option `markers` names them. `None`: it is not set.
+    pub fn named_markers(&self, state: &DirState) -> Option<impl Fn(&[u8]) -> bool + use<>> {
+        let spec = self.context.meta.mount(state.mount?)?.spec;
+        let compile = || Markers::of(&spec).map(Arc::new);
+        let markers = self
+            .strict
+            .markers
+            .get_or_insert_with(spec.options.get(MARKERS)?, compile)
+            .ok()?;
+        let prefix = state.prefix.clone();
+        Some(move |name: &[u8]| markers.contains(&[&prefix, name].concat()))
+    }
+
+    /// Says whether a directory is strict, and why.
+    pub fn explain_strictness(&self, dir: Ino) -> Result<String> {
+        let state = self.context.dir_state(dir)?;
+        let role = self.strict.tables.role(dir, &state)?;
+        Ok(freshness::explain(self.strictness(&state), role))
+    }
+
+    /// Refuses to list a table of which a file system cannot show everything.
+    pub(crate) fn require_listable(&self, dir: Ino) -> Result<()> {
+        let meta = &self.context.meta;
+        if meta.problem_count() == 0 {
+            return Ok(());
+        }
+        let state = self.context.dir_state(dir)?;
+        if matches!(self.strictness(&state), Strictness::Off(_)) {
+            return Ok(());
+        }
+        for key in meta.problems_in(dir)?.0 {
+            let name = key.strip_prefix(&state.prefix[..]).unwrap_or_default();
+            if KeyForm::of(name) != KeyForm::Path
+                && (is_partition(name) && name.ends_with(b"/")
+                    || is_columnar(name)
+                    || self.strict.tables.role(dir, &state)?.scope() == Scope::Everything)
+            {
+                let text = format!(
+                    "the table has the key '{}', which is no path, so its rows would be missing: rename it, or use the gateway",
+                    String::from_utf8_lossy(&key).escape_debug()
+                );
+                return Err(Error::new(Code::Corrupt, text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether an unchanged listing must be recorded. Otherwise the directory would be due although it was just listed.
+    fn stamp(&self, dir: Ino) -> Stamp {
+        let is_due_soon = self.context.dir_state(dir).and_then(|state| {
+            let found = self.freshness(dir, &state)?;
+            Ok(freshness::needs_stamp(self.policy(dir, &state), found))
+        });
+        if is_due_soon.unwrap_or(true) {
+            Stamp::Always
+        } else {
+            Stamp::IfChanged
+        }
+    }
+}
+
+/// The calls of programs in mounts.
+impl Sync {
+    /// As [`Sync::directory`], but a strict directory is listed now. `walker` stands for the process that asks; 0: unknown.
+    pub async fn directory_strictly(&self, dir: Ino, walker: u64) -> Result<Duration> {
+        let call = Call::now(false);
+        let walk = self.visit(dir, walker).await?;
+        let mut lease = None;
+        if self.scope(dir, Asker::Mount)? != Scope::Everything {
+            lease = Some(self.directory(dir).await?);
+        }
+        if self.scope(dir, Asker::Mount)? == Scope::Everything || self.may_be_unrecognized(dir)? {
+            self.require_leader()?;
+            let is_listed = match &walk {
+                Some(walk) => self.list_ahead_of(walk, dir, call).await?,
+                None => false,
+            };
+            lease = if is_listed {
+                None
+            } else {
+                self.relist(dir, call).await?
+            };
+        }
+        if let Some(walk) = walk {
+            walk.lock().await.answered(Instant::now());
+        }
+        self.require_listable(dir)?;
+        Ok(lease.or(self.directory_now(dir)?).unwrap_or_default())
+    }
+
+    /// Whether a directory may be a table that only an earlier leader has recognized. It is listed once.
+    fn may_be_unrecognized(&self, dir: Ino) -> Result<bool> {
+        let state = self.context.dir_state(dir)?;
+        Ok(self.strictness(&state) == Strictness::Auto
+            && self.comparisons.listed_at(dir).is_none()
+            && self.strict.tables.role(dir, &state)?.is_undecided())
+    }
+
+    /// As [`Sync::name`], but a strict name is compared now.
+    pub async fn name_strictly(&self, dir: Ino, name: &Name) -> Result<Duration> {
+        let call = Call::now(false);
+        let is_strict = || {
+            let found = self.context.meta.lookup(dir, name)?.map(|attr| attr.kind);
+            self.is_strict(dir, name.as_bytes(), found, Asker::Mount)
+        };
+        // The first listing of a directory answers many names, and shows what it is.
+        if self.context.dir_state(dir)?.synced_ns.is_none() || !is_strict()? {
+            let lease = self.name(dir, name).await?;
+            if !is_strict()? {
+                return Ok(lease);
+            }
+        }
+        self.revalidate(dir, name, call).await?;
+        Ok(self.name_now(dir, name)?.unwrap_or(STALE_LEASE))
+    }
+
+    /// Counts a listing in the walk of its process.
+    async fn visit(&self, dir: Ino, walker: u64) -> Result<Option<Arc<Mutex<Walk>>>> {
+        if walker == 0 || !self.is_leader {
+            return Ok(None);
+        }
+        let parent = self
+            .context
+            .meta
+            .parent(dir)?
+            .map_or(dir, |(parent, _)| parent);
+        let Ok(walk) = self
+            .strict
+            .walks
+            .get_or_insert_with(&walker, || Ok::<_, Infallible>(Arc::default()));
+        walk.lock().await.visit(dir, parent, Instant::now());
+        Ok(Some(walk))
+    }
+
+    /// Whether a page of this walk has the directory. Requests the next page if that pays.
+    async fn list_ahead_of(&self, walk: &Mutex<Walk>, dir: Ino, call: Call) -> Result<bool> {
+        let state = self.context.dir_state(dir)?;
+        let levels = self.strict.tables.levels(dir, &state)?;
+        if levels
+            .iter()
+            .filter_map(|(_, name)| name.as_ref())
+            .any(is_log)
+        {
+            return Ok(false);
+        }
+        // Further threads of the process wait for the page.
+        let mut walk = walk.lock().await;
+        if walk.take_listing(dir) {
+            return Ok(true);
+        }
+        let mut top = dir;
+        for (above, _) in &levels[1..] {
+            if !walk.has_visited(*above) || self.scope(*above, Asker::Mount)? != Scope::Everything {
+                break;
+            }
+            top = *above;
+        }
+        let Some(after) = (top != dir).then(|| walk.next_page(top)).flatten() else {
+            return Ok(false);
+        };
+        let query = PageQuery::recursive(self.context.dir_state(top)?.prefix, after);
+        match self.request(top, Request::Page(query), call).await? {
+            Some(page) => walk.add_page(page.whole.clone(), page.last.clone()),
+            None => walk.add_page(Vec::new(), None),
+        }
+        walk.answered(Instant::now());
+        Ok(walk.take_listing(dir))
+    }
+}
+
+/// Requests that start after a call.
+impl Sync {
+    fn require_leader(&self) -> Result<()> {
+        if self.is_leader {
+            Ok(())
+        } else {
+            Err(self.context.journal.not_leader())
+        }
+    }
+
+    /// Waits for a comparison, as [`Sync::settle`] does. A failure a moment ago does not count, but an outage does.
+    async fn settle_call(
+        &self,
+        dir: Ino,
+        call: Call,
+        comparison: impl Future<Output = Result<EntryChanges>>,
+    ) -> Result<Option<Duration>> {
+        self.require_leader()?;
+        let state = self.context.dir_state(dir)?;
+        let outage = state.mount.and_then(|mount| self.outages.get(mount));
+        self.settle_for(dir, &state, outage, call.is_for_writer, comparison)
+            .await
+    }
+
+    /// Lists a directory, unless that was done since the call. Returns the lease of the last known answer if that has to do.
+    pub(crate) async fn relist(&self, dir: Ino, call: Call) -> Result<Option<Duration>> {
+        let state = self.context.dir_state(dir)?;
+        if state.synced_ns.is_none() {
+            self.directory(dir).await?;
+        }
+        if self.comparisons.is_listed_since(dir, call.since) {
+            return Ok(None);
+        }
+        self.settle_call(dir, call, self.list_since(dir, &state, call))
+            .await
+    }
+
+    async fn list_since(&self, dir: Ino, state: &DirState, call: Call) -> Result<EntryChanges> {
+        let mut changes = EntryChanges::default();
+        for _ in 0..JOINS {
+            let listing = self
+                .listings
+                .list_with(dir, Join::Since(call.since), self.stamp(dir));
+            changes += listing
+                .result_within(self.context.sync_timeout(state))
+                .await?;
+            if self.comparisons.listed_at(dir) >= Some(call.since) {
+                break;
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Whether a request since the call has shown what the store has under a name.
+    pub(crate) fn is_confirmed(&self, dir: Ino, name: &Name, call: Call) -> Result<bool> {
+        let compared = self.comparisons.compared(&self.context.key(dir, name)?);
+        Ok(compared > Some(call.since) || self.comparisons.is_listed_since(dir, call.since))
+    }
+
+    /// Compares a name, unless that was done since the call.
+    pub(crate) async fn revalidate(&self, dir: Ino, name: &Name, call: Call) -> Result<()> {
+        if self.is_confirmed(dir, name, call)? {
+            return Ok(());
+        }
+        let state = self.context.dir_state(dir)?;
+        let compared = async {
+            let compared = self
+                .names
+                .compare(self.context.key(dir, name)?, Join::Since(call.since));
+            match compared
+                .result_within(self.context.sync_timeout(&state))
+                .await
+            {
+                // The store may list objects but refuse HEAD requests for them.
+                Err(error) if !error.code.is_transient() => {
+                    self.list_since(dir, &state, call).await
+                }
+                compared => compared,
+            }
+        };
+        self.settle_call(dir, call, compared).await.map(drop)
+    }
+
+    /// Makes the metadata below `top` agree with one request. `None`: the store does not take it, or is unreachable.
+    pub(crate) async fn request(
+        &self,
+        top: Ino,
+        request: Request,
+        call: Call,
+    ) -> Result<Option<Arc<Compared>>> {
+        let patience = self.context.sync_timeout(&self.context.dir_state(top)?);
+        let mut compared = None;
+        let comparison = async {
+            let sync = self.clone();
+            let key = (top, request.clone());
+            let flight = self
+                .strict
+                .requests
+                .join(key, Join::Since(call.since), move |progress| {
+                    async move { sync.send(top, &request, &progress).await }.boxed()
+                });
+            compared = flight.result_within(patience).await?;
+            Ok(EntryChanges::default())
+        };
+        self.settle_call(top, call, comparison).await?;
+        Ok(compared)
+    }
+
+    async fn send(
+        &self,
+        top: Ino,
+        request: &Request,
+        progress: &Progress,
+    ) -> Result<Option<Arc<Compared>>> {
+        let needs_stamp = |dir| self.stamp(dir) == Stamp::Always;
+        let compared = loop {
+            match self
+                .listings
+                .compare_range(top, request, &needs_stamp, progress)
+                .await
+            {
+                Err(error) if error.code == Code::Renaming => sleep(VOID_PAUSE).await,
+                // Its caller goes on with the requests that every store takes.
+                Err(error) if !error.code.is_transient() => {
+                    tracing::debug!(%error, ?request, "cannot compare a range of keys");
+                    return Ok(None);
+                }
+                compared => break compared?,
+            }
+        };
+        for doubted in compared.iter().flat_map(|compared| &compared.doubts) {
+            self.names
+                .compare(Key::Inode(*doubted), Join::fresh())
+                .result()
+                .await?;
+            progress.record();
+        }
+        Ok(compared.map(Arc::new))
+    }
+
+    /// Lists a directory again in which a comparison has found these changes to a cached file: others are likely to have changed
+    /// with it. A long directory is listed in the background, and at most once a minute.
+    pub(super) async fn surprised(&self, dir: Ino, changes: EntryChanges) {
+        let Ok(state) = self.context.dir_state(dir) else {
+            return;
+        };
+        let is_cached = matches!(self.freshness(dir, &state), Ok(Freshness::Fresh(_)));
+        let follows_store = self
+            .policy(dir, &state)
+            .is_some_and(|it| it != SyncPolicy::Never);
+        if changes.changed + changes.removed == 0 || !is_cached || !follows_store {
+            return;
+        }
+        if self.is_shorter(dir, QUICKLY_LISTED).await == Ok(true) {
+            // A failure is logged there, and the directory becomes due as usual.
+            let _ = self.list_since(dir, &state, Call::now(false)).await;
+        } else if self
+            .comparisons
+            .listed_at(dir)
+            .is_none_or(|at| at.elapsed() > AUTO[0])
+        {
+            drop(self.listings.list(dir, Join::Any));
+        }
+    }
+}
