@@ -2,7 +2,9 @@
 
 use crate::{convert::status, v1};
 use bytes::Bytes;
-use forebay_types::{Attr, ContentVersion, FileKind, Ino, Special, XattrChange, Xattrs};
+use forebay_types::{
+    Attr, ContentVersion, FileKind, Ino, Special, XattrChange, Xattrs, strict::Scope,
+};
 use tonic::Status;
 
 impl From<Attr> for v1::Attr {
@@ -113,6 +115,26 @@ pub fn xattrs_from_wire(messages: Vec<v1::Xattr>) -> Result<Xattrs, Status> {
         added.map_err(|error| status(error.code(), error.to_string()))?;
     }
     Ok(xattrs)
+}
+
+impl From<Scope> for v1::StrictScope {
+    fn from(scope: Scope) -> v1::StrictScope {
+        match scope {
+            Scope::Nothing => v1::StrictScope::Nothing,
+            Scope::Absences => v1::StrictScope::Absences,
+            Scope::Everything => v1::StrictScope::Everything,
+        }
+    }
+}
+
+impl From<v1::StrictScope> for Scope {
+    fn from(scope: v1::StrictScope) -> Scope {
+        match scope {
+            v1::StrictScope::Nothing => Scope::Nothing,
+            v1::StrictScope::Absences => Scope::Absences,
+            v1::StrictScope::Everything => Scope::Everything,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -170,9 +170,25 @@ impl Vfs {
 
     /// A name in a directory; `Stale` if the masters have lost that with their state.
     pub async fn lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
-        match self.namespace.lookup(parent, name).await {
-            Err(error) if self.namespace.may_be_lost(parent) => Err(self.vanished(parent, error)),
-            found => found,
+        let found = self.namespace.lookup(parent, name).await;
+        found.map_err(|error| self.unless_lost(parent, error))
+    }
+
+    /// The same as [`Namespace::lookup_strictly`] gives it.
+    pub(crate) async fn lookup_strictly(
+        &self,
+        parent: Ino,
+        name: &Name,
+    ) -> Result<Leased<Option<Attr>>> {
+        let found = self.namespace.lookup_strictly(parent, name).await;
+        found.map_err(|error| self.unless_lost(parent, error))
+    }
+
+    fn unless_lost(&self, dir: Ino, error: Error) -> Error {
+        if self.namespace.may_be_lost(dir) {
+            self.vanished(dir, error)
+        } else {
+            error
         }
     }
 

@@ -192,6 +192,7 @@ impl Caller {
                     parent,
                     name,
                     whole: false,
+                    strictly: false,
                 };
                 master.calls().lookup(request).await
             }

@@ -313,6 +313,7 @@ impl FakeMaster {
             let attr = child.map(|ino| state.nodes[ino].attr);
             let whole = (state.small && request.whole).then(|| v1::ReadDirResponse {
                 mount: 0,
+                scope: 0,
                 is_in_memory: false,
                 settings: 0,
                 entries: parent.entries(&state, usize::MAX, true),
@@ -326,6 +327,7 @@ impl FakeMaster {
             released.changed().await.unwrap();
         }
         Ok(v1::LookupResponse {
+            is_strict: false,
             attr,
             lease_ms: self.lease_ms(),
             directory: directory.map(Box::new),
@@ -433,6 +435,7 @@ impl Metadata for FakeMaster {
         let lease_ms = self.lease_ms();
         let first = v1::ReadDirResponse {
             mount: 0,
+            scope: 0,
             is_in_memory: false,
             settings: 0,
             directory: Some(dir.attr),
@@ -442,6 +445,7 @@ impl Metadata for FakeMaster {
         };
         let rest = rows.chunks(1000).map(|rows| v1::ReadDirResponse {
             mount: 0,
+            scope: 0,
             is_in_memory: false,
             settings: 0,
             entries: rows.to_vec(),

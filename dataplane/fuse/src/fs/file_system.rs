@@ -94,6 +94,8 @@ pub struct OpenDir {
     pub handle: u64,
     /// What the kernel may have cached of the directory is still right.
     pub keep_cache: bool,
+    /// It was listed in the store, and the kernel must drop the names that have changed before the program goes on.
+    pub is_strict: bool,
 }
 
 impl<B: Backing> Fs<B> {
@@ -437,11 +439,16 @@ impl<B: Backing> Fs<B> {
         (shown, shown == attr.serial)
     }
 
-    /// Opens a directory: a snapshot.
-    pub async fn opendir(&self, ino: Ino) -> Result<OpenDir> {
-        let listing = self.listing(ino).await?;
+    /// Opens a directory: a snapshot. `process` gives the id of the caller, or 0.
+    pub async fn opendir(&self, ino: Ino, process: impl Fn() -> u32) -> Result<OpenDir> {
+        let listing = self.listing(ino, process).await?;
+        let is_strict = listing.is_strict();
         let (handle, keep_cache) = self.directories.open(listing);
-        Ok(OpenDir { handle, keep_cache })
+        Ok(OpenDir {
+            handle,
+            keep_cache,
+            is_strict,
+        })
     }
 
     /// The snapshot of an open directory, and how long the kernel may keep what is in it: no longer
@@ -450,7 +457,7 @@ impl<B: Backing> Fs<B> {
         let listing = if let Some(listing) = self.directories.get(handle) {
             listing
         } else {
-            let listing = self.listing(ino).await?;
+            let listing = self.listing(ino, || 0).await?;
             self.directories.resume(handle, listing.clone());
             listing
         };
@@ -458,11 +465,14 @@ impl<B: Backing> Fs<B> {
         Ok((listing, valid))
     }
 
-    async fn listing(&self, ino: Ino) -> Result<Arc<Listing>> {
+    async fn listing(&self, ino: Ino, process: impl Fn() -> u32) -> Result<Arc<Listing>> {
         let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
         let mut listing = self
             .vfs
-            .patiently(ino, || self.volume().read_dir(ino, |draft| Ino(draft.0)))
+            .patiently(ino, || {
+                self.volume()
+                    .read_dir_strictly(ino, |draft| Ino(draft.0), &process)
+            })
             .await?;
         if listing.has_links()
             && (self.is_writable() || self.namespace().behavior(ino).await?.shows_symlinks)

@@ -17,7 +17,8 @@ impl<B: Backing> Fs<B> {
     pub(super) async fn find_entry(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Entry>>> {
         let (volume, nodes) = (self.volume(), &self.drafts.nodes);
         let lookup = || self.vfs.patiently(dir, || volume.lookup(dir, name));
-        let found = lookup().await?;
+        let strictly = || volume.lookup_strictly(dir, name);
+        let found = self.vfs.patiently(dir, strictly).await?;
         let Some(file) = published(&found).filter(|_| self.is_writable()) else {
             return Ok(found);
         };

@@ -12,7 +12,7 @@ use forebay_namespace::{
     tree::{DIR_BATCH, Namespace},
 };
 use forebay_proto::v1;
-use forebay_types::{Attr, Code, Ino, Name, Tag};
+use forebay_types::{Attr, Code, Ino, Name, Tag, strict::Scope};
 use std::{time::Duration, vec};
 use tokio::{
     sync::OwnedSemaphorePermit,
@@ -36,6 +36,7 @@ pub(super) struct Listing {
     left: u64,
     lease: Duration,
     setting: Setting,
+    scope: Scope,
     /// The directory and its parent, for the first message.
     first: Option<(Attr, Ino)>,
     portion: usize,
@@ -50,16 +51,21 @@ impl Listing {
     /// Starts a listing of at most `limit` names after `after`.
     pub(super) async fn open(
         namespace: &Namespace,
-        dir: Ino,
+        request: &v1::ReadDirRequest,
         after: Option<Name>,
         limit: Option<u64>,
-        with_tags: bool,
     ) -> Result<Listing> {
-        let (attr, parent, lease) = namespace.open_dir(dir).await?;
+        let dir = Ino(request.ino);
+        let (attr, parent, lease) = if request.strictly {
+            namespace.open_dir_strictly(dir, request.walker).await?
+        } else {
+            namespace.open_dir(dir).await?
+        };
         let mut setting = namespace.setting(dir)?;
-        setting.has_tags &= with_tags;
+        setting.has_tags &= request.with_tags;
         let mut listing = Listing {
             setting,
+            scope: namespace.scope(dir)?,
             namespace: namespace.clone(),
             dir,
             left: limit.unwrap_or(u64::MAX),
@@ -87,6 +93,12 @@ impl Listing {
             if entries.len() == asked {
                 self.read_ahead(entries.last().map(|(name, _)| name.clone()));
             }
+            if self
+                .namespace
+                .has_named_marker(self.dir, entries.iter().map(|(name, _)| name))?
+            {
+                self.lease = Duration::ZERO;
+            }
             self.ready = entries.into_iter();
         }
         let first = self.first.take();
@@ -105,6 +117,7 @@ impl Listing {
             mount: self.setting.mount.0,
             is_in_memory: self.setting.is_in_memory,
             settings: self.setting.digest,
+            scope: v1::StrictScope::from(self.scope).into(),
             directory: first.map(|(attr, _)| attr.into()),
             parent: first.map_or(0, |(_, parent)| parent.0),
         };

@@ -135,7 +135,7 @@ impl Metadata for MetadataService {
         let source = self.leadership.source(wants_any_voter(&request)).await?;
         let tree = source.ready().await?;
         let request = request.into_inner();
-        let after = Some(request.after).filter(|after| !after.is_empty());
+        let after = Some(request.after.clone()).filter(|after| !after.is_empty());
         let after = after.map(Name::new).transpose().map_err(Error::from)?;
         let dir = Ino(request.ino);
         let limit = Some(request.limit).filter(|limit| *limit > 0);
@@ -155,7 +155,7 @@ impl Metadata for MetadataService {
         if request.ahead && !tree.is_quickly_listed(dir).await? {
             return Ok(Response::new(stream::empty().boxed()));
         }
-        let listing = Listing::open(&tree, dir, after, limit, request.with_tags).await?;
+        let listing = Listing::open(&tree, &request, after, limit).await?;
         if request.is_in_use {
             tree.sync().keep_fresh(dir, limit == Some(1))?;
         }

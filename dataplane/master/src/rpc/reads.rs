@@ -15,10 +15,12 @@ pub(super) fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Re
     Ok(match what {
         Request::Lookup(lookup) => {
             let name = Name::new(lookup.name.clone())?;
-            match namespace.lookup_now(Ino(lookup.parent), &name)? {
-                Some(found) => Some(looked_up(namespace, lookup, found)?),
-                None => None,
-            }
+            let Some(found) = namespace.lookup_now(Ino(lookup.parent), &name)? else {
+                return Ok(None);
+            };
+            let answer = looked_up(namespace, lookup, found)?;
+            let needs_store = lookup.strictly && answer.is_strict;
+            (!needs_store).then_some(Response::Lookup(answer))
         }
         Request::GetAttr(asked) => {
             let found = namespace.attr_now(Ino(asked.ino))?;
@@ -48,8 +50,13 @@ pub(super) async fn later(namespace: &Namespace, what: Request) -> Result<Respon
     match what {
         Request::Lookup(lookup) => {
             let name = Name::new(lookup.name.clone())?;
-            let found = namespace.lookup(Ino(lookup.parent), &name).await?;
-            looked_up(namespace, &lookup, found)
+            let parent = Ino(lookup.parent);
+            let found = if lookup.strictly {
+                namespace.lookup_strictly(parent, &name).await?
+            } else {
+                namespace.lookup(parent, &name).await?
+            };
+            looked_up(namespace, &lookup, found).map(Response::Lookup)
         }
         Request::GetAttr(asked) => {
             let found = namespace.attr(Ino(asked.ino)).await?;
@@ -74,17 +81,18 @@ fn looked_up(
     namespace: &Namespace,
     lookup: &v1::LookupRequest,
     (attr, lease): (Option<Attr>, Duration),
-) -> Result<Response> {
+) -> Result<v1::LookupResponse> {
     let directory = if lookup.whole {
         namespace.small_dir(Ino(lookup.parent))?
     } else {
         None
     };
-    Ok(Response::Lookup(v1::LookupResponse {
+    Ok(v1::LookupResponse {
+        is_strict: namespace.is_strict(Ino(lookup.parent), &lookup.name, attr.as_ref())?,
         attr: attr.map(Into::into),
         lease_ms: millis(lease),
         directory: directory.map(whole).map(Box::new),
-    }))
+    })
 }
 
 pub(super) fn attributes((attr, lease): (Attr, Duration)) -> v1::GetAttrResponse {
@@ -118,6 +126,7 @@ pub(super) fn whole(directory: SmallDir) -> v1::ReadDirResponse {
         directory: Some(directory.attr.into()),
         parent: directory.parent.0,
         settings: directory.settings,
+        scope: v1::StrictScope::from(directory.scope).into(),
         ..whole
     }
 }

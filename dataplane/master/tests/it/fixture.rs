@@ -148,6 +148,7 @@ impl Cluster {
             parent,
             name: name.as_bytes().to_vec().into(),
             whole: false,
+            strictly: false,
         };
         self.calls.lookup(request).await
     }

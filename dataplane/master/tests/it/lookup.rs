@@ -41,6 +41,7 @@ async fn a_directory_is_loaded_once_for_all_who_ask() {
                 parent: 1,
                 name: name.into(),
                 whole: false,
+                strictly: false,
             };
             tokio::spawn(async move { client.lookup(request).await.unwrap() })
         })
@@ -73,6 +74,7 @@ async fn a_lookup_returns_a_small_directory_whole_if_it_may_be_cached() {
                 parent: cluster.resolve(dir).await.unwrap().ino,
                 name: name.into(),
                 whole: true,
+                strictly: false,
             };
             cluster.calls().lookup(request).await.unwrap()
         };
@@ -399,6 +401,7 @@ async fn many_names_that_are_due_are_told_by_one_listing() {
             parent: 1,
             name,
             whole: false,
+            strictly: false,
         };
         tokio::spawn(async move { calls.lookup(request).await.unwrap().attr.unwrap() })
     });
@@ -498,6 +501,7 @@ async fn a_store_that_hangs_holds_up_no_listing_of_another_one() {
             parent: parent.ino,
             name: "x".into(),
             whole: false,
+            strictly: false,
         };
         asks.push(tokio::spawn(async move { client.lookup(request).await }));
     }

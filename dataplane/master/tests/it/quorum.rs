@@ -175,6 +175,7 @@ async fn lookup(client: &Client) -> Result<v1::LookupResponse, Status> {
         parent: 1,
         name: "d".into(),
         whole: false,
+        strictly: false,
     };
     client.calls().lookup(request).await
 }
@@ -381,6 +382,7 @@ async fn a_follower_answers_what_it_knows_and_sends_to_the_leader_for_the_rest()
         parent: 1,
         name: "d".into(),
         whole: false,
+        strictly: false,
     };
     // Nobody has listed the under store yet.
     let refused = follower.calls().lookup(request.clone()).await.unwrap_err();

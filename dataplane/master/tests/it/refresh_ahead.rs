@@ -44,6 +44,7 @@ async fn is_fresh(cluster: &Cluster, parent: u64) -> bool {
         parent,
         name: "0".into(),
         whole: true,
+        strictly: false,
     };
     let found = cluster.calls().lookup(request).await.unwrap();
     found.directory.is_some()

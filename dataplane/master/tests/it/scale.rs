@@ -73,6 +73,7 @@ async fn rates() {
             parent: dir,
             name,
             whole: false,
+            strictly: false,
         };
         assert!(client.lookup(request).await.unwrap().attr.is_some());
     }

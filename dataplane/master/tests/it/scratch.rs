@@ -237,6 +237,7 @@ async fn a_slow_under_store_holds_up_only_those_who_ask_for_it() {
         parent: ufs,
         name: "d".into(),
         whole: false,
+        strictly: false,
     };
     let slow = tokio::spawn(async move { calls.lookup(request).await });
     eventually("the listing", || async { store.requests().list > 0 }).await;

@@ -174,6 +174,7 @@ async fn a_tcp_master_tells_its_real_port() {
         parent: 1,
         name: "a".into(),
         whole: false,
+        strictly: false,
     };
     assert!(client.calls().lookup(request).await.unwrap().attr.is_some());
     shutdown.finish().await;

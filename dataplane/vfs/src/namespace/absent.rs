@@ -4,7 +4,10 @@
 //! still absent, and a program that creates many files need not ask for them.
 
 use super::Listing;
-use forebay_types::Name;
+use forebay_types::{
+    Name,
+    strict::{Scope, is_columnar},
+};
 use std::{
     collections::HashSet,
     hash::{BuildHasher as _, RandomState},
@@ -20,10 +23,10 @@ pub(super) struct Absent {
 }
 
 impl Absent {
-    /// `None`: there are too many names, or they cannot be read.
+    /// `None`: there are too many names, they cannot be read, or only the store may say what is absent.
     pub(super) fn beside(listing: &Listing) -> Option<Absent> {
         let hasher = RandomState::new();
-        if listing.names.len() >= MAX_NAMES {
+        if listing.names.len() >= MAX_NAMES || listing.scope != Scope::Nothing {
             return None;
         }
         let possible = listing
@@ -33,10 +36,11 @@ impl Absent {
         Some(Absent { hasher, possible })
     }
 
-    /// Notes a name that has changed. `false`: that is one too many, and nothing is known any more.
+    /// Notes a name that has changed. `false`: nothing is known any more, because that is one too many, or may make the
+    /// directory a table.
     pub(super) fn change(&mut self, name: &Name) -> bool {
         self.possible.insert(self.hasher.hash_one(name));
-        self.possible.len() <= MAX_NAMES
+        self.possible.len() <= MAX_NAMES && !is_columnar(name.as_bytes())
     }
 
     pub(super) fn contains(&self, name: &Name) -> bool {

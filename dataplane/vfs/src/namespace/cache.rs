@@ -153,6 +153,7 @@ impl MetaCache {
         (!valid.is_zero()).then_some(Leased { value, valid })
     }
 
+    /// A listing gives its strict answers without validity, unless no master can be asked.
     pub(super) fn lookup(
         &self,
         parent: Ino,
@@ -160,10 +161,17 @@ impl MetaCache {
         trust: Trust,
     ) -> Option<Leased<Option<Attr>>> {
         if let Some(listing) = self.listing(parent, trust) {
-            return Some(Leased {
-                value: self.find_in(&listing.value, name).ok()?,
-                valid: listing.valid,
-            });
+            let value = self.find_in(&listing.value, name).ok()?;
+            let is_strict = trust.time().is_some()
+                && listing
+                    .value
+                    .is_strict_about(name.as_bytes(), value.as_ref());
+            let valid = if is_strict {
+                Duration::ZERO
+            } else {
+                listing.valid
+            };
+            return Some(Leased { value, valid });
         }
         let Some(entry) = self.entries.get(&EntryKey(parent, name)) else {
             return self.absent(parent, name, trust);
@@ -225,6 +233,7 @@ impl MetaCache {
             .entries(0)
             .map_while(Result::ok)
             .filter(|entry| entry.attr.kind == FileKind::File)
+            .filter(|entry| !value.is_strict_about(entry.name.as_bytes(), Some(&entry.attr)))
         {
             let lease = Lease { until, epoch };
             self.attrs.insert(entry.attr.ino, lease.on(entry.attr));
@@ -347,6 +356,19 @@ impl MetaCache {
             let child = lease.on(attr.map(|a| a.ino));
             self.entries.insert((parent, name.clone()), child);
         })
+    }
+
+    /// Keeps the answer to the lookup of a strict name, as one whose lease has ended.
+    pub(super) fn put_strict(
+        &self,
+        mark: u64,
+        entry: (Ino, &Name),
+        attr: Option<Attr>,
+        asked: Instant,
+    ) {
+        // No answer arrives within a nanosecond.
+        self.put_lookup(mark, entry, attr, Duration::from_nanos(1), asked);
+        self.absent.lock().retain(|(dir, _)| *dir != entry.0);
     }
 
     /// Keeps attributes.

@@ -15,11 +15,19 @@ use std::{
 /// The longest lease on the attributes of a file that the caller knows only by the number of the file that it replaced.
 const REPLACED: Duration = Duration::from_secs(1);
 
+/// The answer to a lookup.
+#[derive(Clone)]
+pub(super) struct LookedUp {
+    pub(super) found: Leased<Option<Attr>>,
+    /// The name is strict, so the answer has no lease.
+    pub(super) is_strict: bool,
+}
+
 /// The answer to a lookup in a directory that was not known.
 #[derive(Clone)]
 pub(super) struct FirstLookup {
     pub(super) name: Name,
-    pub(super) found: Result<Leased<Option<Attr>>>,
+    pub(super) found: Result<LookedUp>,
     /// The directory, if it is small.
     pub(super) listing: Option<Leased<Arc<Listing>>>,
 }
@@ -30,9 +38,10 @@ impl View {
         parent: Ino,
         name: Name,
         mark: u64,
-    ) -> Result<Leased<Option<Attr>>> {
+        strictly: bool,
+    ) -> Result<LookedUp> {
         let asked = Instant::now();
-        let answer = self.ask_lookup(parent, &name, false).await?;
+        let answer = self.ask_lookup(parent, &name, false, strictly).await?;
         Ok(self.put_lookup((parent, &name), &answer, mark, asked))
     }
 
@@ -42,9 +51,10 @@ impl View {
         parent: Ino,
         name: Name,
         mark: u64,
+        strictly: bool,
     ) -> FirstLookup {
         let asked = Instant::now();
-        let (found, listing) = match self.ask_lookup(parent, &name, true).await {
+        let (found, listing) = match self.ask_lookup(parent, &name, true, strictly).await {
             Ok(mut answer) => {
                 let directory = answer.directory.take();
                 let found = self.put_lookup((parent, &name), &answer, mark, asked);
@@ -68,12 +78,14 @@ impl View {
         parent: Ino,
         name: &Name,
         whole: bool,
+        strictly: bool,
     ) -> Result<v1::LookupResponse> {
         let ask = |master: Voter| {
             let request = v1::LookupRequest {
                 parent: parent.0,
                 name: name.clone().into_bytes(),
                 whole,
+                strictly,
             };
             async move { master.calls().lookup(request).await }
         };
@@ -86,11 +98,18 @@ impl View {
         answer: &v1::LookupResponse,
         mark: u64,
         asked: Instant,
-    ) -> Leased<Option<Attr>> {
+    ) -> LookedUp {
         let attr = answer.attr.map(Attr::from);
-        let lease = Duration::from_millis(answer.lease_ms);
-        let valid = self.cache.put_lookup(mark, entry, attr, lease, asked);
-        Leased { value: attr, valid }.since(asked)
+        let is_strict = answer.is_strict;
+        let valid = if is_strict {
+            self.cache.put_strict(mark, entry, attr, asked);
+            Duration::ZERO
+        } else {
+            let lease = Duration::from_millis(answer.lease_ms);
+            self.cache.put_lookup(mark, entry, attr, lease, asked)
+        };
+        let found = Leased { value: attr, valid }.since(asked);
+        LookedUp { found, is_strict }
     }
 
     /// Keeps a file reference; returns what is kept.

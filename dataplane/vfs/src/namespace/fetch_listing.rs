@@ -95,12 +95,14 @@ impl View {
     /// `None` if the master has sent no listing.
     fn put(&self, parts: Parts, mark: u64, asked: Instant) -> Option<Fetched> {
         let head = parts.head?;
-        let listing = Listing::of(
+        let scope = head.scope().into();
+        let mut listing = Listing::of(
             head.directory?.into(),
             Ino(head.parent),
             head.settings,
             parts.names,
         );
+        listing.scope = scope;
         Some(
             self.cache
                 .put_listing(mark, listing, Duration::from_millis(head.lease_ms), asked)
@@ -154,12 +156,19 @@ impl View {
         self.cache.file(ino, Trust::Leased(asked))
     }
 
-    pub(super) async fn fetch_listing(self: Arc<Self>, dir: Ino, mark: u64) -> Result<Fetched> {
-        if let Some(renewed) = self.renew(dir, false, mark).await? {
+    /// With a `walker`, a strict directory is listed in the store for that process.
+    pub(super) async fn fetch_listing(
+        self: Arc<Self>,
+        dir: Ino,
+        mark: u64,
+        walker: Option<u64>,
+    ) -> Result<Fetched> {
+        let renewed = self.renew(dir, false, mark).await?;
+        if let Some(renewed) = renewed.filter(|it| walker.is_none() || !it.value.is_strict()) {
             return Ok(renewed);
         }
         let asked = Instant::now();
-        self.put(self.collect(dir, None).await?, mark, asked)
+        self.put(self.collect(dir, None, walker).await?, mark, asked)
             .ok_or_else(|| self.incomplete("readdir"))
     }
 
@@ -173,7 +182,7 @@ impl View {
             return Ok(None);
         };
         // A listing cut at the limit must not be taken for a whole one.
-        let parts = self.collect(dir, Some(limit as u64 + 1)).await?;
+        let parts = self.collect(dir, Some(limit as u64 + 1), None).await?;
         let names = parts.names.len();
         let fetched = (names <= limit)
             .then(|| self.put(parts, mark, asked))
@@ -192,32 +201,21 @@ impl View {
         let Some((listing, is_in_use)) = self.cache.renewable(dir, asked) else {
             return Ok(None);
         };
-        let ask = || {
-            let (mut metadata, request) = (
-                self.master.metadata(),
-                ReadDirRequest {
-                    ino: dir.0,
-                    limit: 1,
-                    ahead,
-                    is_in_use,
-                    ..ReadDirRequest::default()
-                },
-            );
-            async move {
-                let mut stream = metadata.read_dir(request).await?.into_inner();
-                let head = stream.message().await?;
-                // Reading to the end spares a reset of the stream.
-                stream.message().await.map(|_| head)
-            }
+        let request = ReadDirRequest {
+            ino: dir.0,
+            ahead,
+            is_in_use,
+            ..ReadDirRequest::default()
         };
-        let answer = self.master.retrying("readdir", ask).await;
+        let answer = self.head(request).await;
         self.cache.listings.forget_hits(dir);
         let Some(head) = answer? else { return Ok(None) };
-        if (
-            head.directory.map(Into::into),
-            Ino(head.parent),
-            head.settings,
-        ) != (Some(listing.directory), listing.parent, listing.settings)
+        if listing.scope != head.scope().into()
+            || (
+                head.directory.map(Into::into),
+                Ino(head.parent),
+                head.settings,
+            ) != (Some(listing.directory), listing.parent, listing.settings)
         {
             self.cache.listings.remove(dir);
             return Ok(None);
@@ -231,15 +229,46 @@ impl View {
         Ok((!renewed.valid.is_zero()).then(|| renewed.since(asked)))
     }
 
+    /// Has the leader list a strict directory in the store. The `Watch` stream reports what has changed.
+    pub(super) async fn revalidate(&self, dir: Ino, walker: u64) -> Result<()> {
+        let request = ReadDirRequest {
+            ino: dir.0,
+            strictly: true,
+            walker,
+            ..ReadDirRequest::default()
+        };
+        self.head(request).await.map(drop)
+    }
+
+    /// The leader's first message of a listing, with one entry at most.
+    async fn head(&self, request: ReadDirRequest) -> Result<Option<ReadDirResponse>> {
+        let ask = || {
+            let mut metadata = self.master.metadata();
+            let request = ReadDirRequest {
+                limit: 1,
+                ..request.clone()
+            };
+            async move {
+                let mut stream = metadata.read_dir(request).await?.into_inner();
+                let head = stream.message().await?;
+                // Reading to the end spares a reset of the stream.
+                stream.message().await.map(|_| head)
+            }
+        };
+        self.master.retrying("readdir", ask).await
+    }
+
     /// The listing of a directory. With a limit it is prefetched: up to that many entries, and only if the master can
     /// answer without many requests to the under store.
-    async fn collect(&self, dir: Ino, limit: Option<u64>) -> Result<Parts> {
+    async fn collect(&self, dir: Ino, limit: Option<u64>, walker: Option<u64>) -> Result<Parts> {
         let request = &ReadDirRequest {
             ino: dir.0,
             limit: limit.unwrap_or(0),
             ahead: limit.is_some(),
             is_in_use: limit.is_some(),
             with_tags: true,
+            strictly: walker.is_some(),
+            walker: walker.unwrap_or(0),
             ..ReadDirRequest::default()
         };
         let ask = |master: Voter| async move {

@@ -20,6 +20,7 @@ mod leased;
 mod listing;
 mod progress;
 mod reachability;
+mod strict;
 mod view;
 mod watch;
 mod writing;
@@ -32,7 +33,7 @@ use crate::single_flight::SingleFlight;
 use bytes::Bytes;
 use cache::{Miss, Trust};
 use change_log::MetadataChange;
-use fetch::FirstLookup;
+use fetch::{FirstLookup, LookedUp};
 use forebay_client::{Error, LocalWorker, Master, Result, Session, Watch, call::error_of};
 use forebay_proto::{
     attr::xattrs_from_wire,
@@ -41,7 +42,11 @@ use forebay_proto::{
 use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Tag, Xattrs};
 use std::{
     future::pending,
-    sync::Arc,
+    hash::RandomState,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 use tokio::{sync::broadcast, time::timeout};
@@ -65,13 +70,22 @@ pub struct Namespace {
 
 /// Questions to the masters that are under way.
 struct Questions {
-    lookups: SingleFlight<(Ino, Name), Result<Leased<Option<Attr>>>>,
+    lookups: SingleFlight<(Ino, Name), Result<LookedUp>>,
     /// By directory: the first answer may contain what the others ask for.
     first_lookups: SingleFlight<Ino, FirstLookup>,
     attrs: SingleFlight<Ino, Result<Leased<Attr>>>,
     listings: SingleFlight<Ino, Result<Leased<Arc<Listing>>>>,
     prefetches: SingleFlight<Ino, Result<Option<Leased<Arc<Listing>>>>>,
     files: SingleFlight<(Ino, bool), Result<FileRef>>,
+    /// Gives the processes of this node numbers that no other node has.
+    walkers: RandomState,
+}
+
+/// The answer to a lookup that may have been shared with others.
+struct Answer {
+    found: Leased<Option<Attr>>,
+    /// The name is strict, and the store was not asked for this call.
+    needs_store: bool,
 }
 
 /// Known files.
@@ -143,6 +157,7 @@ impl Namespace {
                 listings: SingleFlight::new(),
                 prefetches: SingleFlight::new(),
                 files: SingleFlight::new(),
+                walkers: RandomState::new(),
             }),
             session: None,
         }
@@ -251,12 +266,18 @@ impl Namespace {
     /// when cached.
     pub async fn lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
         let known = |trust| self.view.cache.lookup(parent, name, trust);
-        let ask = || self.ask_lookup(parent, name);
+        let ask = || async { Ok(self.ask_lookup(parent, name, false).await?.found) };
         self.view.known_or(known, ask).await
     }
 
-    async fn ask_lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
+    /// `strictly`: a question that this call asks itself has a strict name compared with the store.
+    async fn ask_lookup(&self, parent: Ino, name: &Name, strictly: bool) -> Result<Answer> {
         let (view, questions) = (&self.view, &self.questions);
+        let is_own = AtomicBool::new(false);
+        let answer = |LookedUp { found, is_strict }| Answer {
+            found,
+            needs_store: is_strict && !(strictly && is_own.load(Relaxed)),
+        };
         let mark = view.cache.mark();
         let mut missed = view.cache.missed(parent, Instant::now());
         if view
@@ -267,14 +288,18 @@ impl Namespace {
             missed = Miss::Many;
         }
         let first = if missed == Miss::First {
-            let ask = || view.clone().fetch_first_lookup(parent, name.clone(), mark);
+            let ask = || {
+                is_own.store(true, Relaxed);
+                view.clone()
+                    .fetch_first_lookup(parent, name.clone(), mark, strictly)
+            };
             Some(questions.first_lookups.join(parent, mark, ask).await)
         } else {
             let running = questions.first_lookups.join_running(&parent, mark);
             timeout(FIRST_LOOKUP_PATIENCE, running).await.ok().flatten()
         };
         let mut listing = match first {
-            Some(first) if first.name == *name => return first.found,
+            Some(first) if first.name == *name => return first.found.map(answer),
             Some(FirstLookup {
                 found: Err(error), ..
             }) if error.code.is_transient() => return Err(error),
@@ -288,14 +313,27 @@ impl Namespace {
             listing = fetched.unwrap_or_default();
         }
         if let Some(listing) = listing {
-            return Ok(Leased {
-                value: listing.value.find(name)?,
-                valid: listing.valid,
-            });
+            let value = listing.value.find(name)?;
+            let is_strict = listing
+                .value
+                .is_strict_about(name.as_bytes(), value.as_ref());
+            let valid = if is_strict {
+                Duration::ZERO
+            } else {
+                listing.valid
+            };
+            return Ok(answer(LookedUp {
+                found: Leased { value, valid },
+                is_strict,
+            }));
         }
-        let ask = || view.clone().fetch_lookup(parent, name.clone(), mark);
+        let ask = || {
+            is_own.store(true, Relaxed);
+            view.clone()
+                .fetch_lookup(parent, name.clone(), mark, strictly)
+        };
         let key = (parent, name.clone());
-        questions.lookups.join(key, mark, ask).await
+        questions.lookups.join(key, mark, ask).await.map(answer)
     }
 
     /// Attributes. Ready at the first poll when cached.
@@ -330,7 +368,7 @@ impl Namespace {
         let view = &self.view;
         let ask = || async {
             let mark = view.cache.mark();
-            let fetch = || view.clone().fetch_listing(dir, mark);
+            let fetch = || view.clone().fetch_listing(dir, mark, None);
             self.questions.listings.join(dir, mark, fetch).await
         };
         let known = |trust| view.cache.listing(dir, trust);
@@ -386,6 +424,11 @@ impl Namespace {
     /// Whether no master can be reached, so that the last known state is shown.
     pub fn is_cut_off(&self) -> bool {
         self.view.reachability.is_lost()
+    }
+
+    /// Resolves when no master can be reached. Waiting for it has the connection checked.
+    pub(crate) async fn cut_off(&self) {
+        self.view.reachability.lost().await;
     }
 
     /// Resolves when [`Namespace::is_cut_off`] differs from `before`.

@@ -8,7 +8,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_client::{Error, Result, session::Author};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX};
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryFutureExt as _, stream};
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
@@ -45,6 +45,22 @@ fn is_linked(attr: &Attr) -> bool {
 impl Volume {
     /// A name in a directory. Ready at the first poll when cached.
     pub async fn lookup(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Entry>>> {
+        self.look_up(dir, name, self.vfs().lookup(dir, name)).await
+    }
+
+    /// The same for a program that acts on the answer. In a table directory, the store is asked for a missing name or a marker.
+    pub async fn lookup_strictly(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Entry>>> {
+        self.look_up(dir, name, self.vfs().lookup_strictly(dir, name))
+            .await
+    }
+
+    /// `published` is awaited unless the volume is writing the file.
+    async fn look_up(
+        &self,
+        dir: Ino,
+        name: &Name,
+        published: impl Future<Output = Result<Leased<Option<Attr>>>>,
+    ) -> Result<Leased<Option<Entry>>> {
         let written = |draft: Arc<Draft>| Leased {
             value: Some(Entry {
                 attr: draft.attr(),
@@ -60,7 +76,7 @@ impl Volume {
         let (namespace, holder) = (self.namespace(), self.holder.id);
         let is_shared =
             self.holder.is_running.load(Relaxed) && namespace.has_other_writers(dir, holder);
-        let mut found = self.vfs().lookup(dir, name).await?;
+        let mut found = published.await?;
         if is_shared
             && found.value.is_none()
             && Box::pin(namespace.await_file(dir, name, holder)).await
@@ -88,10 +104,33 @@ impl Volume {
         dir: Ino,
         number: impl Fn(DraftId) -> Ino,
     ) -> Result<Arc<Listing>> {
+        self.with_drafts(dir, number, self.vfs().read_dir(dir))
+            .await
+    }
+
+    /// The same for a program that acts on the listing. A table directory is listed in the store. `process` gives the id of the
+    /// program, or 0, so that the masters can list ahead of its walk.
+    pub async fn read_dir_strictly(
+        &self,
+        dir: Ino,
+        number: impl Fn(DraftId) -> Ino,
+        process: impl Fn() -> u32,
+    ) -> Result<Arc<Listing>> {
+        let published = self.namespace().read_dir_strictly(dir, process);
+        let published = published.map_err(|error| self.vfs().vanished(dir, error));
+        self.with_drafts(dir, number, published).await
+    }
+
+    async fn with_drafts(
+        &self,
+        dir: Ino,
+        number: impl Fn(DraftId) -> Ino,
+        published: impl Future<Output = Result<Leased<Arc<Listing>>>>,
+    ) -> Result<Arc<Listing>> {
         self.gather_strays(dir, None).await?;
         // First, because a draft may be published and end while the masters answer.
         let shown = self.drafts.shown_in(dir).into_iter();
-        let listing = self.vfs().read_dir(dir).await?.value;
+        let listing = published.await?.value;
         let new = shown.filter(|(name, draft)| draft.is_at(dir, name));
         let new = new.map(|(name, draft)| {
             let ino = number(draft.id);

@@ -85,6 +85,7 @@ pub(super) async fn lookup(master: &Master, dir: Ino, name: &Name) -> Result<Opt
                     parent,
                     name,
                     whole: false,
+                    strictly: false,
                 })
                 .await
         }

@@ -57,6 +57,7 @@ impl Client<'_> {
             parent: self.plan.directories[directory as usize].0,
             name: name.into_bytes(),
             whole: false,
+            strictly: false,
         };
         let master = &self.master;
         let ask = || {

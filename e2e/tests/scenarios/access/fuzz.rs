@@ -65,6 +65,7 @@ fn fuzz_calls_of_a_node() {
             parent: dir,
             name: "secret".into(),
             whole: true,
+            strictly: false,
         }),
         What::GetAttr(v1::GetAttrRequest { ino }),
         What::Resolve(v1::ResolveRequest {

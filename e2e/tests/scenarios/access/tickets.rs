@@ -60,6 +60,7 @@ fn a_node_reads_the_metadata_of_its_own_volumes_only() {
         parent,
         name: name.into(),
         whole: true,
+        strictly: false,
     };
     let list = |ino| v1::ReadDirRequest {
         ino,

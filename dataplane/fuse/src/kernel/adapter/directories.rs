@@ -10,6 +10,7 @@ use crate::{
     kernel::{
         ahead::AHEAD,
         backing::BackingFile,
+        closing::process_of,
         protocol::{
             abi::{EntryOut, IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
             reply::{Dirents, Reply},
@@ -21,13 +22,19 @@ use crate::{
 use forebay_client::Error;
 use forebay_types::Attr;
 use forebay_vfs::Listing;
+use std::time::Duration;
 
 impl Adapter {
     pub(super) fn opendir(&self, request: Request, reply: Reply) {
         let fs = self.fs.clone();
+        let invalidations = self.invalidations.clone();
         self.serve(Op::OpenDir, request, async move {
-            match fs.opendir(request.ino).await {
+            match fs.opendir(request.ino, || process_of(request.thread)).await {
                 Ok(dir) => {
+                    // The kernel holds no lock on a directory while it opens that.
+                    if dir.is_strict {
+                        invalidations.flush(None).await;
+                    }
                     let keep = if dir.keep_cache { fopen::KEEP_CACHE } else { 0 };
                     reply.value(&OpenOut::new(dir.handle, fopen::CACHE_DIR | keep));
                 }
@@ -81,7 +88,9 @@ impl Adapter {
                     ..row.attr.unwrap_or(listing.directory)
                 };
                 // Only read-only mounts get this request.
-                let (stat, lease) = (stat(&attr, fs.ownership()), kernel_lease(valid));
+                let stat = stat(&attr, fs.ownership());
+                let is_marker = listing.is_strict_about(&row.name, Some(&attr));
+                let lease = kernel_lease(if is_marker { Duration::ZERO } else { valid });
                 let entry = EntryOut::new(attr.ino.0, stat, lease, lease);
                 if !dirents.add(
                     Some(&entry),

@@ -9,7 +9,7 @@ pub(super) mod table;
 mod tests;
 
 use forebay_client::Result;
-use forebay_types::{Attr, Ino, Name, Tag};
+use forebay_types::{Attr, Ino, Name, Tag, strict::Scope};
 use names::Names;
 use std::{
     iter::from_fn,
@@ -53,6 +53,8 @@ pub struct Listing {
     pub shows_links: bool,
     /// See [`ReadDirResponse::settings`](forebay_proto::v1::ReadDirResponse::settings).
     pub(super) settings: u64,
+    /// The answers that programs must not get from it.
+    pub(super) scope: Scope,
     pub(super) names: Arc<Names>,
     /// Files that the masters do not know yet, with their positions.
     added: Vec<(usize, Listed)>,
@@ -78,6 +80,7 @@ impl Listing {
             parent,
             shows_links: false,
             settings,
+            scope: Scope::Nothing,
             names: Arc::new(names.finish()),
             added: Vec::new(),
         }
@@ -121,6 +124,16 @@ impl Listing {
         }
     }
 
+    /// Whether each program that lists the directory has the store listed.
+    pub fn is_strict(&self) -> bool {
+        self.scope == Scope::Everything
+    }
+
+    /// Whether each lookup of a name has the store asked, so that `found` must not be cached.
+    pub fn is_strict_about(&self, name: &[u8], found: Option<&Attr>) -> bool {
+        self.scope.covers(name, found.map(|attr| attr.kind))
+    }
+
     /// The entries from a position on.
     pub fn entries(&self, mut position: usize) -> impl Iterator<Item = Result<Listed>> {
         let skipped = self.added.partition_point(|(at, _)| *at < position);
@@ -154,6 +167,7 @@ impl Listing {
                 it.directory,
                 it.parent,
                 it.settings,
+                it.scope,
                 it.names.len(),
                 it.names.digest(),
             )
