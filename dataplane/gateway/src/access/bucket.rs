@@ -1,7 +1,8 @@
 //! Maps the keys of a bucket to paths of the cluster's tree. Pure.
 
+use super::Key;
 use forebay_proto::v1::gateway_access::Window;
-use forebay_types::{Name, NameError, policy::is_within};
+use forebay_types::{KeyForm, NameError, policy::is_within};
 use std::sync::Arc;
 
 /// Directories of the tree, each under a prefix of keys. Cheap to clone.
@@ -26,19 +27,21 @@ pub(crate) struct Place<'a> {
 pub(crate) enum Nowhere {
     /// No window has it.
     Outside,
+    /// It could lead out of its window.
     NoPath(NameError),
     /// The first window would get a path that takes precedence over another window.
     HidesAlias,
 }
 
 impl Place<'_> {
+    /// A key that is no path names an object even with a final `/`.
     pub(crate) fn is_directory(&self) -> bool {
-        self.path.ends_with('/')
+        self.path.ends_with('/') && KeyForm::of_path(self.path.as_bytes()) == KeyForm::Path
     }
 
     /// Whether it is the directory of the window itself.
     pub(crate) fn is_top(&self) -> bool {
-        self.path.trim_end_matches('/') == self.window.path.trim_end_matches('/')
+        self.path.strip_suffix('/') == Some(self.window.path.trim_end_matches('/'))
     }
 }
 
@@ -81,6 +84,11 @@ impl Bucket {
         self.windows.iter().any(|window| window.writable)
     }
 
+    /// Whether a client with this key may act on an answer by writing.
+    pub(crate) fn has_writer(&self, caller: &Key) -> bool {
+        caller.writable && self.is_writable()
+    }
+
     /// In the innermost window that has the key; for `writing`, a writable one comes first.
     pub(crate) fn place(&self, key: &str, writing: bool) -> Result<Place<'_>, Nowhere> {
         let windows = self
@@ -90,8 +98,8 @@ impl Bucket {
         let window = windows.max_by_key(|window| writing && window.writable);
         let window = window.ok_or(Nowhere::Outside)?;
         let rest = &key[window.prefix.len()..];
-        for name in rest.split_terminator('/') {
-            Name::new(name.to_owned()).map_err(Nowhere::NoPath)?;
+        if let KeyForm::Refused(why) = KeyForm::of(rest.as_bytes()) {
+            return Err(Nowhere::NoPath(why));
         }
         let path = [window.path.trim_end_matches('/'), "/", rest].concat();
         let hides = |alias: &Window| {
@@ -142,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_a_place_only_if_it_is_a_path_in_a_window() {
+    fn a_key_has_a_place_only_if_it_stays_in_a_window() {
         let bucket = bucket();
         let path = |key, writing| bucket.place(key, writing).map(|place| place.path);
         assert_eq!(path("db/t/x", false).as_deref(), Ok("/a/t/x"));
@@ -152,7 +160,12 @@ mod tests {
         for key in ["db", "other/x", "/db/x"] {
             assert_eq!(path(key, false), Err(Nowhere::Outside), "{key}");
         }
-        for key in ["db/../b/x", "db/a//b", "db//", "db/./x", "db/a\0", "db/a//"] {
+        for key in ["db/a//b", "db//", "db/a//"] {
+            let place = bucket.place(key, false).unwrap();
+            assert_eq!(place.path, format!("/a/{key}"));
+            assert!(!place.is_top() && !place.is_directory(), "{key}");
+        }
+        for key in ["db/../b/x", "db/./x", "db/a\0", "db//../x"] {
             assert!(matches!(path(key, false), Err(Nowhere::NoPath(_))), "{key}");
         }
     }

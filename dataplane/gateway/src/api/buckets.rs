@@ -110,6 +110,7 @@ pub(super) async fn delete(
     }
     let any = ListKeysRequest {
         path: path.clone().into(),
+        is_for_writer: true,
         ..ListKeysRequest::default()
     };
     if api

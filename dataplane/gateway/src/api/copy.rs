@@ -5,7 +5,7 @@ use super::{
     conditions::Conditions,
     headers,
     put::{new_object, part_number, require_size},
-    target::{no_such_key, require_null, to_change},
+    target::{no_such_key, require_null},
     timestamp,
 };
 use crate::{error, front::Exchange};
@@ -130,7 +130,7 @@ impl Api {
         let bucket = self.bucket(exchange.key()?, bucket).await?;
         let place = bucket.place(key, false).map_err(|_| no_such_key())?;
         if place.is_directory() {
-            let (path, found) = self.object(&bucket, key).await?;
+            let (path, found) = self.object(&bucket, exchange.key()?, key).await?;
             let entry = KeyEntry {
                 etag: found.etag,
                 mtime_ns: found.attr.ctime_ns,
@@ -168,7 +168,7 @@ pub(super) async fn object(
     let (exchange, input) = (Exchange::of(&request.extensions), &request.input);
     let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
     let (place, from) = (
-        to_change(&bucket, exchange.key()?, &input.key)?,
+        api.to_change(&bucket, exchange.key()?, &input.key).await?,
         source(&input.copy_source)?,
     );
     let replaces = |directive| {
@@ -248,7 +248,7 @@ pub(super) async fn part(
 ) -> Answer<dto::UploadPartCopyOutput> {
     let (exchange, input) = (Exchange::of(&request.extensions), &request.input);
     let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
-    let place = to_change(&bucket, exchange.key()?, &input.key)?;
+    let place = api.to_change(&bucket, exchange.key()?, &input.key).await?;
     let part = (input.upload_id.as_str(), part_number(input.part_number)?);
     let conditions = Conditions {
         if_match: input.copy_source_if_match.clone(),

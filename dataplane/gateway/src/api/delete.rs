@@ -2,7 +2,7 @@
 
 use super::{
     Answer, Api,
-    target::{require_null, require_writable, to_change},
+    target::{require_null, require_writable},
 };
 use crate::{
     access::{
@@ -37,7 +37,7 @@ async fn delete(
     ) {
         return Ok(());
     }
-    let place = to_change(bucket, caller, &object.key)?;
+    let place = api.to_change(bucket, caller, &object.key).await?;
     if place.is_top() {
         return Ok(());
     }

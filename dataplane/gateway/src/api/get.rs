@@ -92,7 +92,7 @@ impl Api {
         let (bucket, mut attempts) = (self.bucket(exchange.key()?, bucket).await?, 0);
         loop {
             attempts += 1;
-            let (path, object) = self.object(&bucket, key).await?;
+            let (path, object) = self.object(&bucket, exchange.key()?, key).await?;
             match self.try_read(exchange, &path, object, read).await {
                 Err(error) if error.code == Code::Stale && attempts < ATTEMPTS => {
                     self.objects.catch_up().await.map_err(error::from)?;

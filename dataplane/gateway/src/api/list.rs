@@ -36,6 +36,40 @@ struct Page {
     prefixes: Vec<dto::CommonPrefix>,
     /// The last key, if more follow.
     next: Option<String>,
+    /// See [`Start::since_ns`].
+    since_ns: i64,
+}
+
+/// Where a page starts.
+struct Start {
+    after: String,
+    /// When the leader was asked for the first page; 0: this is that page, or it is unknown.
+    since_ns: i64,
+}
+
+impl Start {
+    fn after(key: String) -> Start {
+        Start {
+            after: key,
+            since_ns: 0,
+        }
+    }
+
+    /// The key, a NUL and the time. A gateway of version 0.4 takes all of it for a key, and continues at the same place.
+    fn token(&self) -> String {
+        URL_SAFE_NO_PAD.encode(format!("{}\0{}", self.after, self.since_ns))
+    }
+
+    fn of_token(token: &str) -> Option<Start> {
+        let text = String::from_utf8(URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
+        let Some((after, since_ns)) = text.rsplit_once('\0') else {
+            return Some(Start::after(text));
+        };
+        Some(Start {
+            after: after.to_owned(),
+            since_ns: since_ns.parse().ok()?,
+        })
+    }
 }
 
 pub(super) fn page_size(asked: Option<i32>) -> S3Result<i32> {
@@ -91,8 +125,9 @@ impl Query {
         api: &Api,
         exchange: &Exchange,
         bucket: &str,
-        after: &str,
+        start: &Start,
     ) -> S3Result<Page> {
+        let mut since_ns = start.since_ns;
         let bucket = api.bucket(exchange.key()?, bucket).await?;
         exchange.reserve(self.limit as u32 * ENTRY_BYTES).await?;
         let (mut entries, mut is_truncated) = (Vec::<KeyEntry>::new(), false);
@@ -108,12 +143,15 @@ impl Query {
                 delimiter: self.delimiter.clone().unwrap_or_default().into(),
                 after: entries
                     .last()
-                    .map_or_else(|| after.to_owned().into(), |last| last.key.clone()),
+                    .map_or_else(|| start.after.clone().into(), |last| last.key.clone()),
                 limit: self.limit as u32 - entries.len() as u32,
+                is_for_writer: bucket.has_writer(exchange.key()?),
+                since_ns,
             };
             let page = api.objects.list(request).await.map_err(error::from)?;
             entries.extend(page.entries);
             is_truncated = page.is_truncated;
+            since_ns = page.since_ns;
             if is_truncated {
                 break;
             }
@@ -121,6 +159,7 @@ impl Query {
         let last = entries.last().filter(|_| is_truncated);
         let mut page = Page {
             next: last.map(|last| String::from_utf8_lossy(&last.key).into_owned()),
+            since_ns,
             ..Page::default()
         };
         for entry in entries {
@@ -163,22 +202,17 @@ pub(super) async fn second_version(
         input.max_keys,
         input.encoding_type,
     )?;
-    let after = match input.continuation_token.as_deref() {
-        None | Some("") => input.start_after.clone().unwrap_or_default(),
-        Some(token) => {
-            let key = URL_SAFE_NO_PAD
-                .decode(token)
-                .ok()
-                .and_then(|key| String::from_utf8(key).ok());
-            key.ok_or_else(|| {
-                s3_error!(
-                    InvalidArgument,
-                    "the continuation token is not one of this gateway"
-                )
-            })?
-        }
+    let start = match input.continuation_token.as_deref() {
+        None | Some("") => Start::after(input.start_after.clone().unwrap_or_default()),
+        Some(token) => Start::of_token(token).ok_or_else(|| {
+            s3_error!(
+                InvalidArgument,
+                "the continuation token is not one of this gateway"
+            )
+        })?,
     };
-    let mut page = query.page(api, exchange, &input.bucket, &after).await?;
+    let mut page = query.page(api, exchange, &input.bucket, &start).await?;
+    let since_ns = page.since_ns;
     if input.fetch_owner == Some(true) {
         page.show_owner(exchange.key()?);
     }
@@ -191,7 +225,7 @@ pub(super) async fn second_version(
         continuation_token: input.continuation_token,
         start_after: input.start_after.map(|key| query.encode(&key)),
         is_truncated: Some(page.next.is_some()),
-        next_continuation_token: page.next.map(|key| URL_SAFE_NO_PAD.encode(key)),
+        next_continuation_token: page.next.map(|after| Start { after, since_ns }.token()),
         contents: Some(page.objects),
         common_prefixes: Some(page.prefixes),
         encoding_type: query.encoding,
@@ -210,14 +244,14 @@ pub(super) async fn first_version(
         input.max_keys,
         input.encoding_type,
     )?;
-    let after = input.marker.unwrap_or_default();
-    let mut page = query.page(api, exchange, &input.bucket, &after).await?;
+    let start = Start::after(input.marker.unwrap_or_default());
+    let mut page = query.page(api, exchange, &input.bucket, &start).await?;
     page.show_owner(exchange.key()?);
     Ok(S3Response::new(dto::ListObjectsOutput {
         name: Some(input.bucket),
         prefix: Some(query.encode(&query.prefix)),
         delimiter: query.shown_delimiter(),
-        marker: Some(query.encode(&after)),
+        marker: Some(query.encode(&start.after)),
         max_keys: Some(query.limit),
         is_truncated: Some(page.next.is_some()),
         next_marker: page.next.map(|key| query.encode(&key)),
@@ -239,8 +273,8 @@ pub(super) async fn versions(
         input.max_keys,
         input.encoding_type,
     )?;
-    let after = input.key_marker.unwrap_or_default();
-    let mut page = query.page(api, exchange, &input.bucket, &after).await?;
+    let start = Start::after(input.key_marker.unwrap_or_default());
+    let mut page = query.page(api, exchange, &input.bucket, &start).await?;
     page.show_owner(exchange.key()?);
     let versions = page.objects.into_iter().map(|object| dto::ObjectVersion {
         key: object.key,
@@ -259,7 +293,7 @@ pub(super) async fn versions(
         name: Some(input.bucket),
         prefix: Some(query.encode(&query.prefix)),
         delimiter: query.shown_delimiter(),
-        key_marker: Some(query.encode(&after)),
+        key_marker: Some(query.encode(&start.after)),
         version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
         max_keys: Some(query.limit),
         is_truncated: Some(page.next.is_some()),

@@ -4,7 +4,6 @@ use super::{
     Answer, Api, conditions, headers,
     list::{Query, owner, page_size},
     put::{part_number, require_file},
-    target::to_change,
     timestamp,
 };
 use crate::{error, front::Exchange};
@@ -27,7 +26,7 @@ pub(super) async fn create(
     let headers = headers::of_request(&request)?;
     let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
-    let place = to_change(&bucket, caller, &input.key)?;
+    let place = api.to_change(&bucket, caller, &input.key).await?;
     require_file(&place)?;
     let id = api.objects.create_upload(&place.path, headers).await;
     Ok(S3Response::new(dto::CreateMultipartUploadOutput {
@@ -95,7 +94,7 @@ pub(super) async fn complete(
 ) -> Answer<dto::CompleteMultipartUploadOutput> {
     let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
-    let place = to_change(&bucket, caller, &input.key)?;
+    let place = api.to_change(&bucket, caller, &input.key).await?;
     let (mut parts, condition) = (
         named(input.multipart_upload)?,
         conditions::of_write(&request.headers)?,
@@ -141,7 +140,7 @@ pub(super) async fn abort(
 ) -> Answer<dto::AbortMultipartUploadOutput> {
     let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
-    let place = to_change(&bucket, caller, &input.key)?;
+    let place = api.to_change(&bucket, caller, &input.key).await?;
     api.objects
         .abort_upload(&place.path, &input.upload_id)
         .await
@@ -155,7 +154,7 @@ pub(super) async fn list_parts(
 ) -> Answer<dto::ListPartsOutput> {
     let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
-    let place = to_change(&bucket, caller, &input.key)?;
+    let place = api.to_change(&bucket, caller, &input.key).await?;
     let (limit, after) = (
         page_size(input.max_parts)?,
         input.part_number_marker.unwrap_or(0),

@@ -1,6 +1,6 @@
 //! `PutObject` and `UploadPart`. A body is stored only after all of it has come and was verified.
 
-use super::{Answer, Api, checksum::Checksums, conditions, headers, target::to_change};
+use super::{Answer, Api, checksum::Checksums, conditions, headers};
 use crate::{access::bucket::Place, error, front::Exchange};
 use forebay_client::object::EMPTY_ETAG;
 use forebay_proto::v1::KeyEntry;
@@ -177,7 +177,7 @@ pub(super) async fn object(
     let body = request.input.body.take();
     let (caller, input) = (Exchange::of(&request.extensions).key()?, &request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
-    let place = to_change(&bucket, caller, &input.key)?;
+    let place = api.to_change(&bucket, caller, &input.key).await?;
     let (size, checksums) = (
         announced_size(&request.headers)?,
         Checksums::announced(&request.headers)?,
@@ -202,7 +202,7 @@ pub(super) async fn part(
     let body = request.input.body.take();
     let (caller, input) = (Exchange::of(&request.extensions).key()?, &request.input);
     let bucket = api.bucket(caller, &input.bucket).await?;
-    let place = to_change(&bucket, caller, &input.key)?;
+    let place = api.to_change(&bucket, caller, &input.key).await?;
     let (size, checksums) = (
         announced_size(&request.headers)?,
         Checksums::announced(&request.headers)?,

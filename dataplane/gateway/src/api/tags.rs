@@ -2,7 +2,7 @@
 
 use super::{
     Answer, Api,
-    target::{no_such_key, require_null, to_change},
+    target::{no_such_key, require_null},
 };
 use crate::{
     error,
@@ -74,7 +74,7 @@ pub(super) async fn get(
         Vec::new(),
     );
     if place.is_directory() {
-        api.object(&bucket, &input.key).await?;
+        api.object(&bucket, caller, &input.key).await?;
     } else {
         tag_set = decode(&api.objects.tags(&place.path).await.map_err(error::from)?);
     }
@@ -91,7 +91,7 @@ async fn set(
     tags: &[dto::Tag],
 ) -> S3Result<()> {
     let bucket = api.bucket(exchange.key()?, bucket).await?;
-    let place = to_change(&bucket, exchange.key()?, key)?;
+    let place = api.to_change(&bucket, exchange.key()?, key).await?;
     if place.is_directory() {
         return Err(s3_error!(
             NotImplemented,

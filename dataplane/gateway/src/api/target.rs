@@ -36,8 +36,7 @@ pub(super) fn require_writable(key: &Key) -> S3Result<()> {
     Err(s3_error!(AccessDenied, "this key can only read"))
 }
 
-/// The place of a key that a request changes.
-pub(super) fn to_change<'a>(bucket: &'a Bucket, caller: &Key, key: &str) -> S3Result<Place<'a>> {
+fn writable_place<'a>(bucket: &'a Bucket, caller: &Key, key: &str) -> S3Result<Place<'a>> {
     require_writable(caller)?;
     match bucket.place(key, true) {
         Ok(place) if place.window.writable => Ok(place),
@@ -68,9 +67,14 @@ impl Api {
             let path = format!("/{name}");
             let mut found = self.objects.find(&path).await.map_err(error::from)?;
             if found.is_none() && granted.is_none() {
-                // Another gateway may have just created it.
+                // Another gateway or program may have just created it.
                 self.objects.catch_up().await.map_err(error::from)?;
-                found = self.objects.find(&path).await.map_err(error::from)?;
+                let directory = format!("{path}/");
+                found = self
+                    .objects
+                    .find_strictly(&directory, false)
+                    .await
+                    .map_err(error::from)?;
             }
             if found.is_some_and(|found| found.attr.kind == FileKind::Directory) {
                 let overlaps = |mount: &String| {
@@ -125,13 +129,28 @@ impl Api {
         Ok(Bucket::with_aliases(windows))
     }
 
+    /// The place of a key that a request changes.
+    pub(super) async fn to_change<'a>(
+        &self,
+        bucket: &'a Bucket,
+        caller: &Key,
+        key: &str,
+    ) -> S3Result<Place<'a>> {
+        let place = writable_place(bucket, caller, key)?;
+        self.objects
+            .require_distinct(&place.path)
+            .await
+            .map_err(error::from)?;
+        Ok(place)
+    }
+
     /// The refusal of a write. `If-Match` without an object gives `404`.
     pub(super) async fn unmet(&self, refusal: S3Error, request: &HeaderMap, path: &str) -> S3Error {
         let is_unmatched =
             *refusal.code() == S3ErrorCode::PreconditionFailed && request.contains_key(IF_MATCH);
         if is_unmatched
             && self.objects.catch_up().await.is_ok()
-            && matches!(self.objects.find(path).await, Ok(None))
+            && matches!(self.objects.find_strictly(path, true).await, Ok(None))
         {
             return no_such_key();
         }
@@ -139,13 +158,14 @@ impl Api {
     }
 
     /// Whether a listing shows the key of a directory. The top of a window counts while it is empty.
-    async fn is_listed(&self, place: &Place<'_>, key: &str) -> S3Result<bool> {
+    async fn is_listed(&self, place: &Place<'_>, key: &str, is_for_writer: bool) -> S3Result<bool> {
         let request = ListKeysRequest {
             path: place.window.path.clone().into(),
             base: place.window.prefix.clone().into(),
             prefix: key.to_owned().into(),
             delimiter: "/".into(),
             limit: 1,
+            is_for_writer,
             ..ListKeysRequest::default()
         };
         let page = self.objects.list(request).await.map_err(error::from)?;
@@ -155,20 +175,28 @@ impl Api {
             .map_or(place.is_top(), |first| first.key == key))
     }
 
-    /// The path and the object of a key, as of now if the bucket can be changed.
-    pub(super) async fn object(&self, bucket: &Bucket, key: &str) -> S3Result<(String, Object)> {
+    /// The path and the object of a key. If the bucket can be changed, all earlier changes through the cluster show.
+    pub(super) async fn object(
+        &self,
+        bucket: &Bucket,
+        caller: &Key,
+        key: &str,
+    ) -> S3Result<(String, Object)> {
         let place = bucket.place(key, false).map_err(|_| no_such_key())?;
-        if bucket.is_writable() {
+        let is_for_writer = bucket.has_writer(caller);
+        if place.is_directory() {
+            if !Box::pin(self.is_listed(&place, key, is_for_writer)).await? {
+                return Err(no_such_key());
+            }
+        } else if bucket.is_writable() {
             self.objects.catch_up().await.map_err(error::from)?;
         }
-        let found = self.objects.find(&place.path).await.map_err(error::from)?;
+        let found = self.objects.find_strictly(&place.path, is_for_writer);
+        let found = found.await.map_err(error::from)?;
         let is_meant =
             |found: &Object| (found.attr.kind == FileKind::Directory) == place.is_directory();
         let mut found = found.filter(is_meant).ok_or_else(no_such_key)?;
         if place.is_directory() {
-            if !Box::pin(self.is_listed(&place, key)).await? {
-                return Err(no_such_key());
-            }
             found.attr.size = 0;
         }
         Ok((place.path, found))

@@ -88,7 +88,17 @@ impl Keys for KeyService {
         self.metrics.call("ListKeys");
         let (node, asked) = (node_of(&request), request.into_inner());
         let term = self.admit(node, Need::Read, &asked.path, false).await?;
-        Ok(Response::new(list(&term.namespace, &asked).await?))
+        Ok(Response::new(
+            Box::pin(list(&term.namespace, &asked)).await?,
+        ))
+    }
+
+    async fn find(&self, request: Request<v1::FindKeyRequest>) -> Answer<v1::FoundKey> {
+        self.metrics.call("FindKey");
+        let node = node_of(&request);
+        let asked = request.into_inner();
+        let term = self.admit(node, Need::Read, &asked.path, false).await?;
+        Ok(Response::new(Box::pin(term.keys.look_up(&asked)).await?))
     }
 
     async fn prepare(&self, request: Request<v1::PrepareRequest>) -> Answer<v1::PrepareResponse> {

@@ -5,10 +5,15 @@
 
 use super::{
     headers::split,
-    spot::{Spot, Target},
+    odd::{self, is_odd, require_path},
+    spot::{Spot, Target, writable},
 };
 use crate::{
-    change::{WriteThrough, run::enforces_conditions},
+    change::{
+        WriteThrough,
+        background_rename::require_renamed,
+        run::{check_key, enforces_conditions},
+    },
     error::{Error, Result},
     mounts::Mounts,
     ports::Journal,
@@ -115,8 +120,30 @@ impl KeyChanges {
         }
     }
 
+    /// Where the under store has a key, which need not be a path.
+    pub(super) async fn target(&self, path: &[u8]) -> Result<Target> {
+        if !is_odd(path) {
+            return Ok(self.find(path).await?.1);
+        }
+        let meta = self.namespace.meta();
+        let target = odd::target(&self.namespace, &self.mounts, path)?;
+        writable(meta, &self.mounts, Some(target.mount))?;
+        require_renamed(meta, Some(target.mount), &target.prefix())?;
+        check_key(&*target.store, &target.key)?;
+        Ok(target)
+    }
+
+    /// The same for a new file.
+    pub(super) async fn target_of_file(&self, path: &[u8]) -> Result<Target> {
+        if is_odd(path) {
+            return self.target(path).await;
+        }
+        Ok(self.find_file(path).await?.1)
+    }
+
     /// Makes the tree show what the under store has under a path now.
     pub(super) async fn refresh(&self, path: &[u8]) -> Result<()> {
+        require_path(path)?;
         for _ in 0..ATTEMPTS {
             match self.try_refresh(path).await {
                 Err(error) if error.code == Code::NotFound => {}
@@ -146,23 +173,34 @@ impl KeyChanges {
     /// Where the under store gets a file, and what has its path. If the ETag in `condition` is another one, such as
     /// `*`, the store is asked, and the tree follows it.
     pub async fn prepare(&self, path: &[u8], condition: &KeyCondition) -> Result<PrepareResponse> {
-        let (spot, target) = self.find_file(path).await?;
+        let (spot, target) = if is_odd(path) {
+            (None, self.target(path).await?)
+        } else {
+            let (spot, target) = self.find_file(path).await?;
+            (Some(spot), target)
+        };
         target.api()?;
         if *condition != KeyCondition::default() {
             self.require_conditions(&target).await?;
         }
-        let ino = spot.present.map_or(Ino(0), |attr| attr.ino);
+        let ino = spot
+            .as_ref()
+            .and_then(|spot| spot.present)
+            .map_or(Ino(0), |attr| attr.ino);
         let known = self.namespace.meta().file_ref(ino)?;
         let mut present = known.map(|file| file.fingerprint);
         if !condition.etag.is_empty()
             && present.as_ref().is_none_or(|it| etag(it) != condition.etag)
         {
             let stored = stat(&target).await?;
-            if stored != present {
+            if let Some(spot) = spot.filter(|_| stored != present) {
                 let name = spot.missing.first().unwrap_or(&spot.name);
-                self.namespace.sync().compare_name(spot.dir, name).await?;
-                present = stored;
+                self.namespace
+                    .sync()
+                    .compare_surprising(spot.dir, name)
+                    .await?;
             }
+            present = stored;
         }
         Ok(PrepareResponse {
             mount: target.mount.0,
@@ -191,6 +229,9 @@ impl KeyChanges {
     /// Gives a path what was stored. The inode of the result is 0 if a later upload has replaced that.
     pub async fn publish(&self, path: &[u8], stored: Stored<'_>) -> Result<KeyEntry> {
         let mtime_ns = self.journal.now_ns();
+        if is_odd(path) {
+            return Ok(stored.entry(mtime_ns));
+        }
         for _ in 0..ATTEMPTS {
             let (spot, target) = self.find(path).await?;
             if target.key != stored.key {

@@ -2,7 +2,7 @@
 //!
 //! Extended attributes have what a gateway was given. The store is asked for the rest, once for each version.
 
-use super::{change::KeyChanges, spot::known_file};
+use super::{change::KeyChanges, odd::is_odd, spot::known_file};
 use crate::{
     change::run::Activity,
     error::{Error, Result},
@@ -49,6 +49,9 @@ impl KeyChanges {
 
     /// `Stale`: the path has another inode, or the store another version.
     pub async fn describe(&self, path: &[u8], ino: Ino) -> Result<KeyDescription> {
+        if is_odd(path) {
+            return self.describe_odd(path, ino).await;
+        }
         let meta = self.namespace.meta();
         let file = known_file(meta, path)?
             .filter(|file| file.id.ino == ino)
@@ -100,7 +103,7 @@ impl KeyChanges {
                 if self.mounts.policy(Some(file.mount)) != Some(SyncPolicy::Never) {
                     self.namespace
                         .sync()
-                        .compare_name(place.0, &place.1)
+                        .compare_surprising(place.0, &place.1)
                         .await?;
                     return Err(replaced());
                 }

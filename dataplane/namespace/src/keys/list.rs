@@ -1,86 +1,299 @@
-//! Lists keys.
+//! Lists keys. A strict page takes one request: the tree is made to agree with the same page of the store, and then answers.
 
 use super::{
+    find::{step, step_by_step},
     marker::has_marker,
+    position::Position,
     walk::{Directories, Entry, Query, walk},
 };
 use crate::{
     error::{Result, blocking},
-    tree::Namespace,
+    sync::{Asker, Call, Compared, Request},
+    tree::{Namespace, join},
 };
+use bytes::Bytes;
 use forebay_client::object::{EMPTY_ETAG, etag};
 use forebay_meta::{Listed, Meta};
 use forebay_proto::v1::{KeyEntry, ListKeysRequest, ListKeysResponse};
-use forebay_types::{Attr, Code, FileKind, Ino, Name};
+use forebay_types::{Attr, FileKind, Ino, Name, strict::Scope};
+use forebay_ufs::{Depth, PageQuery};
+use std::{sync::Arc, time::Duration};
 
 /// Most entries of a page.
 const MAX_PAGE: u32 = 1_000;
+/// Keys that the store is asked for beyond a short page. They make up for hidden ones, and complete small directories.
+const SPARE_KEYS: u32 = 100;
+/// Follows all keys that continue a prefix.
+const LAST_CHARACTER: &str = "\u{10ffff}";
 
-impl Directories for Namespace {
+/// A page of the store that the tree agrees with.
+struct StorePage {
+    compared: Arc<Compared>,
+    /// The prefix of the listing in the bucket of the client, and its length in the store.
+    prefix: Vec<u8>,
+    stored_length: usize,
+}
+
+impl StorePage {
+    /// `None`: the listing is not strict, or must be compared directory by directory.
+    async fn fetch(
+        namespace: &Namespace,
+        asked: &ListKeysRequest,
+        query: Query<'_>,
+    ) -> Result<Option<StorePage>> {
+        let meta = namespace.meta();
+        let prefix = query.prefix.max(&asked.base[..]);
+        let below = prefix.strip_prefix(&asked.base[..]).unwrap_or_default();
+        let path = join(asked.path.to_vec(), below);
+        let at = Position::of(meta, &path)?;
+        let is_before = query.after <= prefix || query.after.starts_with(prefix);
+        if !is_before
+            || query.cut(prefix).is_some()
+            || namespace.sync().scope(at.dir, Asker::Gateway)? == Scope::Nothing
+        {
+            return Ok(None);
+        }
+        let stored = at.key();
+        let depth = if query.delimiter == b"/" {
+            Depth::Directory
+        } else {
+            Depth::Recursive
+        };
+        let is_common_prefix = depth == Depth::Recursive && query.cut(query.after).is_some();
+        let beyond = if is_common_prefix { LAST_CHARACTER } else { "" };
+        let after = query.after.strip_prefix(prefix);
+        let page = PageQuery {
+            prefix: stored.clone(),
+            depth,
+            after: after.map_or_else(Bytes::new, |rest| {
+                [&stored, rest, beyond.as_bytes()].concat().into()
+            }),
+            limit: (query.limit as u32 + SPARE_KEYS).min(PageQuery::FULL),
+        };
+        // From the parent, because the directory itself may be gone.
+        let parent = meta.parent(at.dir)?.filter(|_| !at.state.prefix.is_empty());
+        let top = parent.map_or(at.dir, |(parent, _)| parent);
+        let call = Call::now(asked.is_for_writer);
+        let compared = namespace
+            .sync()
+            .request(top, Request::Page(page), call)
+            .await?;
+        Ok(compared.map(|compared| StorePage {
+            compared,
+            prefix: prefix.to_vec(),
+            stored_length: stored.len(),
+        }))
+    }
+
+    /// A key of the store as the client knows it.
+    fn shown(&self, key: &[u8]) -> Vec<u8> {
+        [
+            &self.prefix,
+            key.get(self.stored_length..).unwrap_or_default(),
+        ]
+        .concat()
+    }
+
+    /// Adds the keys that are no paths to those of the tree.
+    fn add_odd_keys(&self, query: Query<'_>, entries: &mut Vec<KeyEntry>) {
+        let odd = &self.compared.odd;
+        let objects = odd.objects.iter().map(|object| (&object.key, Some(object)));
+        let keys = objects.chain(odd.prefixes.iter().map(|prefix| (prefix, None)));
+        for (key, object) in keys.filter(|(key, _)| str::from_utf8(key).is_ok()) {
+            let mut key = self.shown(key);
+            let cut = query.cut(&key);
+            key.truncate(cut.unwrap_or(key.len()));
+            // Its directory only seems to be empty.
+            entries.retain(|it| {
+                it.is_prefix || !it.key.ends_with(b"/") || it.ino == 0 || !key.starts_with(&it.key)
+            });
+            let Err(at) = entries.binary_search_by(|it| it.key[..].cmp(&key)) else {
+                continue;
+            };
+            let entry = match object.filter(|_| cut.is_none()) {
+                _ if *key <= *query.after => continue,
+                Some(object) => KeyEntry {
+                    size: object.fingerprint.size,
+                    mtime_ns: object.mtime_ns,
+                    etag: etag(&object.fingerprint),
+                    ..KeyEntry::default()
+                },
+                None => KeyEntry {
+                    is_prefix: true,
+                    ..KeyEntry::default()
+                },
+            };
+            entries.insert(
+                at,
+                KeyEntry {
+                    key: key.into(),
+                    ..entry
+                },
+            );
+        }
+    }
+}
+
+/// The tree as one call may read it.
+struct View<'a> {
+    namespace: &'a Namespace,
+    call: Call,
+    page: Option<&'a StorePage>,
+}
+
+impl View<'_> {
+    async fn bring_up_to_date(&self, dir: Ino) -> Result<()> {
+        let sync = self.namespace.sync();
+        match self.page {
+            Some(page) if page.compared.covered.contains(&dir) => Ok(()),
+            _ if sync.scope(dir, Asker::Gateway)? == Scope::Nothing => {
+                sync.directory(dir).await.map(drop)
+            }
+            Some(_) => sync.relist(dir, self.call).await.map(drop),
+            None => {
+                sync.relist(dir, self.call).await?;
+                // Only a page has the keys that are no paths.
+                sync.require_listable(dir)
+            }
+        }
+    }
+
+    /// The deepest directory that has all keys with the prefix, and its own key. Those above it are not listed.
+    async fn start(&self, asked: &ListKeysRequest) -> Result<Option<(Vec<u8>, Attr)>> {
+        let meta = self.namespace.meta();
+        let below = asked
+            .prefix
+            .strip_prefix(&asked.base[..])
+            .unwrap_or_default();
+        let end = below
+            .iter()
+            .rposition(|byte| *byte == b'/')
+            .map_or(0, |at| at + 1);
+        let key = [&asked.base, &below[..end]].concat();
+        if self.page.is_some() {
+            let path = join(asked.path.to_vec(), &below[..end]);
+            let at = Position::of(meta, &path)?;
+            return Ok(meta
+                .attr(at.dir)?
+                .filter(|_| at.rest.is_empty())
+                .map(|dir| (key, dir)));
+        }
+        let is_directory = |attr: &Attr| attr.kind == FileKind::Directory;
+        let mut found = step_by_step(self.namespace, &asked.path, self.call).await?;
+        for name in below[..end].split_inclusive(|byte| *byte == b'/') {
+            let name = Name::new(name[..name.len() - 1].to_vec());
+            let (Some(dir), Ok(name)) = (found.filter(is_directory), name) else {
+                return Ok(None);
+            };
+            found = step(self.namespace, dir.ino, &name, self.call).await?;
+        }
+        let Some(dir) = found.filter(is_directory) else {
+            return Ok(None);
+        };
+        Ok(self.still_exists(dir.ino).await?.then_some((key, dir)))
+    }
+
+    /// The listing of a directory does not tell an empty one from one that is gone.
+    async fn still_exists(&self, dir: Ino) -> Result<bool> {
+        let meta = self.namespace.meta();
+        let sync = self.namespace.sync();
+        if let Some((parent, name)) = meta.parent(dir)?
+            && sync.scope(parent, Asker::Gateway)? != Scope::Nothing
+            && self.open(dir).await?
+            && meta.is_shorter(dir, 0)?
+        {
+            sync.revalidate(parent, &name, self.call).await?;
+        }
+        Ok(dir == Ino::ROOT || meta.parent(dir)?.is_some())
+    }
+
+    /// One more than `query.limit` entries, or all up to `query.last`.
+    async fn entries(&self, asked: &ListKeysRequest, query: Query<'_>) -> Result<Vec<KeyEntry>> {
+        let mut entries = Vec::new();
+        if let Some(top) = self.start(asked).await? {
+            let shows_top = top.0 != asked.base;
+            for (key, listed) in walk(self, top, shows_top, query).await? {
+                entries.push(entry(self.namespace.meta(), key, listed)?);
+            }
+        }
+        if let Some(page) = self.page {
+            page.add_odd_keys(query, &mut entries);
+        }
+        Ok(entries)
+    }
+}
+
+impl Directories for View<'_> {
     async fn open(&self, dir: Ino) -> Result<bool> {
-        match self.sync().directory(dir).await {
-            Err(_) if self.meta().dir_state(dir)?.is_none() => Ok(false),
-            synced => synced.and(Ok(dir == Ino::ROOT || self.meta().parent(dir)?.is_some())),
+        let meta = self.namespace.meta();
+        match self.bring_up_to_date(dir).await {
+            Err(_) if meta.dir_state(dir)?.is_none() => Ok(false),
+            synced => synced.and(Ok(dir == Ino::ROOT || meta.parent(dir)?.is_some())),
         }
     }
 
     async fn read(&self, dir: Ino, after: Option<Name>, limit: usize) -> Result<Vec<Entry>> {
-        let meta = self.meta().clone();
+        let meta = self.namespace.meta().clone();
         Ok(blocking(move || meta.read_contents(dir, after.as_ref(), limit)).await??)
     }
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>> {
-        Ok(self.meta().lookup(dir, name)?)
+        Ok(self.namespace.meta().lookup(dir, name)?)
     }
 
     fn has_marker(&self, dir: &Attr) -> Result<bool> {
-        has_marker(self.meta(), dir)
+        has_marker(self.namespace.meta(), dir)
     }
 }
 
 pub async fn list(namespace: &Namespace, asked: &ListKeysRequest) -> Result<ListKeysResponse> {
-    let Some(top) = start(namespace, asked).await? else {
-        return Ok(ListKeysResponse::default());
-    };
-    let query = Query {
-        prefix: &asked.prefix,
-        delimiter: &asked.delimiter,
-        after: &asked.after,
-        limit: asked.limit.min(MAX_PAGE) as usize,
-    };
-    let shows_top = top.0 != asked.base;
-    let mut found = walk(namespace, top, shows_top, query).await?;
-    let is_truncated = found.len() > query.limit;
-    found.truncate(query.limit);
-    let entries = found
-        .into_iter()
-        .map(|(key, listed)| entry(namespace.meta(), key, listed));
-    Ok(ListKeysResponse {
-        entries: entries.collect::<Result<_>>()?,
-        is_truncated,
-    })
-}
-
-/// The deepest directory that has all keys with the prefix, and its own key. Those above it are not listed.
-async fn start(namespace: &Namespace, asked: &ListKeysRequest) -> Result<Option<(Vec<u8>, Attr)>> {
-    let mut dir = match namespace.resolve(&asked.path).await {
-        Err(error) if matches!(error.code, Code::NotFound | Code::NotDirectory) => return Ok(None),
-        found => found?.attr,
-    };
-    let mut key = asked.base.to_vec();
-    let below = asked.prefix.strip_prefix(&key[..]).unwrap_or_default();
-    let names = below.split_inclusive(|byte| *byte == b'/');
-    for name in names.filter_map(|name| name.strip_suffix(b"/")) {
-        let (Ok(name), FileKind::Directory) = (Name::new(name.to_vec()), dir.kind) else {
-            return Ok(None);
+    let now_ns = namespace.now_ns();
+    let since_ns = Some(asked.since_ns).filter(|since_ns| (1..now_ns).contains(since_ns));
+    let since_ns = since_ns.unwrap_or(now_ns);
+    let age = Duration::from_nanos(now_ns.abs_diff(since_ns));
+    let call = Call::continuing(age, asked.is_for_writer);
+    let mut after = asked.after.to_vec();
+    loop {
+        let query = Query {
+            prefix: &asked.prefix,
+            delimiter: &asked.delimiter,
+            after: &after,
+            last: None,
+            limit: asked.limit.min(MAX_PAGE) as usize,
         };
-        let Some(found) = namespace.lookup(dir.ino, &name).await?.0 else {
-            return Ok(None);
+        let page = StorePage::fetch(namespace, asked, query).await?;
+        let last = page
+            .as_ref()
+            .and_then(|page| Some(page.shown(page.compared.last.as_ref()?)));
+        let view = View {
+            namespace,
+            call,
+            page: page.as_ref(),
         };
-        key.extend([name.as_bytes(), b"/"].concat());
-        dir = found;
+        let mut entries = view
+            .entries(
+                asked,
+                Query {
+                    last: last.as_deref(),
+                    ..query
+                },
+            )
+            .await?;
+        let limit = query.limit;
+        match last {
+            // A client continues after the last entry, so a page needs one.
+            Some(last) if entries.is_empty() => after = last,
+            _ => {
+                let is_truncated = last.is_some() || entries.len() > limit;
+                entries.truncate(limit);
+                return Ok(ListKeysResponse {
+                    entries,
+                    is_truncated,
+                    since_ns,
+                });
+            }
+        }
     }
-    Ok((dir.kind == FileKind::Directory).then_some((key, dir)))
 }
 
 fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> {

@@ -3,6 +3,7 @@
 use super::{
     change::{ATTEMPTS, KeyChanges, stat},
     marker::has_marker,
+    odd::is_odd,
     spot::Target,
 };
 use crate::{
@@ -19,6 +20,9 @@ impl KeyChanges {
     /// Removes a file, or with a final `/` the [marker](super::marker) of a directory. Directories below `top` end when they
     /// have neither a marker nor entries.
     pub async fn remove(&self, path: &[u8], top: &[u8]) -> Result<()> {
+        if is_odd(path) {
+            return self.remove_odd(path).await;
+        }
         let is_meant = |attr: Attr| (attr.kind == FileKind::Directory) == path.ends_with(b"/");
         let mut found = self.find(path).await;
         if found.as_ref().map_or_else(

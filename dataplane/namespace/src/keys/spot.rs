@@ -1,5 +1,6 @@
 //! Finds the place of a path whose directories need not exist.
 
+use super::odd::require_path;
 use crate::{
     change::{
         background_rename::require_renamed,
@@ -36,6 +37,7 @@ pub(super) struct Target {
 impl Spot {
     /// `NotDirectory`: a file is in the way.
     pub(super) async fn of(namespace: &Namespace, path: &[u8]) -> Result<Spot> {
+        require_path(path)?;
         let mut names = segments(path)?;
         let root = || Error::new(Code::IsDirectory, "the root is no object");
         let name = names.pop().ok_or_else(root)?;
@@ -70,20 +72,7 @@ impl Spot {
     pub(super) fn target(&self, namespace: &Namespace, mounts: &Mounts) -> Result<Target> {
         let meta = namespace.meta();
         let state = meta.dir_state(self.dir)?.ok_or_else(|| unknown(self.dir))?;
-        let Some(mount) = state.mount.filter(|_| mounts.is_writable(state.mount)) else {
-            let mount = state.mount.and_then(|mount| meta.mount(mount));
-            return Err(if mount.is_some_and(|mount| mount.spec.is_scratch()) {
-                Error::new(
-                    Code::Unsupported,
-                    "a scratch mount is written only through a mount",
-                )
-            } else {
-                Error::new(
-                    Code::ReadOnly,
-                    "the mount is read-only: give it the option write=through",
-                )
-            });
-        };
+        let mount = writable(meta, mounts, state.mount)?;
         let mut key = state.prefix.to_vec();
         for name in self.missing.iter().chain([&self.name]) {
             key.extend([name.as_bytes(), b"/"].concat());
@@ -110,6 +99,25 @@ impl Spot {
     }
 }
 
+/// The mount, if gateways can write to it.
+pub(super) fn writable(meta: &Meta, mounts: &Mounts, mount: Option<MountId>) -> Result<MountId> {
+    if let Some(mount) = mount.filter(|_| mounts.is_writable(mount)) {
+        return Ok(mount);
+    }
+    let row = mount.and_then(|mount| meta.mount(mount));
+    Err(if row.is_some_and(|row| row.spec.is_scratch()) {
+        Error::new(
+            Code::Unsupported,
+            "a scratch mount is written only through a mount",
+        )
+    } else {
+        Error::new(
+            Code::ReadOnly,
+            "the mount is read-only: give it the option write=through",
+        )
+    })
+}
+
 impl Target {
     pub(super) fn api(&self) -> Result<Parts<'_>> {
         Parts::of(&*self.store)
@@ -123,6 +131,7 @@ impl Target {
 
 /// The file that the tree has under a path, without a look at the under store.
 pub(super) fn known_file(meta: &Meta, path: &[u8]) -> Result<Option<FileRef>> {
+    require_path(path)?;
     let mut ino = Ino::ROOT;
     for name in segments(path)? {
         let Some(found) = meta.lookup(ino, &name)? else {

@@ -2,6 +2,7 @@
 
 use super::{
     change::{KeyChanges, Stored},
+    odd::is_odd,
     spot::Target,
 };
 use crate::{
@@ -40,11 +41,11 @@ impl<'a> Uploads<'a> {
 
     async fn find(&self, name: &UploadName) -> Result<(Target, String)> {
         let id = self.open(&name.path, &name.upload)?;
-        Ok((self.changes.find(&name.path).await?.1, id))
+        Ok((self.changes.target(&name.path).await?, id))
     }
 
     pub async fn create(&self, path: &[u8], headers: &Headers) -> Result<String> {
-        let (_, target) = self.changes.find_file(path).await?;
+        let target = self.changes.target_of_file(path).await?;
         let id = target.api()?.start_parts(&target.key, headers).await?;
         Ok(self.signer.sign(path, &id))
     }
@@ -79,6 +80,7 @@ impl<'a> Uploads<'a> {
         if joined
             .as_ref()
             .is_err_and(|error| error.code == Code::NotFound)
+            && !is_odd(&name.path)
         {
             self.changes.refresh(&name.path).await?;
         }

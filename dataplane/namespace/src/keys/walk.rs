@@ -34,6 +34,8 @@ pub(super) struct Query<'a> {
     pub(super) prefix: &'a [u8],
     pub(super) delimiter: &'a [u8],
     pub(super) after: &'a [u8],
+    /// No later key is listed.
+    pub(super) last: Option<&'a [u8]>,
     pub(super) limit: usize,
 }
 
@@ -136,7 +138,7 @@ fn beyond(prefix: &[u8]) -> Option<Vec<u8>> {
 
 impl Query<'_> {
     /// The length of the common prefix that stands for a key.
-    fn cut(&self, key: &[u8]) -> Option<usize> {
+    pub(super) fn cut(&self, key: &[u8]) -> Option<usize> {
         let rest = key.strip_prefix(self.prefix)?;
         let length = Some(self.delimiter.len()).filter(|length| *length > 0)?;
         let at = rest
@@ -183,7 +185,8 @@ pub(super) async fn walk(
         if key < lower && !is_above {
             continue;
         }
-        if !key.starts_with(query.prefix) && !is_above {
+        let is_beyond = query.last.is_some_and(|last| *key > *last);
+        if is_beyond || !key.starts_with(query.prefix) && !is_above {
             break;
         }
         if let Some(length) = query.cut(&key) {
@@ -316,6 +319,7 @@ mod tests {
                 prefix: prefix.as_bytes(),
                 delimiter: delimiter.as_bytes(),
                 after: after.as_bytes(),
+                last: None,
                 limit,
             };
             let top = (base.into(), Attr::new(Ino(0), FileKind::Directory, 0));

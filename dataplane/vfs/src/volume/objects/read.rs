@@ -1,12 +1,12 @@
 //! Finds, lists and opens files by path.
 
-use super::{Objects, OpenObject};
+use super::{Objects, OpenObject, change::bytes};
 use forebay_client::{
-    Result,
+    Error, Result,
     object::{self, EMPTY_ETAG, Headers},
 };
-use forebay_proto::v1::{HostsResponse, ListKeysRequest, ListKeysResponse};
-use forebay_types::{Attr, Code, FileId, FileKind, Ino};
+use forebay_proto::v1::{FindKeyRequest, HostsResponse, ListKeysRequest, ListKeysResponse};
+use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, KeyForm, strict::is_marker};
 use std::sync::Arc;
 
 /// Attempts to find a file that others replace at the same time.
@@ -20,6 +20,10 @@ pub struct Object {
     pub etag: String,
     /// Those of its [`Description`](super::Description), if it has any.
     pub headers: Option<Arc<Headers>>,
+}
+
+fn is_path(path: &str) -> bool {
+    KeyForm::of_path(path.as_bytes()) == KeyForm::Path
 }
 
 impl Objects {
@@ -42,6 +46,100 @@ impl Objects {
     /// The same without its headers.
     pub async fn find(&self, path: &str) -> Result<Option<Object>> {
         self.look_up(path, false).await
+    }
+
+    /// As [`Objects::find`], but the store is asked for a missing file or a marker, unless its mount is not strict. The key need
+    /// not be a path. `is_for_writer`: fail instead of giving the last known answer.
+    pub async fn find_strictly(&self, path: &str, is_for_writer: bool) -> Result<Option<Object>> {
+        let namespace = self.volume.namespace();
+        let is_path = is_path(path);
+        let name = path.rsplit('/').next().unwrap_or_default();
+        let kind = if name.is_empty() {
+            FileKind::Directory
+        } else {
+            FileKind::File
+        };
+        if is_path
+            && !is_marker(name.as_bytes())
+            && namespace
+                .cached(path.as_bytes())
+                .is_some_and(|attr| attr.kind == kind)
+            && let Some(found) = self.find(path).await?
+        {
+            return Ok(Some(found));
+        }
+        let answer = tokio::select! {
+            biased;
+            () = namespace.cut_off() => None,
+            answer = Box::pin(self.ask_leader(path, is_for_writer)) => Some(answer),
+        };
+        match answer {
+            Some(Ok((Some(found), false))) => {
+                // For the next request, which the cache can then answer.
+                let cached = self.find(path).await?;
+                Ok(cached
+                    .filter(|it| it.attr.ino >= found.attr.ino)
+                    .or(Some(found)))
+            }
+            Some(Ok((found, _))) => Ok(found),
+            Some(Err(error)) if error.code != Code::Unsupported => Err(error),
+            // Masters before version 0.5 lack the call.
+            Some(Err(_)) if is_path => self.find(path).await,
+            Some(Err(_)) => Ok(None),
+            None => {
+                let known = if is_path {
+                    self.find(path).await?
+                } else {
+                    None
+                };
+                if known.is_none() && (is_for_writer || !is_path) {
+                    let text = "no master is reachable to confirm that the object is missing";
+                    return Err(Error::new(Code::Unavailable, text));
+                }
+                Ok(known)
+            }
+        }
+    }
+
+    /// Refuses a key that is no path while the leader has a version before 0.5, which would change `a/b` instead of `a//b`.
+    pub async fn require_distinct(&self, path: &str) -> Result<()> {
+        if is_path(path) {
+            return Ok(());
+        }
+        match Box::pin(self.ask_leader(path, true)).await {
+            Err(error) if error.code == Code::Unsupported => {
+                let text = "a key that is no path needs masters of version 0.5: upgrade them";
+                Err(Error::new(Code::InvalidArgument, text))
+            }
+            found => found.map(drop),
+        }
+    }
+
+    /// What has a path, and whether that answer is strict.
+    async fn ask_leader(&self, path: &str, is_for_writer: bool) -> Result<(Option<Object>, bool)> {
+        let request = FindKeyRequest {
+            path: bytes(path),
+            is_for_writer,
+        };
+        let ask = async {
+            let find = self.call("find", request, |mut keys, it| async move {
+                keys.find(it).await
+            });
+            let mut found = find.await?;
+            let file = found.file.take().map(FileRef::try_from).transpose();
+            let file = file.map_err(|status| Error::new(Code::Internal, status.message()))?;
+            Ok((found, file))
+        };
+        let (found, file) = self.volume.namespace().keeping_file(ask).await?;
+        let object = found.attr.map(|attr| Object {
+            attr: attr.into(),
+            etag: file.map_or_else(
+                || EMPTY_ETAG.to_owned(),
+                |file| object::etag(&file.fingerprint),
+            ),
+            headers: None,
+        });
+        Ok((object, found.is_strict))
     }
 
     async fn look_up(&self, path: &str, with_headers: bool) -> Result<Option<Object>> {
@@ -92,17 +190,22 @@ impl Objects {
         self.open.open(FileId { ino, version }).await
     }
 
-    /// A page of the keys below a directory, in their order.
+    /// A page of the keys below a directory, in their order. [`Objects::find`] then shows the same versions.
     pub async fn list(&self, request: ListKeysRequest) -> Result<ListKeysResponse> {
-        self.call("list", request, |mut keys, request| async move {
+        let list = self.call("list", request, |mut keys, request| async move {
             keys.list(request).await
-        })
-        .await
+        });
+        let page = list.await?;
+        self.catch_up().await.map(|()| page)
     }
 
     /// Has files cached on this node, in their order, because they will be read soon.
     pub async fn ahead(&self, paths: Vec<String>) {
-        let paths = paths.into_iter().map(String::into_bytes).collect();
+        let paths = paths
+            .into_iter()
+            .filter(|path| is_path(path))
+            .map(String::into_bytes)
+            .collect();
         self.volume.vfs().ahead(Ino::ROOT, paths).await;
     }
 

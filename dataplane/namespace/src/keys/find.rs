@@ -1,0 +1,118 @@
+//! Finds what has a path. A strict answer takes one request for the key itself, whatever lies above it.
+
+use super::{change::KeyChanges, position::Position};
+use crate::{
+    error::{Error, Result},
+    sync::{Asker, Call, Request},
+    tree::{Namespace, segments},
+};
+use forebay_proto::v1::{FindKeyRequest, FoundKey};
+use forebay_types::{Attr, Code, FileKind, Ino, KeyForm, Name, strict::Scope};
+
+/// A name in a directory. If that is strict, a known subdirectory counts without a request, and anything else is compared.
+pub(super) async fn step(
+    namespace: &Namespace,
+    dir: Ino,
+    name: &Name,
+    call: Call,
+) -> Result<Option<Attr>> {
+    let meta = namespace.meta();
+    let sync = namespace.sync();
+    if sync.scope(dir, Asker::Gateway)? == Scope::Nothing {
+        return Ok(namespace.lookup(dir, name).await?.0);
+    }
+    if meta.subdirectory(dir, name)?.is_none() {
+        sync.revalidate(dir, name, call).await?;
+    }
+    Ok(meta.lookup(dir, name)?)
+}
+
+/// What has a path, found name by name.
+pub(super) async fn step_by_step(
+    namespace: &Namespace,
+    path: &[u8],
+    call: Call,
+) -> Result<Option<Attr>> {
+    let mut found = namespace.meta().attr(Ino::ROOT)?;
+    for name in segments(path)? {
+        let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) else {
+            return Ok(None);
+        };
+        found = match step(namespace, dir.ino, &name, call).await {
+            // The directory was removed just now.
+            Err(error) if error.code == Code::NotFound => None,
+            found => found?,
+        };
+    }
+    Ok(found)
+}
+
+/// What has a path by the sync interval of its mount.
+async fn resolve(namespace: &Namespace, path: &[u8]) -> Result<Option<Attr>> {
+    match namespace.resolve(path).await {
+        Err(error) if matches!(error.code, Code::NotFound | Code::NotDirectory) => Ok(None),
+        found => Ok(Some(found?.attr)),
+    }
+}
+
+fn is_strict(namespace: &Namespace, at: &Position<'_>) -> Result<bool> {
+    let file = at.known(namespace.meta())?.map(|attr| attr.kind);
+    let file = file.filter(|kind| *kind == FileKind::File);
+    namespace
+        .sync()
+        .is_strict(at.dir, at.rest, file, Asker::Gateway)
+}
+
+/// What has the path of a file, and whether that answer is strict.
+async fn find_file(namespace: &Namespace, path: &[u8], call: Call) -> Result<(Option<Attr>, bool)> {
+    let meta = namespace.meta();
+    let sync = namespace.sync();
+    let mut at = Position::of(meta, path)?;
+    // The first listing of a directory answers many names.
+    if !is_strict(namespace, &at)? || sync.awaits_first_listing(&at.state) {
+        let found = resolve(namespace, path).await?;
+        at = Position::of(meta, path)?;
+        if !is_strict(namespace, &at)? {
+            return Ok((found, false));
+        }
+    }
+    let name = at
+        .next_name()
+        .ok_or_else(|| Error::new(Code::InvalidArgument, "the path has no name"))?;
+    let is_confirmed = sync.is_confirmed(at.dir, &name, call)?;
+    if !is_confirmed
+        && sync
+            .request(at.dir, Request::Object(at.key()), call)
+            .await?
+            .is_none()
+    {
+        return Ok((step_by_step(namespace, path, call).await?, true));
+    }
+    Ok((Position::of(meta, path)?.known(meta)?, true))
+}
+
+impl KeyChanges {
+    /// `Unconfirmed`: a writer asks, the answer is strict, and the store is unreachable.
+    pub async fn look_up(&self, asked: &FindKeyRequest) -> Result<FoundKey> {
+        let namespace = &self.namespace;
+        let path = &asked.path;
+        let call = Call::now(asked.is_for_writer);
+        if KeyForm::of_path(path) != KeyForm::Path {
+            return self.find_odd(path).await;
+        }
+        let (attr, is_strict) = if path.ends_with(b"/") {
+            (step_by_step(namespace, path, call).await?, true)
+        } else {
+            find_file(namespace, path, call).await?
+        };
+        let file = attr.filter(|attr| attr.kind == FileKind::File);
+        let file = file
+            .map(|attr| namespace.file(attr.ino, true))
+            .transpose()?;
+        Ok(FoundKey {
+            attr: attr.map(Into::into),
+            file: file.map(Into::into),
+            is_strict,
+        })
+    }
+}
