@@ -127,6 +127,9 @@ pub struct Explained {
     pub id: String,
     pub summary: String,
     pub rule: String,
+    /// Whether the metadata of a path is strict, and why.
+    #[serde(default)]
+    pub strict: String,
     pub places: Vec<Place>,
     pub advice: String,
 }

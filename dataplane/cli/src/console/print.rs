@@ -67,9 +67,12 @@ pub(super) async fn explain(client: &Client, subject: &str, json: bool) -> Resul
         .places
         .iter()
         .map(|place| place.name.len())
-        .fold(4, usize::max);
+        .fold("strict".len(), usize::max);
     if !found.rule.is_empty() {
         println!("{:width$}  {}", "rule", found.rule);
+    }
+    if !found.strict.is_empty() {
+        println!("{:width$}  {}", "strict", found.strict);
     }
     for place in &found.places {
         println!("{:width$}  {}", place.name, place.state);

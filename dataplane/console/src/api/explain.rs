@@ -32,14 +32,21 @@ pub(crate) async fn explain(scope: &Scope, query: &Query) -> Result<Explained> {
         .await?
         .into_inner();
     let uri = shown(found.uri.as_bytes());
+    let what = if found.is_directory {
+        "directory".to_owned()
+    } else {
+        size(found.size)
+    };
     Ok(Explained {
         subject: shown(&path),
         id: encode(&path),
         summary: match found.compared_ns {
-            0 => format!("{}, in {uri}", size(found.size)),
-            time_ns => format!("{}, compared with {uri} {}", size(found.size), ago(time_ns)),
+            _ if uri.is_empty() => what,
+            0 => format!("{what}, in {uri}"),
+            time_ns => format!("{what}, compared with {uri} {}", ago(time_ns)),
         },
         rule: shown(found.rule.as_bytes()),
+        strict: shown(found.strict.as_bytes()),
         places: found
             .places
             .iter()

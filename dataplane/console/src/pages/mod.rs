@@ -186,6 +186,7 @@ pub(crate) fn explain(view: &Explained) -> Markup {
         p.advice { (view.advice) }
         dl.card {
             @if !view.rule.is_empty() { dt { "Cache rule" } dd { code { (view.rule) } } }
+            @if !view.strict.is_empty() { dt { "Strict metadata" } dd { (view.strict) } }
             @for place in &view.places { dt { (place.name) } dd { (place.state) } }
         }
     };

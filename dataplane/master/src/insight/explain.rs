@@ -2,9 +2,14 @@
 
 use super::browse::cached;
 use crate::{jobs::location::homes, leader::term::LeaderTerm, workers::usage::WorkerUsage};
-use forebay_namespace::error::{Error, Result};
+use forebay_namespace::{
+    error::{Error, Result},
+    tree::unknown,
+};
 use forebay_proto::v1::{Explanation, explanation::Place};
-use forebay_types::{ByteSize, Code, FileKind, Medium, caching::CacheSettings, policy::is_within};
+use forebay_types::{
+    ByteSize, Code, FileKind, Ino, Medium, caching::CacheSettings, policy::is_within,
+};
 use std::{cmp::Reverse, time::Instant};
 
 const PLACES: usize = 32;
@@ -12,8 +17,7 @@ const PLACES: usize = 32;
 pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanation> {
     let (found, meta) = (term.namespace.resolve(path).await?, term.namespace.meta());
     if found.attr.kind == FileKind::Directory {
-        return Err(Error::new(Code::IsDirectory, "is a directory: name a file")
-            .context(String::from_utf8_lossy(path)));
+        return explain_directory(term, found.attr.ino).await;
     }
     let file = term.namespace.file(found.attr.ino, true)?;
     let spec = meta
@@ -75,6 +79,31 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
         places,
         advice,
         size: file.size(),
+        strict: term.namespace.sync().explain_strictness(found.parent)?,
+        is_directory: false,
+    })
+}
+
+async fn explain_directory(term: &LeaderTerm, dir: Ino) -> Result<Explanation> {
+    let namespace = &term.namespace;
+    // Its names show what it is.
+    if namespace.is_quickly_listed(dir).await? {
+        namespace.open_dir(dir).await?;
+    }
+    let state = namespace
+        .meta()
+        .dir_state(dir)?
+        .ok_or_else(|| unknown(dir))?;
+    let mount = state.mount.and_then(|mount| namespace.meta().mount(mount));
+    Ok(Explanation {
+        uri: mount
+            .map(|mount| mount.spec.uri.clone())
+            .unwrap_or_default(),
+        compared_ns: state.synced_ns.unwrap_or(0),
+        advice: "It is a directory: name a file to see where it is cached.".to_owned(),
+        strict: namespace.sync().explain_strictness(dir)?,
+        is_directory: true,
+        ..Explanation::default()
     })
 }
 
