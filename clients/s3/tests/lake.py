@@ -77,11 +77,15 @@ def duckdb_with(extension: str) -> duckdb.DuckDBPyConnection:
 
 def duckdb_on(service: Service) -> duckdb.DuckDBPyConnection:
     connection = duckdb_with("httpfs")
+    set_secret(connection, service)
+    return connection
+
+
+def set_secret(connection: duckdb.DuckDBPyConnection, service: Service) -> None:
     connection.sql(
-        f"CREATE SECRET (TYPE s3, KEY_ID '{service.key}', SECRET '{service.secret}',"
+        f"CREATE OR REPLACE SECRET (TYPE s3, KEY_ID '{service.key}', SECRET '{service.secret}',"
         f" ENDPOINT '{urlsplit(service.endpoint).netloc}', URL_STYLE 'path', USE_SSL false)"
     )
-    return connection
 
 
 def s3a(service: Service, bucket: str = "") -> dict[str, str]:
