@@ -8,9 +8,11 @@ from pathlib import Path
 import pandas as pd
 import pytest
 import spark
+from formats import Delta
 from lake import MAGIC_COMMITTER, Lake, recipes, s3a
 from spark import Job, Settings
 from testbed import Service
+from warehouse import Warehouse
 
 SUMMARY = "count(*), sum(crc32(md5(string(id))))"
 ROWS = "SELECT id, id % 3 AS day FROM range(100000)"
@@ -93,3 +95,23 @@ def test_a_table_with_absolute_paths_moves_between_store_and_gateway(
         summary,
     )
     assert [served] == spark.query(lake.bed, direct, summary) == [expected]
+
+
+def test_delta_takes_turns_with_an_outside_writer(warehouse: Warehouse, tmp_path: Path) -> None:
+    """Delta Lake numbers a commit after those that it lists, and uploads it without a condition.
+
+    One job is both writers, so that no listing expires while Java starts. To Spark, the two URLs
+    are unrelated tables on different endpoints.
+    """
+    table = Delta(tmp_path)
+    direct = warehouse.direct
+    table.create(direct, [0])
+    gateway = warehouse.gateway("write=through", name="events")
+    inserts = [
+        f"INSERT INTO delta.`s3a://{route.path(table.key)}` VALUES ({number}, {number % 2})"
+        for number, route in enumerate([gateway, direct, gateway, direct, gateway], 1)
+    ]
+    settings = on(gateway.service) | s3a(direct.service, warehouse.bucket) | spark.DELTA
+    spark.query(warehouse.bed, settings, *inserts)
+    assert table.query(direct) == [*range(6)]
+    assert table.query(gateway) == [*range(6)]

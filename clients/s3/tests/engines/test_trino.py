@@ -7,8 +7,10 @@ from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from formats import Delta, Parquet
 from lake import Lake, duckdb_on, recipes
 from testbed import Service
+from warehouse import Warehouse
 
 SUMMARY = "count(*), sum(orderkey * linenumber), max(comment)"
 CHECKSUM = "checksum(ROW(orderkey, linenumber, extendedprice, shipdate, comment))"
@@ -16,9 +18,9 @@ SOURCE = "tpch.tiny.lineitem"
 
 
 class Trino:
-    """One node with the catalogs `hive` and `iceberg`, whose metastores are files in a bucket."""
+    """One node with the catalogs `hive`, `iceberg` and `delta`. Its metastore is in a bucket."""
 
-    def __init__(self, lake: Lake, service: Service) -> None:
+    def __init__(self, lake: Lake | Warehouse, service: Service) -> None:
         home, directory = Path(os.environ["TRINO_HOME"]), lake.bed.directory("trino")
         self._address = f"127.0.0.1:{lake.bed.reserve_port()}"
         (recipe,) = recipes("properties")
@@ -38,6 +40,12 @@ class Trino:
             "catalog/hive": s3 | {"connector.name": "hive", "hive.metastore": "file"},
             "catalog/iceberg": s3
             | {"connector.name": "iceberg", "iceberg.catalog.type": "TESTING_FILE_METASTORE"},
+            "catalog/delta": s3
+            | {
+                "connector.name": "delta_lake",
+                "hive.metastore": "file",
+                "delta.register-table-procedure.enabled": "true",
+            },
         }
         (directory / "etc/catalog").mkdir(parents=True)
         for name, settings in files.items():
@@ -45,7 +53,7 @@ class Trino:
             (directory / f"etc/{name}.properties").write_text(text)
         # Loading all plugins would take minutes.
         (directory / "plugin").mkdir()
-        for plugin in "hive", "iceberg", "tpch":
+        for plugin in "delta-lake", "hive", "iceberg", "tpch":
             (directory / "plugin" / plugin).symlink_to(home / "plugin" / plugin)
         java = ["env", f"--chdir={directory}", "java", "-Xmx2g", "-XX:TieredStopAtLevel=1"]
         java += ["-Dconfig=etc/config.properties", f"-Djava.io.tmpdir={directory}"]
@@ -89,3 +97,27 @@ def test_tables_are_written_and_read_only_once(lake: Lake, minio: str) -> None:
         files = f"s3://lake/{lake.prefix}/warehouse/shop/h/returnflag=*/[0-9]*"
         stored = connection.sql(f"SELECT {SUMMARY} FROM read_parquet('{files}')").fetchone()
     assert list(stored) == expected[0][1:]
+
+
+def test_a_query_sees_an_outside_commit(warehouse: Warehouse, tmp_path: Path) -> None:
+    """Trino lists the partitions of Hive, and opens the commits of Delta until one is missing."""
+    tables = {"hive": Parquet(tmp_path, "tables/hive"), "delta": Delta(tmp_path, "tables/delta")}
+    for table in tables.values():
+        table.create(warehouse.direct, [0, 1])
+    gateway = warehouse.gateway("write=through", name="events")
+    trino = Trino(warehouse, gateway.service)
+    urls = {catalog: gateway.url(table.key) for catalog, table in tables.items()}
+    trino.sql("CREATE SCHEMA hive.shop")
+    options = "format = 'PARQUET', partitioned_by = ARRAY['day']"
+    options += f", external_location = '{urls['hive']}'"
+    trino.sql(f"CREATE TABLE hive.shop.hive (id bigint, day bigint) WITH ({options})")
+    trino.sql("CALL hive.system.sync_partition_metadata('shop', 'hive', 'ADD')")
+    trino.sql(f"CALL delta.system.register_table('shop', 'delta', '{urls['delta']}')")
+
+    for catalog, table in tables.items():
+        query = f"SELECT id FROM {catalog}.shop.{catalog} ORDER BY id"
+        assert trino.sql(query) == [[0], [1]]
+        table.append(warehouse.direct, [2])
+        assert trino.sql(query) == [[0], [1], [2]], catalog
+        table.overwrite(warehouse.direct, [4, 5])
+        assert trino.sql(query) == [[4], [5]], catalog
