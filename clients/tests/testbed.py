@@ -76,7 +76,7 @@ class Proxy(Service):
 class Testbed:
     """The processes of one run. The claim NAME is mounted at `claims / NAME`."""
 
-    def __init__(self, work: Path, claims: Path, cleanup: ExitStack) -> None:
+    def __init__(self, work: Path, claims: Path, cleanup: ExitStack, program: str = "") -> None:
         self.work = work
         self.claims = claims
         # Nothing is inherited, so no proxy, profile or key of the user can lead to another host.
@@ -89,7 +89,7 @@ class Testbed:
             "AWS_REGION": "us-east-1",
             "AWS_EC2_METADATA_DISABLED": "true",
         }
-        self._forebay = os.environ["FOREBAY_BIN"]
+        self._forebay = program or os.environ["FOREBAY_BIN"]
         self.cleanup = cleanup
 
     def memory_s3(self) -> str:
@@ -270,8 +270,9 @@ def stop(process: subprocess.Popen[str]) -> None:
 
 
 @contextmanager
-def testbed(claims: Path | None = None) -> Iterator[Testbed]:
+def testbed(claims: Path | None = None, program: str = "") -> Iterator[Testbed]:
+    """`program` is another `forebay` than that of FOREBAY_BIN."""
     for number in signal.SIGTERM, signal.SIGHUP:
         signal.signal(number, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="forebay.") as work, ExitStack() as cleanup:
-        yield Testbed(Path(work), claims or Path(work, "claims"), cleanup)
+        yield Testbed(Path(work), claims or Path(work, "claims"), cleanup, program)

@@ -126,6 +126,14 @@ def in_turns(items: Iterable[T], sources: Sequence[str]) -> Iterator[tuple[T, st
             yield item, sources[(number + turn) % len(sources)]
 
 
+def on_files(query: str, url: str, names: Sequence[str]) -> str:
+    """Returns the query for DuckDB, with each table defined as a directory below `url`."""
+    # Unlike views, these touch only the tables that the query uses.
+    table = "{1} AS NOT MATERIALIZED (FROM '{0}/{1}/*.parquet')"
+    tables = ", ".join(table.format(url, name) for name in names)
+    return f"WITH {tables} FROM ({query.rstrip().rstrip(';')})"
+
+
 def run_duckdb(suite: Suite, warm_passes: int) -> None:
     sources = LOCAL, STORE, GATEWAY, MOUNT
     steps = suite.one_pass(COLD, *sources)
@@ -133,10 +141,7 @@ def run_duckdb(suite: Suite, warm_passes: int) -> None:
         steps += suite.one_pass(WARM, *sources)
     for step in steps:
         source = suite.sources[step.source]
-        # Unlike views, these touch only the tables that the query uses.
-        table = "{1} AS NOT MATERIALIZED (FROM '{0}/{1}/*.parquet')"
-        tables = ", ".join(table.format(source.url, name) for name in suite.tables)
-        sql = f"WITH {tables} FROM ({step.sql.rstrip().rstrip(';')})"
+        sql = on_files(step.sql, source.url, suite.tables)
         # A new database for each query, so that DuckDB's own cache of remote files is empty.
         with duckdb_on(source.service or suite.minio) as connection:
             step.start = time.time()
