@@ -27,6 +27,13 @@ fn erase(dir: &Path, all: bool) -> Result<(), Failure> {
     if !dir.try_exists().map_err(failed)? {
         return Ok(());
     }
+    if !all && tier_layout::is_tier(dir) {
+        return Err(Failure::run(format!(
+            "{} is a tier, which may lie beside other files; nothing was deleted. Use the directory \
+             that a worker was configured with, or --all to delete everything in it",
+            dir.display()
+        )));
+    }
     if !all && let Some(path) = foreign_path(dir).map_err(failed)? {
         return Err(Failure::run(format!(
             "{} contains '{}', which no worker created; nothing was deleted. Use the directory \

@@ -135,6 +135,17 @@ mod tests {
     }
 
     #[test]
+    fn a_number_that_a_user_has_put_into_a_tier_is_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let device = Device::open(dir.path()).unwrap();
+        write(dir.path(), "pending/2024");
+        assert!(device.pending().unwrap().is_empty());
+        let files = fs::read_dir(dir.path().join(PENDING)).unwrap();
+        let contents = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
+        assert_eq!(contents.collect::<Vec<_>>(), ["mine"]);
+    }
+
+    #[test]
     fn a_new_tier_refuses_names_that_it_would_take_for_its_own() {
         for path in [
             "pending/2024",

@@ -5,7 +5,7 @@ use super::{Device, give_name};
 use crate::{
     pending::Pending,
     tier::{
-        layout::{NEXT_RECORD, PENDING, RECORD, is_pending},
+        layout::{NEXT_RECORD, PENDING, RECORD, is_pending, parse_random},
         renumber::renumber,
     },
 };
@@ -95,8 +95,15 @@ impl Device {
             }
             if path.with_extension(RECORD).try_exists()? {
                 paths.push(path);
-            } else {
+            } else if path == self.pending_path(entry.metadata()?.ino())
+                || entry.file_name().to_str().and_then(parse_random).is_some()
+            {
                 std::fs::remove_file(path)?;
+            } else {
+                // Its name is not its inode number, so it may be a user's. A later file may need that name.
+                let kept = path.with_extension(format!("kept-{}", entry.metadata()?.ino()));
+                tracing::warn!(from = %path.display(), to = %kept.display(), "renaming a file that may not be Forebay's");
+                std::fs::rename(path, kept)?;
             }
         }
         let mut all = self.log.all()?;
