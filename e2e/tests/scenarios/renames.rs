@@ -245,6 +245,9 @@ fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
     fs::rename(world.at("top/old"), world.at("new")).unwrap();
     assert!(copy.wait_for_hits(1, PATIENCE));
     local.process.kill();
+    eventually("the held copy is dropped", PATIENCE, || {
+        world.server.is_idle()
+    });
     // Another program takes one of the new keys.
     store.put(&key("new", 0), b"X");
     copy.lift();
