@@ -169,6 +169,7 @@ impl FuseHost {
             mount_point: mount_point.clone(),
             mounter: mounter.clone(),
             invalidations,
+            walks: Arc::default(),
             cpu_latency,
             device,
             capabilities,

@@ -439,9 +439,9 @@ impl<B: Backing> Fs<B> {
         (shown, shown == attr.serial)
     }
 
-    /// Opens a directory: a snapshot. `process` gives the id of the caller, or 0.
-    pub async fn opendir(&self, ino: Ino, process: impl Fn() -> u32) -> Result<OpenDir> {
-        let listing = self.listing(ino, process).await?;
+    /// Opens a directory: a snapshot. `walk` gives the number of the caller's walk, or 0.
+    pub async fn opendir(&self, ino: Ino, walk: impl Fn() -> u64) -> Result<OpenDir> {
+        let listing = self.listing(ino, walk).await?;
         let is_strict = listing.is_strict();
         let (handle, keep_cache) = self.directories.open(listing);
         Ok(OpenDir {
@@ -465,13 +465,13 @@ impl<B: Backing> Fs<B> {
         Ok((listing, valid))
     }
 
-    async fn listing(&self, ino: Ino, process: impl Fn() -> u32) -> Result<Arc<Listing>> {
+    async fn listing(&self, ino: Ino, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {
         let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
         let mut listing = self
             .vfs
             .patiently(ino, || {
                 self.volume()
-                    .read_dir_strictly(ino, |draft| Ino(draft.0), &process)
+                    .read_dir_strictly(ino, |draft| Ino(draft.0), &walk)
             })
             .await?;
         if listing.has_links()

@@ -15,3 +15,4 @@ pub(crate) mod session;
 pub(crate) mod takeover;
 
 pub use ahead::read_ahead;
+pub(crate) mod walks;

@@ -163,11 +163,17 @@ impl Sync {
         if matches!(self.strictness(&state), Strictness::Off(_)) {
             return Ok(());
         }
+        // A value such as `/x` hides all that would show a partition to be a table's.
+        let is_in_partition = meta
+            .parent(dir)?
+            .is_some_and(|(_, name)| is_partition(name.as_bytes()));
+        let is_hidden_partition = is_in_partition && meta.is_shorter(dir, 0)?;
         for key in meta.problems_in(dir)?.0 {
             let name = key.strip_prefix(&state.prefix[..]).unwrap_or_default();
             if KeyForm::of(name) != KeyForm::Path
                 && (is_partition(name) && name.ends_with(b"/")
                     || is_columnar(name)
+                    || is_hidden_partition
                     || self.strict.tables.role(dir, &state)?.scope() == Scope::Everything)
             {
                 let text = format!(

@@ -5,18 +5,13 @@
 
 use bytes::Bytes;
 use forebay_types::Ino;
-use std::{
-    collections::{HashMap, HashSet},
-    time::Duration,
-};
+use std::{collections::HashSet, time::Duration};
 use tokio::time::Instant;
 
 /// A longer pause between two listings ends a walk.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Visits to further subdirectories of a parent that make a walk evident. A query for one partition has none.
 const BRANCHES: u32 = 2;
-/// Listings of a directory in one walk: globs read it once for its files, and once for its subdirectories.
-const MAX_VISITS: u8 = 2;
 /// Directories that a walk remembers.
 const REMEMBERED: usize = 16_384;
 /// Fewest directories for which a page pays.
@@ -26,7 +21,11 @@ const USEFUL: usize = 2;
 #[derive(Default)]
 pub(super) struct Walk {
     last: Option<Instant>,
-    visits: HashMap<Ino, u8>,
+    visited: HashSet<Ino>,
+    /// The directory of the last listing, unless that was its second in a row.
+    repeatable: Option<Ino>,
+    /// The directory before the current one was listed twice in a row, as a glob does for files and for subdirectories.
+    lists_twice: bool,
     /// Visited directories with a visited subdirectory.
     parents: HashSet<Ino>,
     branches: u32,
@@ -48,26 +47,24 @@ struct Cursor {
 impl Walk {
     /// Counts the listing of a directory, which may start another walk.
     pub(super) fn visit(&mut self, dir: Ino, parent: Ino, now: Instant) {
-        let starts_again = self.parents.contains(&dir) && !self.has_visited_parent(dir, parent);
-        if starts_again
-            || self.visits.get(&dir) == Some(&MAX_VISITS)
-            || self.last.is_some_and(|last| now - last > MAX_PAUSE)
-        {
+        let has_paused = self.last.is_some_and(|last| now - last > MAX_PAUSE);
+        let is_repeated = self.repeatable == Some(dir);
+        if has_paused || self.has_visited(dir) && !is_repeated {
             *self = Walk::default();
         }
         self.last = Some(now);
-        if let Some(visits) = self.visits.get_mut(&dir) {
-            *visits += 1;
+        if self.repeatable == Some(dir) {
+            self.repeatable = None;
             return;
         }
-        if self.visits.len() >= REMEMBERED {
-            // Later directories are served once.
+        self.lists_twice = self.repeatable.replace(dir).is_none() && !self.visited.is_empty();
+        if self.visited.len() >= REMEMBERED {
             return;
         }
         if self.has_visited_parent(dir, parent) && !self.parents.insert(parent) {
             self.branches += 1;
         }
-        self.visits.insert(dir, 1);
+        self.visited.insert(dir);
     }
 
     fn has_visited_parent(&self, dir: Ino, parent: Ino) -> bool {
@@ -75,7 +72,7 @@ impl Walk {
     }
 
     pub(super) fn has_visited(&self, dir: Ino) -> bool {
-        self.visits.contains_key(&dir)
+        self.visited.contains(&dir)
     }
 
     /// The time that the store takes is no pause of the process.
@@ -85,7 +82,7 @@ impl Walk {
 
     /// Whether the directory that was just visited needs no request.
     pub(super) fn take_listing(&mut self, dir: Ino) -> bool {
-        if self.has_visited(dir) {
+        if self.lists_twice && self.repeatable == Some(dir) {
             self.listed.contains(&dir)
         } else {
             self.listed.remove(&dir)
@@ -161,11 +158,20 @@ mod tests {
     }
 
     #[test]
-    fn a_page_serves_each_directory_for_one_glob() {
+    fn a_page_serves_a_directory_twice_only_for_a_glob() {
         let now = Instant::now();
-        let mut walk = with_page(now);
-        let served = [14, 14, 15, 14, 15].map(|dir| is_served(&mut walk, dir, now));
-        assert_eq!(served, [true, true, true, false, false]);
+        let served = |dirs: &[u64]| {
+            let mut walk = with_page(now);
+            dirs.iter()
+                .map(|dir| is_served(&mut walk, *dir, now))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(served(&[14, 15, 15]), [true, true, false]);
+        assert_eq!(served(&[14, 15, 14]), [true, true, false]);
+        assert_eq!(
+            served(&[14, 14, 15, 15, 15]),
+            [true, false, true, true, false]
+        );
     }
 
     #[test]

@@ -47,11 +47,11 @@ impl Namespace {
     }
 
     /// As [`Namespace::read_dir`], but a strict directory is listed in the store, and all changes that were found have then been
-    /// sent to the receivers of [`Namespace::invalidations`]. `process` gives the id of the caller; 0: unknown.
+    /// sent to the receivers of [`Namespace::invalidations`]. `walk` gives a number for the caller's walk; 0: unknown.
     pub async fn read_dir_strictly(
         &self,
         dir: Ino,
-        process: impl Fn() -> u32,
+        walk: impl Fn() -> u64,
     ) -> Result<Leased<Arc<Listing>>> {
         let view = &self.view;
         let known = |trust| {
@@ -59,9 +59,9 @@ impl Namespace {
             (matches!(trust, Trust::Known) || !listing.value.is_strict()).then_some(listing)
         };
         let ask = || async {
-            let walker = match process() {
+            let walker = match walk() {
                 0 => 0,
-                process => self.questions.walkers.hash_one(process),
+                walk => self.questions.walkers.hash_one(walk),
             };
             let held = view.cache.listing(dir, Trust::Known);
             if !held.is_some_and(|listing| listing.value.is_strict()) {

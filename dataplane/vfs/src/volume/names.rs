@@ -108,15 +108,15 @@ impl Volume {
             .await
     }
 
-    /// The same for a program that acts on the listing. A table directory is listed in the store. `process` gives the id of the
-    /// program, or 0, so that the masters can list ahead of its walk.
+    /// The same for a program that acts on the listing. A table directory is listed in the store. `walk` gives a number for
+    /// the program's walk, or 0, so that the masters can list ahead of it.
     pub async fn read_dir_strictly(
         &self,
         dir: Ino,
         number: impl Fn(DraftId) -> Ino,
-        process: impl Fn() -> u32,
+        walk: impl Fn() -> u64,
     ) -> Result<Arc<Listing>> {
-        let published = self.namespace().read_dir_strictly(dir, process);
+        let published = self.namespace().read_dir_strictly(dir, walk);
         let published = published.map_err(|error| self.vfs().vanished(dir, error));
         self.with_drafts(dir, number, published).await
     }

@@ -28,8 +28,12 @@ impl Adapter {
     pub(super) fn opendir(&self, request: Request, reply: Reply) {
         let fs = self.fs.clone();
         let invalidations = self.invalidations.clone();
+        let walks = self.walks.clone();
         self.serve(Op::OpenDir, request, async move {
-            match fs.opendir(request.ino, || process_of(request.thread)).await {
+            match fs
+                .opendir(request.ino, || walks.of(process_of(request.thread)))
+                .await
+            {
                 Ok(dir) => {
                     // The kernel holds no lock on a directory while it opens that.
                     if dir.is_strict {

@@ -173,6 +173,7 @@ impl Adapter {
     }
 
     pub(super) fn open(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
+        self.walks.end(|| process_of(request.thread));
         let (fs, device, node) = (self.fs.clone(), self.device.clone(), request.ino);
         let writer = flags
             .intersects(OFlags::ACCMODE)

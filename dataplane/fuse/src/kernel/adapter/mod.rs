@@ -45,6 +45,7 @@ pub(crate) struct Adapter {
     pub(crate) mounter: Mounter,
     pub(crate) mount_point: PathBuf,
     pub(crate) invalidations: Invalidations,
+    pub(crate) walks: Arc<super::walks::Walks>,
     /// What the kernel supports, by its first message.
     pub(crate) capabilities: u64,
     pub(crate) runtime: Handle,
