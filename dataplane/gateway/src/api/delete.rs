@@ -5,16 +5,13 @@ use super::{
     target::{require_null, require_writable},
 };
 use crate::{
-    access::{
-        Key,
-        bucket::{Bucket, Nowhere},
-    },
+    access::{Key, bucket::Bucket},
     error,
     front::Exchange,
 };
 use forebay_types::Code;
 use futures::{FutureExt as _, StreamExt as _, stream};
-use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
+use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
 
 const MAX_KEYS: usize = 1_000;
 /// Keys of a request that are deleted at the same time.
@@ -29,15 +26,11 @@ async fn delete(
     if object.e_tag.is_some() || object.size.is_some() || object.last_modified_time.is_some() {
         return Err(conditional());
     }
-    require_writable(caller)?;
-    // There is no such object.
-    if matches!(
-        bucket.place(&object.key, true),
-        Err(Nowhere::NoPath(_) | Nowhere::HidesAlias)
-    ) {
-        return Ok(());
-    }
-    let place = api.to_change(bucket, caller, &object.key).await?;
+    let place = match api.to_change(bucket, caller, &object.key).await {
+        // No object can have this key.
+        Err(refusal) if *refusal.code() == S3ErrorCode::InvalidArgument => return Ok(()),
+        place => place?,
+    };
     if place.is_top() {
         return Ok(());
     }

@@ -9,7 +9,7 @@ use crate::{
     error,
 };
 use forebay_proto::v1::{ListKeysRequest, gateway_access::Window};
-use forebay_types::{FileKind, Name, policy::is_within};
+use forebay_types::{Code, FileKind, Name, policy::is_within};
 use forebay_vfs::volume::objects::Object;
 use http::{HeaderMap, header::IF_MATCH};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
@@ -65,17 +65,13 @@ impl Api {
         let granted = tenant.buckets.get(name);
         if let (Some(tree), Ok(_)) = (&tenant.tree, Name::new(name.to_owned())) {
             let path = format!("/{name}");
-            let mut found = self.objects.find(&path).await.map_err(error::from)?;
-            if found.is_none() && granted.is_none() {
+            let found = if granted.is_some() {
+                self.objects.find(&path).await
+            } else {
                 // Another gateway or program may have just created it.
-                self.objects.catch_up().await.map_err(error::from)?;
-                let directory = format!("{path}/");
-                found = self
-                    .objects
-                    .find_strictly(&directory, false)
-                    .await
-                    .map_err(error::from)?;
-            }
+                self.objects.find_strictly(&format!("{path}/"), false).await
+            };
+            let found = found.map_err(error::from)?;
             if found.is_some_and(|found| found.attr.kind == FileKind::Directory) {
                 let overlaps = |mount: &String| {
                     let (mount, path) = (mount.as_bytes(), path.as_bytes());
@@ -137,11 +133,13 @@ impl Api {
         key: &str,
     ) -> S3Result<Place<'a>> {
         let place = writable_place(bucket, caller, key)?;
-        self.objects
-            .require_distinct(&place.path)
-            .await
-            .map_err(error::from)?;
-        Ok(place)
+        match self.objects.require_distinct(&place.path).await {
+            Ok(()) => Ok(place),
+            Err(error) if error.code == Code::InvalidArgument => {
+                Err(s3_error!(InvalidArgument, "{}", error.message))
+            }
+            Err(error) => Err(error::from(error)),
+        }
     }
 
     /// The refusal of a write. `If-Match` without an object gives `404`.

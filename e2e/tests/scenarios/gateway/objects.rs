@@ -91,8 +91,15 @@ fn directories_come_and_go_with_their_objects() {
             // The mount is also served under the name of its bucket.
             assert_eq!(gateway.get(&format!("{BUCKET}/box/a-b")).ok().body, b"b");
         }
+        if gateway.store.is_directory {
+            assert_eq!(
+                gateway.put("box/a//b", b"x").outcome(),
+                "400 InvalidArgument"
+            );
+            assert_eq!(gateway.get("box/a//b/c").outcome(), "404 NoSuchKey");
+            gateway.delete("box/a//b/c").ok();
+        }
         for (key, refusal) in [
-            ("a//b", "400 InvalidArgument"),
             ("../x", "400 InvalidArgument"),
             ("d/", "400 InvalidArgument"),
             ("a", "400 InvalidRequest"),

@@ -5,7 +5,9 @@ use forebay_client::{
     Error, Result,
     object::{self, EMPTY_ETAG, Headers},
 };
-use forebay_proto::v1::{FindKeyRequest, HostsResponse, ListKeysRequest, ListKeysResponse};
+use forebay_proto::v1::{
+    FindKeyRequest, HostsResponse, KeyCondition, ListKeysRequest, ListKeysResponse,
+};
 use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, KeyForm, strict::is_marker};
 use std::sync::Arc;
 
@@ -84,7 +86,10 @@ impl Objects {
             Some(Ok((found, _))) => Ok(found),
             Some(Err(error)) if error.code != Code::Unsupported => Err(error),
             // Masters before version 0.5 lack the call.
-            Some(Err(_)) if is_path => self.find(path).await,
+            Some(Err(_)) if is_path => {
+                self.catch_up().await?;
+                self.find(path).await
+            }
             Some(Err(_)) => Ok(None),
             None => {
                 let known = if is_path {
@@ -101,7 +106,8 @@ impl Objects {
         }
     }
 
-    /// Refuses a key that is no path while the leader has a version before 0.5, which would change `a/b` instead of `a//b`.
+    /// `InvalidArgument` for a key that is no path if its store takes only paths, or if the leader has a version before 0.5,
+    /// which would change `a/b` instead of `a//b`.
     pub async fn require_distinct(&self, path: &str) -> Result<()> {
         if is_path(path) {
             return Ok(());
@@ -109,9 +115,14 @@ impl Objects {
         match Box::pin(self.ask_leader(path, true)).await {
             Err(error) if error.code == Code::Unsupported => {
                 let text = "a key that is no path needs masters of version 0.5: upgrade them";
-                Err(Error::new(Code::InvalidArgument, text))
+                return Err(Error::new(Code::InvalidArgument, text));
             }
-            found => found.map(drop),
+            found => found?,
+        };
+        match Box::pin(self.prepare(path, KeyCondition::default(), "")).await {
+            Err(error) if error.code == Code::InvalidArgument => Err(error),
+            // The change itself reports anything else that concerns it.
+            _ => Ok(()),
         }
     }
 
