@@ -4,7 +4,7 @@ use super::browse::cached;
 use crate::{jobs::location::homes, leader::term::LeaderTerm, workers::usage::WorkerUsage};
 use forebay_namespace::{
     error::{Error, Result},
-    tree::unknown,
+    tree::{segments, unknown},
 };
 use forebay_proto::v1::{Explanation, explanation::Place};
 use forebay_types::{
@@ -20,6 +20,12 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
         return explain_directory(term, found.attr.ino).await;
     }
     let file = term.namespace.file(found.attr.ino, true)?;
+    let name = segments(path)?.pop();
+    let strict = if term.namespace.has_named_marker(found.parent, name.iter())? {
+        "yes: the option markers names it".to_owned()
+    } else {
+        term.namespace.sync().explain_strictness(found.parent)?
+    };
     let spec = meta
         .mount(file.mount)
         .ok_or_else(|| Error::new(Code::NotFound, "its mount was removed"))?
@@ -79,7 +85,7 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
         places,
         advice,
         size: file.size(),
-        strict: term.namespace.sync().explain_strictness(found.parent)?,
+        strict,
         is_directory: false,
     })
 }
