@@ -8,6 +8,7 @@ mod cluster;
 mod examples;
 mod scenario;
 mod store;
+mod tables;
 mod users;
 mod workers;
 mod writer;
@@ -30,11 +31,17 @@ fn simulate<T>(seed: u64, work: impl AsyncFnOnce() -> T) -> (T, Vec<String>) {
     })
 }
 
-fn run(seeds: Range<u64>, limit: Duration) {
+/// `of`: the name of the scenario for `make simulate`.
+fn run(
+    of: &str,
+    scenario: impl AsyncFn() -> Result<(), String>,
+    seeds: Range<u64>,
+    limit: Duration,
+) {
     let (started, is_alone, mut failed, mut count) =
         (Instant::now(), seeds.end - seeds.start == 1, Vec::new(), 0);
     for seed in seeds.take_while(|_| started.elapsed() < limit) {
-        let (verdict, trace) = simulate(seed, scenario::run);
+        let (verdict, trace) = simulate(seed, &scenario);
         if is_alone {
             println!("{}", trace.join("\n"));
         }
@@ -50,7 +57,7 @@ fn run(seeds: Range<u64>, limit: Duration) {
     println!("{count} seeds in {:.0?}", started.elapsed());
     assert!(
         failed.is_empty(),
-        "{} seeds have failed: see one with 'make simulate OF=stores SEED={}'",
+        "{} seeds have failed: see one with 'make simulate OF={of} SEED={}'",
         failed.len(),
         failed[0]
     );
@@ -58,15 +65,31 @@ fn run(seeds: Range<u64>, limit: Duration) {
 
 #[test]
 fn the_fixed_seeds_keep_all_rules() {
-    run(0..1_500, Duration::MAX);
+    run("stores", scenario::run, 0..1_500, Duration::MAX);
     for rare in [9_090, 32_833, 46_910, 56_452, 60_082, 127_067] {
-        run(rare..rare + 1, Duration::MAX);
+        run("stores", scenario::run, rare..rare + 1, Duration::MAX);
     }
 }
 
 #[test]
+fn no_commit_is_lost_and_no_query_is_stale() {
+    run("tables", tables::run, 0..300, Duration::MAX);
+}
+
+#[test]
 #[ignore = "make simulate"]
-fn more_seeds() {
+fn more_seeds_of_stores() {
+    run_more("stores", scenario::run);
+}
+
+#[test]
+#[ignore = "make simulate"]
+fn more_seeds_of_tables() {
+    run_more("tables", tables::run);
+}
+
+/// Runs the seeds that the environment names.
+fn run_more(of: &str, scenario: impl AsyncFn() -> Result<(), String>) {
     let number = |name| {
         std::env::var(name)
             .ok()
@@ -84,6 +107,8 @@ fn more_seeds() {
         .or(number("SEEDS"))
         .or(number("MINUTES").map(|_| u32::MAX.into()));
     run(
+        of,
+        scenario,
         first..first + seeds.unwrap_or(10_000),
         number("MINUTES").map_or(Duration::MAX, Duration::from_mins),
     );

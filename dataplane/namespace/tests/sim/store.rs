@@ -6,9 +6,9 @@ use bytes::Bytes;
 use forebay_namespace::change::{LATE, MARKS};
 use forebay_types::{Code, Fingerprint, object::Receipt};
 use forebay_ufs::{
-    Body, Content, Depth, Error, Headers, ListPage, ListedPart, ListedUpload, NewObject, Object,
-    ObjectApi, Part, Precondition, Request, Requests, Result, StoreWriter, UnderStore, Upload,
-    UploadId,
+    Body, Content, Depth, Error, Headers, KeyRange, ListPage, ListedPart, ListedUpload, NewObject,
+    Object, ObjectApi, PageQuery, Part, Precondition, Request, Requests, Result, StoreWriter,
+    UnderStore, Upload, UploadId,
 };
 use futures::{
     StreamExt as _,
@@ -97,6 +97,11 @@ impl Store {
             key.as_bytes(),
             version.to_owned().into(),
         );
+    }
+
+    /// The same for a deletion.
+    pub(crate) fn unset(&self, key: &str) {
+        self.take(&mut self.objects.lock(), key.as_bytes());
     }
 
     fn is_file_system(&self) -> bool {
@@ -262,6 +267,16 @@ impl UnderStore for Store {
             store.look(list).await
         })
         .boxed()
+    }
+
+    async fn page(&self, query: &PageQuery) -> Result<Option<KeyRange>> {
+        if self.is_file_system() {
+            return Ok(None);
+        }
+        let page = |objects: &Objects| {
+            KeyRange::of_sorted(query, objects.values().map(|(object, _)| object.clone()))
+        };
+        Ok(Some(self.look(page).await))
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {
