@@ -46,6 +46,7 @@ mod sources;
 mod store;
 mod store_faults;
 mod streaming;
+mod tables;
 mod training;
 mod trees;
 mod world;

@@ -5,6 +5,7 @@ mod copies;
 mod headers;
 mod limits;
 mod objects;
+mod strict;
 
 use crate::{
     store::Store,

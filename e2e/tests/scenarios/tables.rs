@@ -1,0 +1,268 @@
+//! Strict metadata in a mount, while another program writes to the bucket.
+
+use crate::world::{BUCKET, World};
+use forebay_testkit::{
+    process::Forebay,
+    s3::{Effect, Fault, Op, Stats},
+};
+use rustix::io::Errno;
+use std::{
+    fs,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+fn with_objects(keys: impl IntoIterator<Item = impl AsRef<str>>) -> World {
+    let world = World::new();
+    for key in keys {
+        world.put_bytes(key.as_ref(), b"old");
+    }
+    world
+}
+
+fn names(world: &World, dir: &str) -> Vec<String> {
+    let entries = fs::read_dir(world.at(dir)).unwrap();
+    let mut names: Vec<_> = entries
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
+    names.sort();
+    names
+}
+
+/// The paths of all files.
+fn walk(world: &World, dir: &str) -> Vec<std::path::PathBuf> {
+    let entries = walkdir::WalkDir::new(world.at(dir)).into_iter();
+    let entries = entries.map(Result::unwrap);
+    let files = entries.filter(|entry| entry.file_type().is_file());
+    files.map(walkdir::DirEntry::into_path).collect()
+}
+
+fn cost(world: &World, work: impl FnOnce()) -> Stats {
+    let before = world.server.stats();
+    work();
+    world.server.stats() - before
+}
+
+#[test]
+fn a_commit_shows_at_once_in_a_table_of_each_format() {
+    for (log, first) in [
+        ("_delta_log", "0.json"),
+        (".hoodie", "1.commit"),
+        ("metadata", "00000-a.metadata.json"),
+    ] {
+        let world = with_objects([format!("db/t/{log}/{first}"), "db/t/data/a".to_owned()]);
+        let _local = world.local("64MiB", &[]);
+        walk(&world, "");
+        assert!(!world.at("db/t/data/b").exists() && !world.at("db/u").exists());
+        for key in [&format!("db/t/{log}/next"), "db/t/data/b", "db/u/c"] {
+            world.put_bytes(key, b"new");
+        }
+        assert_eq!(names(&world, &format!("db/t/{log}")), [first, "next"]);
+        for key in ["db/t/data/b", "db/u/c"] {
+            assert_eq!(fs::read(world.at(key)).unwrap(), b"new", "{log} {key}");
+        }
+    }
+}
+
+#[test]
+fn after_an_overwrite_a_listing_has_only_the_new_files_and_bytes() {
+    let world = with_objects([
+        "t/day=1/a.parquet",
+        "t/day=1/b.parquet",
+        "t/day=2/c.parquet",
+    ]);
+    let _local = world.local("64MiB", &[]);
+    let rows = || -> Vec<_> {
+        let files = walk(&world, "t").into_iter();
+        files
+            .map(|file| fs::read_to_string(file).unwrap())
+            .collect()
+    };
+    assert_eq!(rows(), ["old"; 3]);
+    world.store.delete_all(BUCKET, "t/").unwrap();
+    for key in [
+        "t/day=1/a.parquet",
+        "t/day=1/d.parquet",
+        "t/day=3/e.parquet",
+    ] {
+        world.put_bytes(key, b"newer");
+    }
+    assert_eq!(rows(), ["newer"; 3]);
+    assert!(!world.at("t/day=1/b.parquet").exists());
+}
+
+#[test]
+fn each_answer_takes_the_requests_of_a_client_without_a_cache() {
+    let world = with_objects(["t/_delta_log/0.json", "t/_delta_log/_last_checkpoint"]);
+    let _local = world.local("64MiB", &[]);
+    for file in walk(&world, "") {
+        fs::read(file).unwrap();
+    }
+    let read = |name: &str| {
+        let sent = cost(&world, || {
+            drop(fs::read(world.at("t/_delta_log").join(name)));
+        });
+        [sent.list, sent.head, sent.get]
+    };
+    assert_eq!(read("0.json"), [0, 0, 0]);
+    assert_eq!(read("1.json"), [1, 1, 0]);
+    assert_eq!(read("_last_checkpoint"), [0, 1, 0]);
+    assert_eq!(
+        cost(&world, || drop(names(&world, "t/_delta_log"))).requests(),
+        1
+    );
+    world.put_bytes("t/_delta_log/_last_checkpoint", b"new");
+    assert_eq!(
+        fs::read(world.at("t/_delta_log/_last_checkpoint")).unwrap(),
+        b"new"
+    );
+}
+
+#[test]
+fn images_checkpoints_and_programs_take_no_further_request() {
+    let world = with_objects([
+        "images/metadata.parquet",
+        "images/cats/1.jpg",
+        "labels/train.parquet",
+        "labels/previews/1.jpg",
+        "runs/epoch=3/model.pt",
+        "site/torch/__init__.py",
+        "site/torch/_utils.py",
+    ]);
+    let _local = world.local("64MiB", &[]);
+    let epoch = || {
+        for dir in ["images", "labels/previews", "runs", "site"] {
+            for file in walk(&world, dir) {
+                fs::read(&file).unwrap();
+                assert!(!file.with_extension("so").exists());
+            }
+        }
+    };
+    epoch();
+    assert_eq!(cost(&world, epoch), Stats::default());
+}
+
+#[test]
+fn strict_on_covers_any_directory() {
+    let world = with_objects(["csv/a.csv"]);
+    let _local = world.local("64MiB", &["--option", "strict=on"]);
+    assert_eq!(names(&world, "csv"), ["a.csv"]);
+    world.put_bytes("csv/b.csv", b"new");
+    assert_eq!(names(&world, "csv"), ["a.csv", "b.csv"]);
+}
+
+#[test]
+fn a_walk_is_one_recursive_listing_and_the_next_one_another() {
+    let world = with_objects((0..2_000).map(|day| format!("t/day={day:04}/a.parquet")));
+    let _local = world.local("64MiB", &[]);
+    walk(&world, "t");
+    for (round, day) in [(1, "0001"), (2, "1500")] {
+        world.put_bytes(&format!("t/day={day}/b.parquet"), b"new");
+        let sent = cost(&world, || {
+            assert_eq!(walk(&world, "t").len(), 2_000 + round);
+        });
+        assert!(sent.requests() <= 12, "{sent:?}");
+    }
+    for day in ["1999", "0700"] {
+        world.put_bytes(&format!("t/day={day}/c.parquet"), b"new");
+        assert_eq!(
+            names(&world, &format!("t/day={day}")),
+            ["a.parquet", "c.parquet"]
+        );
+    }
+}
+
+#[test]
+fn the_next_query_of_a_process_gets_nothing_that_was_listed_ahead() {
+    let world = with_objects((10..50).map(|day| format!("t/day={day}/a.parquet")));
+    let _local = world.local("64MiB", &[]);
+    fs::read(&walk(&world, "t")[0]).unwrap();
+    for day in &names(&world, "t")[..10] {
+        names(&world, &format!("t/{day}"));
+    }
+    fs::read(world.at("t/day=10/a.parquet")).unwrap();
+    world.put_bytes("t/day=40/b.parquet", b"new");
+    assert_eq!(names(&world, "t/day=40"), ["a.parquet", "b.parquet"]);
+}
+
+#[test]
+fn programs_that_list_at_once_share_their_listings() {
+    let world = with_objects((0..10_000).map(|shard| format!("shards/{shard:05}.parquet")));
+    let _local = world.local("64MiB", &[]);
+    names(&world, "shards");
+    let delay = Fault::new(Effect::Delay(Duration::from_millis(200))).on(Op::List);
+    let _slow = world.server.inject(delay);
+    let sent = cost(&world, || {
+        let start = |_| {
+            let mut ls = Command::new("ls");
+            ls.arg("-U").arg(world.at("shards")).stdout(Stdio::piped());
+            ls.spawn().unwrap()
+        };
+        for ls in (0..64).map(start).collect::<Vec<_>>() {
+            let listed = String::from_utf8(ls.wait_with_output().unwrap().stdout).unwrap();
+            assert_eq!(listed.lines().count(), 10_000);
+        }
+    });
+    // Alone, each of them sends ten.
+    assert!(sent.list <= 50, "{sent:?}");
+}
+
+#[test]
+fn a_missing_file_brings_its_replacement_in_any_directory() {
+    let world = with_objects(["csv/a.csv", "csv/keep.csv"]);
+    let _local = world.local("64MiB", &[]);
+    names(&world, "csv");
+    world.store.delete_all(BUCKET, "csv/a.csv").unwrap();
+    world.put_bytes("csv/b.csv", b"new");
+    fs::read(world.at("csv/a.csv")).unwrap_err();
+    rustix::fs::getxattr(world.mount_point(), "user.forebay.current", &mut [0; 64]).unwrap();
+    assert_eq!(names(&world, "csv"), ["b.csv", "keep.csv"]);
+}
+
+#[test]
+fn without_the_store_a_table_stays_readable() {
+    let world = with_objects(["t/a.parquet"]);
+    let _local = world.local("64MiB", &["--option", "sync_timeout=1s"]);
+    fs::read(&walk(&world, "t")[0]).unwrap();
+    let _down = world.server.inject(Fault::new(Effect::Hold));
+    assert_eq!(names(&world, "t"), ["a.parquet"]);
+    assert!(!fs::exists(world.at("t/b.parquet")).unwrap());
+    assert_eq!(fs::read(world.at("t/a.parquet")).unwrap(), b"old");
+}
+
+#[test]
+fn a_table_with_a_key_that_is_no_path_cannot_be_listed() {
+    let long = format!("t/{}.parquet", "n".repeat(256));
+    let world = with_objects(["t/a.parquet", &long]);
+    let _local = world.local("64MiB", &[]);
+    let listed = fs::read_dir(world.at("t")).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    assert_eq!(Errno::from_io_error(&listed.unwrap_err()), Some(Errno::IO));
+    assert!(world.fs(&["problems"], "").contains("nnn"));
+    world.store.delete_all(BUCKET, &long).unwrap();
+    assert_eq!(names(&world, "t"), ["a.parquet"]);
+}
+
+#[test]
+fn nor_can_a_partition_whose_value_starts_with_a_slash() {
+    let world = with_objects(["t/city=//x/a.parquet", "t/city=a/b.parquet"]);
+    let _local = world.local("64MiB", &[]);
+    let listed = fs::read_dir(world.at("t/city=")).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    assert_eq!(Errno::from_io_error(&listed.unwrap_err()), Some(Errno::IO));
+}
+
+#[test]
+fn explain_says_whether_a_path_is_strict_and_why() {
+    let world = with_objects(["t/_delta_log/0.json", "t/a.parquet", "images/1.jpg"]);
+    world.put_bytes("images/CURRENT", b"1");
+    let _local = world.local("64MiB", &["--option", "markers=*/CURRENT"]);
+    for (path, verdict) in [
+        ("images/CURRENT", "yes: the option markers names it"),
+        ("t", "yes: it belongs to a table of Delta Lake"),
+        ("t/a.parquet", "yes: it belongs to a table of Delta Lake"),
+        ("images/1.jpg", "only at gateways: no table was found here"),
+    ] {
+        let explain = Forebay::new("explain").unwrap().arg(world.at(path));
+        let told = explain.output().unwrap();
+        assert!(told.contains(verdict), "{told}");
+    }
+}
