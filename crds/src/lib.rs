@@ -53,7 +53,7 @@ pub use duration::{Delay, Duration, SyncPolicy};
 pub use events::*;
 pub use gateway::{Gateway, GatewayStatus, GatewayTls};
 pub use limits::NamespaceLimits;
-pub use mount::{Mount, SecretRef};
+pub use mount::{Mount, SecretRef, Strict};
 pub use mount_option::{OptionValue, option_name, untyped_options};
 pub use object_ref::ObjectRef;
 pub use percent::Percent;

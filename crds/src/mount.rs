@@ -1,7 +1,7 @@
 //! Under stores in the directory tree of a Dataset.
 
 use crate::{Auth, Events, Move, OptionValue, Secondary, Store, SyncPolicy, mount_option};
-use forebay_types::mount_option::{EVENTS, FROZEN};
+use forebay_types::mount_option::{EVENTS, FROZEN, MARKERS, STRICT, STRICT_OFF, STRICT_ON};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -54,6 +54,19 @@ pub struct Mount {
     /// directories of more than 1,000 files that do not change. While `events` arrive, it is one hour.
     #[serde(default)]
     pub sync: SyncPolicy,
+    /// Where listings, missing names and markers are those of the store at the time of the call. `auto` means at gateways and
+    /// in table directories, unless `sync` or `options.syncRequests` is set; the other values are `everywhere` and `nowhere`.
+    /// Defaults to `auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strict: Option<Strict>,
+    /// Glob patterns of further files that are revalidated at each open, relative to the mount, such as `**/CURRENT`: at
+    /// most 16. Defaults to none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 16),
+        inner(length(min = 1, max = 256), pattern("^[^;]*$"))
+    )]
+    pub markers: Vec<String>,
     /// Lists the store once, and keeps exactly those names and versions, without a copy. The value is any name, such as `v1`;
     /// another one lists the store anew. Defaults to following the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,6 +85,30 @@ pub struct Mount {
     /// Dataset. Defaults to moving nothing.
     #[serde(rename = "move", default, skip_serializing_if = "Option::is_none")]
     pub moving: Option<Move>,
+}
+
+/// Where metadata is strict. The values are not `on` and `off`, which `kubectl` reads as booleans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub enum Strict {
+    /// At gateways, and in table directories.
+    Auto,
+    /// In the whole mount.
+    Everywhere,
+    /// Nowhere.
+    Nowhere,
+}
+
+impl Strict {
+    /// The value of the mount option. `None`: its default, which needs no feature level.
+    fn option(self) -> Option<&'static str> {
+        match self {
+            Strict::Auto => None,
+            Strict::Everywhere => Some(STRICT_ON),
+            Strict::Nowhere => Some(STRICT_OFF),
+        }
+    }
 }
 
 impl Mount {
@@ -99,6 +136,11 @@ impl Mount {
     pub fn store_options(&self) -> BTreeMap<String, String> {
         let mut options = self.primary().options();
         options.extend(self.frozen.clone().map(|name| (FROZEN.to_owned(), name)));
+        let strict = self.strict.and_then(Strict::option);
+        options.extend(strict.map(|value| (STRICT.to_owned(), value.to_owned())));
+        if !self.markers.is_empty() {
+            options.insert(MARKERS.to_owned(), self.markers.join(";"));
+        }
         let events = self.events.as_ref().and_then(Events::option);
         options.extend(events.map(|source| (EVENTS.to_owned(), source)));
         options.extend(self.secondary.iter().flat_map(Secondary::mount_options));

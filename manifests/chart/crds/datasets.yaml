@@ -396,6 +396,15 @@ spec:
                       x-kubernetes-validations:
                       - message: must be letters, digits, '.', '_' and '-'
                         rule: self.matches('^[A-Za-z0-9._-]+$')
+                    markers:
+                      description: "Glob patterns of further files that are revalidated at each open, relative to the mount, such as `**/CURRENT`: at most 16. Defaults to none."
+                      items:
+                        maxLength: 256
+                        minLength: 1
+                        pattern: ^[^;]*$
+                        type: string
+                      maxItems: 16
+                      type: array
                     move:
                       description: >-
                         Moves files between the two stores in the background, under unchanged paths.
@@ -1085,6 +1094,15 @@ spec:
                       required:
                       - name
                       type: object
+                    strict:
+                      description: >-
+                        Where metadata is strict. The values are not `on` and `off`, which `kubectl`
+                        reads as booleans.
+                      enum:
+                      - auto
+                      - everywhere
+                      - nowhere
+                      type: string
                     sync:
                       description: "How long cached names, sizes and contents are used before they are compared with the store again, such as `500ms`, `30s`, `5m` or `12h`. `always` compares on every access, `never` only when `forebay fs sync` is run. Defaults to `auto`: one minute, and up to an hour in directories of more than 1,000 files that do not change. While `events` arrive, it is one hour."
                       maxLength: 40
