@@ -113,6 +113,12 @@ bench-tpcds: bench-program s3-clients
 	@clients/s3/install $(TOOLS) tpcds
 	$(MEASURE) TPCDS_GENERATOR=$(TOOLS)/tpcds $(TPC) --suite TPC-DS --warm-passes 1 $(BENCH)
 
+#: tables          strict metadata: answers during commits, TPC-H and Spark; BENCH="--only commits"
+# The other program runs in the same process, so TURNS does not apply.
+bench-tables: bench-program s3-clients s3a hadoop-jar
+	FOREBAY_BIN=$(MEASURED) FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B clients/s3/tests/benchmarks/tables.py \
+		$(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST))) $(BENCH)
+
 #: python          the sampler against no hints, and fsspec against open
 bench-python: bench-program python-env
 	$(MEASURE) $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
