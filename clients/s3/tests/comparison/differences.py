@@ -13,7 +13,7 @@ ALLOWED = {
     "lasting marker": "In the store, its marker stays as long as the directory",
     "marker's ETag": "Its ETag is the MD5 of no bytes",
     "one part": "an object has one part",
-    "stale": "Changes made directly in the under store show after the [sync interval]",
+    "stale": "Any other known object that is replaced or deleted there shows with the next listing",
     "upload id": "In the store, an upload has the metadata `forebay-upload`",
 }
 
