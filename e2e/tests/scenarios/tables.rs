@@ -59,9 +59,26 @@ fn a_commit_shows_at_once_in_a_table_of_each_format() {
         }
         assert_eq!(names(&world, &format!("db/t/{log}")), [first, "next"]);
         for key in ["db/t/data/b", "db/u/c"] {
-            assert_eq!(fs::read(world.at(key)).unwrap(), b"new", "{log} {key}");
+            assert_eq!(
+                fs::read_to_string(world.at(key)).ok().as_deref(),
+                Some("new"),
+                "{log} {key}"
+            );
         }
     }
+}
+
+#[test]
+fn the_data_of_an_iceberg_table_becomes_strict_with_its_metadata() {
+    // Too many for one recursive listing, which would show both directories at once.
+    let files = (0..1_100).map(|number| format!("t/data/{number}"));
+    let world = with_objects(files.chain(["t/metadata/v1.metadata.json".to_owned()]));
+    let _local = world.local("64MiB", &[]);
+    for dir in ["t", "t/data", "t/metadata"] {
+        names(&world, dir);
+    }
+    world.put_bytes("t/data/new", b"new");
+    assert!(world.at("t/data/new").exists());
 }
 
 #[test]

@@ -133,7 +133,7 @@ impl Tables {
             }
             if let Some(format) = self.format(*above)? {
                 if at > 0 {
-                    self.mark(*above, Mark::Table);
+                    self.mark_root(*above)?;
                 }
                 self.mark_above(&levels[at..]);
                 return Ok(Role::Format(format));
@@ -297,6 +297,20 @@ impl Tables {
         if let Some((parent, _)) = levels.get(top + 1) {
             self.mark(*parent, Mark::AboveTable);
         }
+    }
+
+    /// Only its `metadata` shows a table to be Iceberg's, so clients may have listed its `data` as a plain directory.
+    fn mark_root(&self, root: Ino) -> Result<()> {
+        if self.marks.get(&root) < Some(Mark::Table) {
+            let entries = self.context.meta.read_dir(root, None, SAMPLE)?.into_iter();
+            let directories = entries.filter(|(_, attr)| attr.kind == FileKind::Directory);
+            self.context.journal.invalidate(&Invalidated {
+                inodes: directories.map(|(_, attr)| attr.ino).collect(),
+                ..Invalidated::default()
+            });
+            self.mark(root, Mark::Table);
+        }
+        Ok(())
     }
 
     /// Clients may hold a listing of the directory that does not say that it is strict.
