@@ -54,9 +54,7 @@ pub struct Mount {
     /// directories of more than 1,000 files that do not change. While `events` arrive, it is one hour.
     #[serde(default)]
     pub sync: SyncPolicy,
-    /// Where listings, missing names and markers are those of the store at the time of the call. `auto` means at gateways and
-    /// in table directories, unless `sync` or `options.syncRequests` is set; the other values are `everywhere` and `nowhere`.
-    /// Defaults to `auto`.
+    /// Where metadata is strict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict: Option<Strict>,
     /// Glob patterns of further files that are revalidated at each open, relative to the mount, such as `**/CURRENT`: at
@@ -87,7 +85,9 @@ pub struct Mount {
     pub moving: Option<Move>,
 }
 
-/// Where metadata is strict. The values are not `on` and `off`, which `kubectl` reads as booleans.
+// The values are not `on` and `off`, which `kubectl` reads as booleans.
+/// Where listings, missing names and markers are those of the store at the time of the call. Defaults to `auto`: at gateways
+/// and in table directories, unless `sync` or `options.syncRequests` is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]

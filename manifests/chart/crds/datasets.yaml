@@ -1095,9 +1095,7 @@ spec:
                       - name
                       type: object
                     strict:
-                      description: >-
-                        Where metadata is strict. The values are not `on` and `off`, which `kubectl`
-                        reads as booleans.
+                      description: "Where listings, missing names and markers are those of the store at the time of the call. Defaults to `auto`: at gateways and in table directories, unless `sync` or `options.syncRequests` is set."
                       enum:
                       - auto
                       - everywhere
