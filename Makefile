@@ -70,7 +70,7 @@ build: deps-optimized
 # Only what the demo needs: the operator and its Kubernetes client would double the first build.
 # `make build` replaces the program with the optimized one.
 demo:
-	@scripts/announce-build 30 $(BIN)/forebay
+	@scripts/announce-build 32 $(BIN)/forebay
 	@$(MAKE) --no-print-directory deps-quick
 	$(QUICK) $(CARGO) build $(PROFILE) --config .cargo/quick.toml --config .cargo/demo.toml \
 		--workspace --bin forebay --bin forebay-demo
@@ -102,7 +102,7 @@ reproducible: image
 ## Tests
 
 test:
-	@scripts/announce-build $(if $(wildcard $(BIN)/forebay),30,55) $(TEST_BIN)/forebay
+	@scripts/announce-build $(if $(wildcard $(BIN)/forebay),23,45) $(TEST_BIN)/forebay
 	@MAKE="$(MAKE)" scripts/steps deps fmt test-build tests
 
 # The Python package, the Hadoop jar, and S3 clients on the gateway. Needs Java and micromamba.
