@@ -19,7 +19,7 @@ use super::{
     single_flight::{Flight, Join},
 };
 use crate::{
-    error::{Error, Result, blocking},
+    error::{Result, blocking},
     metrics::Metrics,
     moments::{Moments, Suspension},
     pipeline::EntryChanges,
@@ -28,7 +28,7 @@ use crate::{
 use comparisons::PAGE;
 use forebay_meta::{Command, DirState, Meta};
 use forebay_service::Shutdown;
-use forebay_types::{Code, Ino, MountId, Name, SyncPolicy};
+use forebay_types::{Ino, MountId, Name, SyncPolicy};
 use forebay_ufs::events::EventKind;
 use renewals::Renewals;
 use std::{future::Future, sync::Arc, time::Duration};
@@ -52,6 +52,7 @@ mod refresh_ahead;
 pub(super) mod renames;
 mod renewals;
 mod seen;
+mod settle;
 mod strict;
 mod tables;
 mod trees;
@@ -487,82 +488,6 @@ impl Sync {
         oldest.map_or(Join::Any, |age| {
             now.checked_sub(age).map_or(Join::Any, Join::Since)
         })
-    }
-
-    /// Why a comparison in the directory would fail, if that is known.
-    fn known_failure(&self, dir: Ino, state: &DirState) -> Option<Error> {
-        let outage = state.mount.and_then(|mount| self.outages.get(mount));
-        // With sync=always the store is asked each time, and explains its refusal itself.
-        let always = self.context.mounts.policy(state.mount) == Some(SyncPolicy::Always);
-        outage.or_else(|| self.failures.recent(dir).filter(|_| !always))
-    }
-
-    /// Waits for a comparison in the directory, unless it is `known` to fail. After a failure the metadata answers as it
-    /// is, and this returns how long the answer may be cached; with sync=always it returns the error instead.
-    async fn settle(
-        &self,
-        dir: Ino,
-        state: &DirState,
-        known: Option<Error>,
-        comparison: impl Future<Output = Result<EntryChanges>>,
-    ) -> Result<Option<Duration>> {
-        self.settle_for(dir, state, known, false, comparison).await
-    }
-
-    /// The same, but a caller that would act on the answer by writing gets the error, too.
-    async fn settle_for(
-        &self,
-        dir: Ino,
-        state: &DirState,
-        known: Option<Error>,
-        is_for_writer: bool,
-        comparison: impl Future<Output = Result<EntryChanges>>,
-    ) -> Result<Option<Duration>> {
-        let Some(mount) = state.mount else {
-            return Ok(None);
-        };
-        let always = self.context.mounts.policy(state.mount) == Some(SyncPolicy::Always);
-        self.context
-            .metrics
-            .sync_waits
-            .inc_by(known.is_none().into());
-        let error = match known {
-            Some(error) => error,
-            None => match comparison.await {
-                Ok(_) => return Ok(None),
-                Err(error) if error.code == Code::NotLeader || self.shutdown.has_begun() => {
-                    return Err(error);
-                }
-                Err(error) => {
-                    self.failures.record(dir, &error);
-                    if error.code.is_transient() {
-                        self.begin_outage(mount, &error);
-                    }
-                    error
-                }
-            },
-        };
-        if self.context.meta.path(dir)?.is_none() {
-            return Err(Error::new(
-                Code::NotFound,
-                format!("directory with inode {dir} was removed"),
-            ));
-        }
-        if always || is_for_writer {
-            let code = match error.code {
-                code if code.is_transient() => Code::Unconfirmed,
-                code => code,
-            };
-            let who = if always {
-                "sync=always"
-            } else {
-                "a key that can write"
-            };
-            let text = format!("cannot ask the under store, as {who} demands: {error}");
-            return Err(Error::new(code, text));
-        }
-        self.context.metrics.stale_answers.inc();
-        Ok(Some(STALE_LEASE))
     }
 
     /// Compares one name of a directory that is due, or was never listed. When many are asked for, a listing

@@ -115,7 +115,8 @@ impl KeyChanges {
         let (original, mut headers) = self.properties(source).await?;
         headers.retain(|name, _| is_kept(name));
         headers.extend(asked.headers.into_iter().filter(|(name, _)| !is_kept(name)));
-        let (runner, target) = (&self.through.runner, self.target_of_file(path).await?);
+        let runner = &self.through.runner;
+        let target = self.target_of_file(path).await?;
         self.require_apart(source, &original, &target).await?;
         if !target.api()?.has_tags() {
             require_room(&headers).map_err(|error| Error::new(error.code, error.message))?;

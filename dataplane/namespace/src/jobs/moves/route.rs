@@ -166,7 +166,8 @@ impl Route<'_> {
             };
             Ok((object, standing))
         });
-        let (mut survey, mut objects) = (Survey::default(), objects.try_buffered(PARALLEL).boxed());
+        let mut survey = Survey::default();
+        let mut objects = objects.try_buffered(PARALLEL).boxed();
         let status = &mut survey.status;
         status.to = self.policy.to.to_string();
         while let Some((object, standing)) = objects.try_next().await? {
