@@ -79,16 +79,17 @@ async fn find_file(namespace: &Namespace, path: &[u8], call: Call) -> Result<(Op
     let name = at
         .next_name()
         .ok_or_else(|| Error::new(Code::InvalidArgument, "the path has no name"))?;
-    let is_confirmed = sync.is_confirmed(at.dir, &name, call)?;
-    if !is_confirmed
-        && sync
+    if !sync.is_confirmed(at.dir, &name, call)? {
+        let compared = sync
             .request(at.dir, Request::Object(at.key()), call)
-            .await?
-            .is_none()
-    {
-        return Ok((step_by_step(namespace, path, call).await?, true));
+            .await?;
+        at = Position::of(meta, path)?;
+        // A directory that a client has created meanwhile gets nothing from the response.
+        if compared.is_none_or(|it| !it.covered.contains(&at.dir)) {
+            return Ok((step_by_step(namespace, path, call).await?, true));
+        }
     }
-    Ok((Position::of(meta, path)?.known(meta)?, true))
+    Ok((at.known(meta)?, true))
 }
 
 impl KeyChanges {

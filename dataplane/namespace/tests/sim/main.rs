@@ -74,6 +74,8 @@ fn the_fixed_seeds_keep_all_rules() {
 #[test]
 fn no_commit_is_lost_and_no_query_is_stale() {
     run("tables", tables::run, 0..300, Duration::MAX);
+    // An upload creates the directory of a key while the store answers a HEAD for that.
+    run("tables", tables::run, 1_420..1_421, Duration::MAX);
 }
 
 #[test]

@@ -47,6 +47,10 @@ impl Cluster {
         loop {
             let ask = self.call(async |term| list(&term.context.namespace, &request).await);
             let page = ask.await?;
+            trace(&format!(
+                "a page of {prefix} has {} keys",
+                page.entries.len()
+            ));
             for entry in page.entries {
                 keys.push(entry.key.escape_ascii().to_string());
                 request.after = entry.key;
@@ -65,7 +69,9 @@ impl Cluster {
             is_for_writer: false,
         };
         let found = self.call(async |term| term.keys.look_up(&request).await);
-        Ok(found.await?.attr.is_some())
+        let is_found = found.await?.attr.is_some();
+        trace(&format!("HEAD {key}: {is_found}"));
+        Ok(is_found)
     }
 
     /// The lookups of the kernel.
@@ -200,6 +206,7 @@ impl Lake {
     async fn query(&self, way: Way<'_>) -> CallResult<Option<String>> {
         let catalog = self.catalog.borrow().clone();
         let (commit, data) = catalog.last().unwrap();
+        trace(&format!("a query wants {data}"));
         let partition = &data[..=data.rfind('/').unwrap()];
         let missing = match fastrand::u32(..3) {
             0 => (!self.list(way, LOG).await?.contains(commit)).then_some(commit),
