@@ -306,10 +306,9 @@ impl Driver {
                 volume,
                 staging,
                 sub_path,
-                create,
                 target,
             } => {
-                let opened = self.fuse.open(&staging, sub_path.as_ref(), create);
+                let opened = self.fuse.open(&staging, sub_path.as_ref());
                 let from = opened.await?;
                 // Not earlier: the directories above a volume are not the pod's.
                 if let Some(record) = store.get(&volume) {

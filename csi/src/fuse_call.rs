@@ -7,12 +7,12 @@
 use crate::{error::Error, plan::Health, volume::SubPath};
 use parking_lot::Mutex;
 use rustix::{
-    fs::{CWD, Mode, OFlags, ResolveFlags, StatVfs, chmod, mkdirat, openat, openat2, statvfs},
+    fs::{CWD, Mode, OFlags, ResolveFlags, StatVfs, openat, openat2, statvfs},
     io::Errno,
 };
 use std::{
     collections::HashSet,
-    os::fd::{AsRawFd, OwnedFd},
+    os::fd::OwnedFd,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -78,29 +78,6 @@ impl Default for FuseCalls {
     }
 }
 
-/// Makes a directory below `dir`, and those above it, and opens it.
-fn make_dirs(
-    mut dir: OwnedFd,
-    path: &Path,
-    open: impl Fn(&OwnedFd, &Path) -> rustix::io::Result<OwnedFd>,
-) -> rustix::io::Result<OwnedFd> {
-    for name in path {
-        let everybody = Mode::from(0o777);
-        let made = match mkdirat(&dir, name, everybody) {
-            Ok(()) => true,
-            Err(Errno::EXIST) => false,
-            Err(error) => return Err(error),
-        };
-        dir = open(&dir, Path::new(name))?;
-        if made {
-            // The umask of this process is nobody else's. The directory is not opened for reading,
-            // because the node may not list those above a volume.
-            chmod(format!("/proc/self/fd/{}", dir.as_raw_fd()), everybody)?;
-        }
-    }
-    Ok(dir)
-}
-
 impl FuseCalls {
     /// How the mount at `path` answers.
     pub async fn health(&self, path: &Path) -> Health {
@@ -120,13 +97,11 @@ impl FuseCalls {
         self.call(path, "ask", |path| statvfs(path)).await
     }
 
-    /// Opens the root of a mount, or a directory below it: never one that a symbolic link leads to. With `create`, a
-    /// directory that does not exist is made, for all users, as are those above it.
+    /// Opens the root of a mount, or a directory below it: never one that a symbolic link leads to.
     pub async fn open(
         &self,
         mount: &Path,
         sub_path: Option<&SubPath>,
-        create: bool,
     ) -> Result<OwnedFd, Error> {
         let what = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let sub_path = sub_path.cloned();
@@ -136,13 +111,7 @@ impl FuseCalls {
                 return Ok(Ok(root));
             };
             let within = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
-            let sub_path = sub_path.as_path();
-            let open = |dir: &OwnedFd, path: &Path| openat2(dir, path, what, Mode::empty(), within);
-            let found = match open(&root, sub_path) {
-                Err(Errno::NOENT) if create => make_dirs(root, sub_path, open),
-                found => found,
-            };
-            match found {
+            match openat2(&root, sub_path.as_path(), what, Mode::empty(), within) {
                 Ok(found) => Ok(Ok(found)),
                 Err(Errno::NOENT) => Ok(Err("does not exist")),
                 Err(Errno::NOTDIR) => Ok(Err("is not a directory")),

@@ -52,8 +52,6 @@ pub enum Action {
         staging: PathBuf,
         /// What of it.
         sub_path: Option<SubPath>,
-        /// Whether that is made if it does not exist.
-        create: bool,
         /// Where it is mounted next.
         target: PathBuf,
     },
@@ -177,7 +175,6 @@ fn rebind(record: &Record, seen: &Seen, target: &Path, flags: &Flags) -> Vec<Act
             volume: record.id().clone(),
             staging: record.staging.clone(),
             sub_path: record.volume.sub_path.clone(),
-            create: record.volume.writable,
             target: target.to_owned(),
         });
     }

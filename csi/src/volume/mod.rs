@@ -106,6 +106,13 @@ impl TreePath {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    fn join(&self, below: Option<&SubPath>) -> TreePath {
+        below.map_or_else(
+            || self.clone(),
+            |below| TreePath(Path::new(&self.0).join(&below.0).display().to_string()),
+        )
+    }
 }
 
 impl TryFrom<String> for TreePath {
@@ -175,7 +182,8 @@ pub struct Volume {
     pub masters: Addresses,
     /// What of the cluster's tree it shows.
     pub path: TreePath,
-    /// What of that pods see; absent: all.
+    /// What of that pods see; absent: all. Only a record that version 0.4 or earlier has written has one: a bind mount of a
+    /// directory would keep its inode, so [`Volume::parse`] makes the directory a part of `path`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sub_path: Option<SubPath>,
     /// Pods can change files.
@@ -204,8 +212,8 @@ impl Volume {
     /// another version of the operator may differ in the rest.
     pub fn is_same(&self, other: &Volume) -> bool {
         let shown = |volume: &Volume| {
-            let (cluster, path) = (volume.cluster.clone(), volume.path.clone());
-            (cluster, path, volume.sub_path.clone(), volume.writable)
+            let path = volume.path.join(volume.sub_path.as_ref());
+            (volume.cluster.clone(), path, volume.writable)
         };
         shown(self) == shown(other)
     }
@@ -234,8 +242,8 @@ impl Volume {
             id,
             cluster: cluster.ok_or_else(|| missing("cluster"))?,
             masters: masters.ok_or_else(|| missing("masters"))?,
-            path: path.ok_or_else(|| missing("path"))?,
-            sub_path,
+            path: path.ok_or_else(|| missing("path"))?.join(sub_path.as_ref()),
+            sub_path: None,
             writable,
             selinux_context: None,
         })
@@ -258,6 +266,13 @@ pub(crate) mod tests {
         parse(&[]).map(|v| Volume { id: id(name), ..v }).unwrap()
     }
 
+    fn of_version_0_4(sub_path: &str) -> Volume {
+        Volume {
+            sub_path: SubPath::try_from(PathBuf::from(sub_path)).ok(),
+            ..volume("v")
+        }
+    }
+
     fn parse(more: &[(&str, &str)]) -> Result<Volume, String> {
         let all = [
             ("cluster", "c-1"),
@@ -275,15 +290,13 @@ pub(crate) mod tests {
     fn attributes_are_read() {
         let volume = parse(&[("subPath", "a//b/"), ("csi.storage.k8s.io/pod.name", "p")]).unwrap();
         assert_eq!(volume.masters.to_string(), "m-1:7000,m-2:7000");
-        assert_eq!(
-            volume.sub_path.as_ref().map(SubPath::as_path),
-            Some(Path::new("a/b"))
-        );
+        assert_eq!(volume.path.as_str(), "/ns/data/a/b");
+        assert!(volume.is_same(&of_version_0_4("a/b")) && !volume.is_same(&of_version_0_4("a")));
         let mut record = serde_json::to_value(&volume).unwrap();
         record["more"] = "from a newer driver".into();
         assert_eq!(serde_json::from_value::<Volume>(record).unwrap(), volume);
         assert_eq!(parse(&[("more", "x")]), parse(&[]));
-        assert_eq!(parse(&[("subPath", "")]).unwrap().sub_path, None);
+        assert_eq!(parse(&[("subPath", "")]), parse(&[]));
         assert!(parse(&[("writable", "true")]).unwrap().writable);
         assert!(!parse(&[]).unwrap().writable);
     }
@@ -315,7 +328,7 @@ pub(crate) mod tests {
     #[test]
     fn fuzz_records() {
         let mut record =
-            record::Record::staged(parse(&[("subPath", "a/b")]).unwrap(), "/staging".into());
+            record::Record::staged(of_version_0_4("a/b"), "/staging".into());
         record.targets.insert("/pod".into(), flag::Flags::default());
         forebay_fuzz::fuzz(&[serde_json::to_vec(&record).unwrap()], |bytes| {
             if let Ok(record) = serde_json::from_slice::<record::Record>(bytes) {

@@ -7,7 +7,7 @@ use super::{
     flocks::Flocks,
     leased_names::LeasedNames,
     links,
-    mount_root::MountRoot,
+    mount_root::{Location, MountRoot},
     nodes::{Nodes, Settings},
     open_drafts::{OpenDrafts, id},
     ownership::Ownership,
@@ -171,12 +171,50 @@ impl<B: Backing> Fs<B> {
 
     /// Whether the mounts at the root and below have `locks=cluster`, and `readers=snapshot`. A missing root is reported later.
     async fn sharing(&self) -> Result<[bool; 2]> {
-        match self.root.cluster_ino(self.namespace(), Ino::ROOT).await {
-            Ok(root) => Ok(sharing(self.namespace().master(), root.value, true)
-                .await
-                .map(|it| [it.enabled, it.has_snapshots])?),
-            Err(failure) if failure.errno == Code::NotFound.errno() => Ok([false; 2]),
-            Err(failure) => Err(failure),
+        let dir = match self.root.locate(self.namespace(), Ino::ROOT).await.map(|it| it.value) {
+            Ok(Location::At(dir) | Location::Missing { parent: dir, .. }) => dir,
+            Err(failure) if failure.errno == Code::NotFound.errno() => return Ok([false; 2]),
+            Err(failure) => return Err(failure),
+        };
+        let sharing = sharing(self.namespace().master(), dir, true).await?;
+        Ok([sharing.enabled, sharing.has_snapshots])
+    }
+
+    /// Fails unless the root exists. A writable mount creates it.
+    pub(crate) async fn require_root(&self) -> Result<()> {
+        if self.is_writable() {
+            self.root.provide(self.volume(), self.namespace(), Ino::ROOT).await?;
+        } else {
+            self.root.cluster_ino(self.namespace(), Ino::ROOT).await?;
+        }
+        self.getattr(Ino::ROOT).await.map(drop)
+    }
+
+    /// Calls `look` with the location of an inode, and again if that is the root and has vanished just then.
+    async fn look_at<T, F: Future<Output = Result<T>>>(
+        &self,
+        ino: Ino,
+        look: impl Fn(Leased<Location>) -> F,
+    ) -> Result<T> {
+        let vanished = [Code::NotFound, Code::Stale].map(Code::errno);
+        let mut may_retry = ino == Ino::ROOT;
+        loop {
+            let looked = async { look(self.root.locate(self.namespace(), ino).await?).await };
+            match looked.await {
+                Err(failure) if may_retry && vanished.contains(&failure.errno) => {
+                    self.root.distrust(self.namespace());
+                    may_retry = false;
+                }
+                looked => return looked,
+            }
+        }
+    }
+
+    /// The attributes of a missing root.
+    fn empty_root(&self) -> Attr {
+        Attr {
+            mode: if self.is_writable() { 0o777 } else { 0o555 },
+            ..Attr::new(Ino::ROOT, FileKind::Directory, 0)
         }
     }
 
@@ -247,8 +285,8 @@ impl<B: Backing> Fs<B> {
 
     pub(super) async fn place(&self, parent: Ino, name: &[u8]) -> Result<Place> {
         let name = name_of(name)?;
-        let parent = self.root.cluster_ino(self.namespace(), parent).await?;
-        Ok((parent.value, name))
+        let parent = self.root.provide(self.volume(), self.namespace(), parent);
+        Ok((parent.await?, name))
     }
 
     /// The inode that a node shows when it has no draft.
@@ -266,7 +304,7 @@ impl<B: Backing> Fs<B> {
         let ino = self
             .root
             .cluster_ino(self.namespace(), self.inode_of(node)?);
-        Ok(Target::Inode(ino.await?.value))
+        Ok(Target::Inode(ino.await?))
     }
 
     /// Calls `act` for what a node leads to, and again if that was a draft that has ended just then.
@@ -309,12 +347,18 @@ impl<B: Backing> Fs<B> {
     /// A name in a directory.
     pub async fn lookup(&self, parent: Ino, name: &[u8]) -> Result<Leased<Option<Found>>> {
         let name = name_of(name)?;
-        let parent = self.root.cluster_ino(self.namespace(), parent).await?;
-        let found = self.find(parent.value, &name).await?;
+        self.look_at(parent, |parent| self.lookup_at(parent, &name)).await
+    }
+
+    async fn lookup_at(&self, parent: Leased<Location>, name: &Name) -> Result<Leased<Option<Found>>> {
+        let Location::At(dir) = parent.value else {
+            return Ok(Leased { value: None, valid: parent.valid });
+        };
+        let found = self.find(dir, name).await?;
         if let Some((writing, file)) = self.writing.as_ref().zip(found.value)
             && file.attr.kind == FileKind::File
         {
-            let looked_up = ((parent.value, name), file.attr.serial);
+            let looked_up = ((dir, name.clone()), file.attr.serial);
             writing.lookups.insert(file.attr.ino, looked_up);
         }
         let valid = found.valid.min(parent.valid);
@@ -383,26 +427,31 @@ impl<B: Backing> Fs<B> {
             let (value, valid) = (Attr { ino: node, ..attr }, Duration::ZERO);
             return Ok(Leased { value, valid });
         }
-        let (root, namespace) = (&self.root, self.namespace());
-        let known = root.cluster_ino(namespace, self.inode_of(node)?).await?;
-        let attr = self.volume().attr(Target::Inode(known.value)).await?;
+        self.look_at(self.inode_of(node)?, |at| self.getattr_at(node, at)).await
+    }
+
+    async fn getattr_at(&self, node: Ino, at: Leased<Location>) -> Result<Leased<Attr>> {
+        let Location::At(known) = at.value else {
+            return Ok(Leased { value: self.empty_root(), valid: at.valid });
+        };
+        let attr = self.volume().attr(Target::Inode(known)).await?;
         let mut shown = Leased {
             value: Attr {
                 ino: node,
                 ..attr.value
             },
-            valid: attr.valid.min(known.valid),
+            valid: attr.valid.min(at.valid),
         };
         // The kernel may ask before it has looked the successor up.
         let reads_another =
             || attr.value.serial == attr.value.ino && self.inodes().get(node).is_some();
-        if attr.value.ino != known.value
+        if attr.value.ino != known
             && let Some(writing) = &self.writing
             && (writing.serials.has_passed_on(attr.value.serial, node) || reads_another())
         {
             // The file was replaced, and the number belongs to its successor.
-            let is_first = known.value == attr.value.serial;
-            shown.value.serial = if is_first { node } else { known.value };
+            let is_first = known == attr.value.serial;
+            shown.value.serial = if is_first { node } else { known };
         }
         if self.inodes().shows_another(node, attr.value.ino) {
             // One of the two is older. If the inode is not open, the next open shows the present content.
@@ -466,7 +515,13 @@ impl<B: Backing> Fs<B> {
     }
 
     async fn listing(&self, ino: Ino, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {
-        let ino = self.root.cluster_ino(self.namespace(), ino).await?.value;
+        self.look_at(ino, |at| self.listing_at(at.value, &walk)).await
+    }
+
+    async fn listing_at(&self, at: Location, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {
+        let Location::At(ino) = at else {
+            return Ok(Arc::new(Listing::new(self.empty_root(), Ino::ROOT, [])));
+        };
         let mut listing = self
             .vfs
             .patiently(ino, || {

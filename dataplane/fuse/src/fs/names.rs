@@ -4,6 +4,7 @@ use super::{
     failure::{Failure, Result},
     file_system::Fs,
     links,
+    mount_root::Location,
     open_drafts::id,
     request::RequestId,
 };
@@ -280,8 +281,11 @@ impl<B: Backing> Fs<B> {
     /// Waits until the under store has followed the renames of large directories that concern this one. Other changes of
     /// names are safe when their calls return.
     pub async fn sync_directory(&self, node: Ino) -> Result<()> {
-        let dir = self.root.cluster_ino(self.namespace(), master_ino(node));
-        match self.namespace().await_renames(dir.await?.value).await {
+        let dir = self.root.locate(self.namespace(), master_ino(node));
+        let Location::At(dir) = dir.await?.value else {
+            return Ok(());
+        };
+        match self.namespace().await_renames(dir).await {
             // A directory that no longer exists has nothing to wait for.
             Err(error) if error.code != Code::NotFound => Err(Failure::from(error).of_saving()),
             _ => Ok(()),

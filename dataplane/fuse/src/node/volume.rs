@@ -78,7 +78,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         .await
         .map_err(|error| Status::failed_precondition(error.to_string()))?;
     let prepared = prepare(node, &volume, false).await?;
-    let root = prepared.fs.getattr(Ino::ROOT).await;
+    let root = prepared.fs.require_root().await;
     root.map_err(|failure| {
         let code = if failure.errno == Code::NotFound.errno() {
             Code::NotFound

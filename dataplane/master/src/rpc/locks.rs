@@ -234,7 +234,7 @@ impl locks_server::Locks for LockService {
         let or_below = request.get_ref().or_below;
         let term = self.leadership.confirmed_term().await?;
         if let Some(node) = self.authorizer.restrict(node.as_deref()) {
-            // A volume shows its whole Dataset, also if its ticket is only for a directory of that.
+            // A FUSE host may ask about a directory above that of its ticket.
             node.admit(Need::Traverse, &node.path(dir)?).await?;
         }
         let meta = term.namespace.meta();

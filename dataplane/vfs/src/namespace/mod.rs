@@ -542,6 +542,12 @@ impl Namespace {
         self.view.cache.invalidate(&[MetadataChange::Inode(ino)]);
     }
 
+    /// Forgets what a name leads to.
+    pub fn distrust_name(&self, parent: Ino, name: Name) {
+        let change = MetadataChange::Entry(parent, name);
+        self.view.cache.invalidate(&[change]);
+    }
+
     /// Makes the kernel ask again for all names and attributes.
     pub fn invalidate_kernel(&self) {
         self.view.invalidate_all();

@@ -22,6 +22,7 @@ mod replacement;
 mod restore;
 mod scratch;
 mod settings;
+mod sub_paths;
 mod training;
 mod write_back;
 mod writers;
