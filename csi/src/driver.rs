@@ -2,7 +2,7 @@
 
 use crate::{
     error::Error,
-    event::Events,
+    api_server::ApiServer,
     fuse_call::FuseCalls,
     host::{Host, Volumes},
     lock::{
@@ -37,8 +37,8 @@ pub struct Driver {
     pub locks: Locks,
     /// The way to ask a FUSE file system.
     pub fuse: FuseCalls,
-    /// What pods are told.
-    pub events: Events,
+    /// The way to Kubernetes.
+    pub api: ApiServer,
     /// What is counted.
     pub metrics: Metrics,
 }
@@ -48,6 +48,7 @@ impl Driver {
     pub async fn stage(&self, volume: Volume, staging: PathBuf) -> Result<(), Error> {
         let id = volume.id.clone();
         self.alone(&id, Kubelet, "stage", async move |driver: Driver| {
+            let volume = driver.api.present(&volume).await;
             let volumes = driver.host.volumes().await?;
             let record = driver.store.get(&volume.id);
             let wanted = Record::staged(volume.clone(), staging.clone());
@@ -55,7 +56,12 @@ impl Driver {
                 .look(record.as_ref().unwrap_or(&wanted), &volumes)
                 .await?;
             let actions = plan::stage(volume, staging.clone(), record.as_ref(), &seen)?;
-            let done = driver.carry_out(actions).await;
+            let mut done = driver.carry_out(actions).await;
+            // The masters admit a restored volume only after the operator has rewritten it.
+            if done.is_ok() && record.is_none() && !driver.api.present(&wanted.volume).await.is_same(&wanted.volume) {
+                let text = format!("volume {} was rewritten while it was mounted", wanted.id());
+                done = Err(plan::Refusal::Unavailable(text).into());
+            }
             if done.is_err() && record.is_none() {
                 // The kubelet may take the failure for the end of it and never ask again.
                 let undo = plan::unstage(wanted.id(), &staging, None, &seen.table)?;
@@ -100,7 +106,10 @@ impl Driver {
                 .await
             {
                 Err(Error::Host(status)) if status.code() == Code::FailedPrecondition => {
-                    return Err(Error::NoWorker(self.events.taints().await));
+                    if !self.api.present(&record.volume).await.is_same(&record.volume) {
+                        return Err(Error::FormerCluster);
+                    }
+                    return Err(Error::NoWorker(self.api.taints().await));
                 }
                 done => done?,
             }
@@ -176,7 +185,7 @@ impl Driver {
             driver.carry_out(actions).await?;
             driver.metrics.lost.inc_by(lost.len() as u64);
             for pod in lost.iter().filter_map(|target| record.pods.get(target)) {
-                driver.events.lost(pod, &volume).await;
+                driver.api.lost(pod, &volume).await;
             }
             Ok(())
         })

@@ -10,7 +10,7 @@
 pub mod config;
 pub mod driver;
 pub mod error;
-pub mod event;
+pub mod api_server;
 pub mod fuse_call;
 pub mod host;
 pub mod kubelet;
@@ -24,7 +24,7 @@ pub mod volume;
 use crate::{
     config::CsiConfig,
     driver::Driver,
-    event::Events,
+    api_server::ApiServer,
     fuse_call::FuseCalls,
     host::Host,
     kubelet::{
@@ -71,7 +71,7 @@ pub async fn start(
         store: Arc::new(Store::open(&config.state_dir)?),
         locks: Locks::default(),
         fuse: FuseCalls::default(),
-        events: Events::new(&config.node_name),
+        api: ApiServer::new(&config.node_name),
         metrics: Metrics::register(&mut registry),
     };
     let services = Routes::new(IdentityServer::new(IdentityService { host })).add_service(

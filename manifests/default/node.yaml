@@ -16,6 +16,8 @@ rules:
 - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
 # To tell a pod which taints keep the worker from its node.
 - {apiGroups: [""], resources: [nodes], verbs: [get]}
+# The kubelet does not notice that the operator has rewritten a restored volume.
+- {apiGroups: [""], resources: [persistentvolumes], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

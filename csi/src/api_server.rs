@@ -1,13 +1,12 @@
-//! What the events of pods need from the API server. A running container keeps a mount that was lost, and
-//! only its restart helps.
+//! What the driver needs from the API server: events of pods, taints of its node, and the present state of volumes.
 
 use crate::{
     DRIVER,
-    volume::{VolumeId, record::Pod},
+    volume::{Volume, VolumeId, record::Pod},
 };
 use k8s_openapi::{
     api::{
-        core::v1::{Node, ObjectReference},
+        core::v1::{Node, ObjectReference, PersistentVolume},
         events::v1::Event,
     },
     apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
@@ -22,26 +21,26 @@ const ANSWER: Duration = Duration::from_secs(10);
 
 /// The way to the API server; none outside a cluster.
 #[derive(Clone)]
-pub struct Events {
+pub struct ApiServer {
     client: Option<Client>,
     node: String,
 }
 
-impl fmt::Debug for Events {
+impl fmt::Debug for ApiServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events").finish_non_exhaustive()
+        f.debug_struct("ApiServer").finish_non_exhaustive()
     }
 }
 
-impl Events {
+impl ApiServer {
     /// In the name of the driver on `node`, with the service account of its pod.
-    pub fn new(node: &str) -> Events {
+    pub fn new(node: &str) -> ApiServer {
         let config = kube::Config::incluster();
         let client = config
             .map_err(|error| error.to_string())
             .and_then(|config| Client::try_from(config).map_err(|error| error.to_string()));
-        let client = client.inspect_err(|error| tracing::debug!(error, "emits no events"));
-        Events {
+        let client = client.inspect_err(|error| tracing::debug!(error, "there is no API server"));
+        ApiServer {
             client: client.ok(),
             node: node.to_owned(),
         }
@@ -68,7 +67,25 @@ impl Events {
         .collect()
     }
 
-    /// Tells the users of a pod to restart it.
+    /// The volume as its PersistentVolume describes it now, or unchanged if that cannot be found out. The operator
+    /// rewrites a restored volume, and the kubelet goes on with what it has read before.
+    pub async fn present(&self, volume: &Volume) -> Volume {
+        let read = async {
+            let api = Api::<PersistentVolume>::all(self.client.clone()?);
+            let found = timeout(ANSWER, api.get(&format!("forebay-{}", volume.id))).await;
+            let source = found.ok()?.ok()?.spec?.csi?;
+            let id = VolumeId::try_from(source.volume_handle).ok()?;
+            let attributes = source.volume_attributes?.into_iter().collect();
+            Some(Volume {
+                selinux_context: volume.selinux_context.clone(),
+                ..Volume::parse(id, attributes).ok()?
+            })
+        };
+        let present = read.await.filter(|present| present.id == volume.id);
+        present.unwrap_or_else(|| volume.clone())
+    }
+
+    /// Tells the users of a pod to restart it: a running container keeps a mount that was lost.
     pub async fn lost(&self, pod: &Pod, volume: &VolumeId) {
         tracing::error!(
             %volume,
