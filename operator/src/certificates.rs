@@ -258,6 +258,7 @@ impl Certificates for Issuer {
 
 fn refused(refusal: &Refusal) -> Status {
     let code = match refusal {
+        Refusal::Token(_) => return Status::unauthenticated(refusal.to_string()),
         Refusal::Never(_) => Code::PermissionDenied,
         Refusal::NotYet(_) => Code::Unavailable,
     };

@@ -32,6 +32,9 @@ const LOCAL_HOSTS: [&str; 2] = ["localhost", "127.0.0.1"];
 /// A certificate is refused. One line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
+    /// The token proves nothing. That of a pod which is being deleted expires, because the kubelet no longer renews it.
+    #[error("the token is refused: {0}")]
+    Token(String),
     #[error("{0}")]
     Never(String),
     #[error("{0}")]
@@ -80,7 +83,7 @@ pub fn config_map(system: &str, certificate: &str) -> ConfigMap {
 
 /// Whose token it is, by the API server's review.
 pub fn bearer(review: Option<&TokenReviewStatus>) -> Result<Bearer, Refusal> {
-    let refuse = |why: &str| Refusal::Never(format!("the token is refused: {why}"));
+    let refuse = |why: &str| Refusal::Token(why.to_owned());
     let review = review.ok_or_else(|| refuse("the API server did not review it"))?;
     if review.authenticated != Some(true) {
         return Err(refuse(review.error.as_deref().unwrap_or("it is not valid")));

@@ -1,7 +1,6 @@
 //! A volume that shows a directory of a Dataset, while another program empties that prefix and fills it again.
 
 use super::{writing::volume_at, *};
-use forebay_testkit::s3::Backend as _;
 use std::{io::ErrorKind, os::unix::fs::MetadataExt as _};
 
 impl Node {
@@ -19,22 +18,31 @@ fn the_root_of_a_volume_is_empty_while_its_prefix_is_and_then_shows_the_new_file
     node.world.put("x/other", 1, 1);
     node.world.put_bytes("x/tables/sales/old", b"old");
     node.mount_fresh("off");
-    let at = node.attach(&node.volume("1", "/ns/x/tables/sales")).unwrap();
+    let at = node
+        .attach(&node.volume("1", "/ns/x/tables/sales"))
+        .unwrap();
     assert_eq!(names(&at), ["old"]);
     for round in ["first", "second"] {
         node.world.store.delete_all(BUCKET, "x/tables/").unwrap();
         eventually("the volume is empty", PATIENCE, || names(&at).is_empty());
         assert!(fs::metadata(&at).unwrap().is_dir());
-        assert_eq!(fs::read(at.join(round)).unwrap_err().kind(), ErrorKind::NotFound);
+        assert_eq!(
+            fs::read(at.join(round)).unwrap_err().kind(),
+            ErrorKind::NotFound
+        );
         node.replace_host(true);
         assert!(names(&at).is_empty());
-        node.world.put_bytes(&format!("x/tables/sales/{round}"), round.as_bytes());
+        node.world
+            .put_bytes(&format!("x/tables/sales/{round}"), round.as_bytes());
         eventually("the new file shows", PATIENCE, || names(&at) == [round]);
         assert_eq!(fs::read_to_string(at.join(round)).unwrap(), round);
     }
     for wrong in ["/ns/x/typo", "/ns/x/other"] {
         let refusal = node.attach(&node.volume("2", wrong)).unwrap_err();
-        assert!(refusal.message().contains("subPath does not exist"), "{refusal}");
+        assert!(
+            refusal.message().contains("subPath does not exist"),
+            "{refusal}"
+        );
     }
 }
 
