@@ -1,8 +1,8 @@
 //! The driver: looks, lets a plan be made, carries it out.
 
 use crate::{
-    error::Error,
     api_server::ApiServer,
+    error::Error,
     fuse_call::FuseCalls,
     host::{Host, Volumes},
     lock::{
@@ -58,7 +58,14 @@ impl Driver {
             let actions = plan::stage(volume, staging.clone(), record.as_ref(), &seen)?;
             let mut done = driver.carry_out(actions).await;
             // The masters admit a restored volume only after the operator has rewritten it.
-            if done.is_ok() && record.is_none() && !driver.api.present(&wanted.volume).await.is_same(&wanted.volume) {
+            if done.is_ok()
+                && record.is_none()
+                && !driver
+                    .api
+                    .present(&wanted.volume)
+                    .await
+                    .is_same(&wanted.volume)
+            {
                 let text = format!("volume {} was rewritten while it was mounted", wanted.id());
                 done = Err(plan::Refusal::Unavailable(text).into());
             }
@@ -106,7 +113,12 @@ impl Driver {
                 .await
             {
                 Err(Error::Host(status)) if status.code() == Code::FailedPrecondition => {
-                    if !self.api.present(&record.volume).await.is_same(&record.volume) {
+                    if !self
+                        .api
+                        .present(&record.volume)
+                        .await
+                        .is_same(&record.volume)
+                    {
                         return Err(Error::FormerCluster);
                     }
                     return Err(Error::NoWorker(self.api.taints().await));

@@ -29,7 +29,9 @@ pub enum Error {
     #[error("the volume is writable, but no worker of its CacheCluster runs on this node{}; to read only, mount it with readOnly: true", remedy(.0))]
     NoWorker(Vec<String>),
     /// A pod may write, and the mount of its node still looks for the worker of a CacheCluster that was replaced.
-    #[error("the CacheCluster of the volume was replaced, and pods of this node still use the former one: delete all pods of this node that use the volume")]
+    #[error(
+        "the CacheCluster of the volume was replaced, and pods of this node still use the former one: delete all pods of this node that use the volume"
+    )]
     FormerCluster,
     /// The FUSE host has mounted, and the mount is not to be seen.
     #[error(
@@ -85,9 +87,10 @@ impl Error {
             Error::Invalid(_) => Code::InvalidArgument,
             Error::Busy(_) => Code::Aborted,
             Error::Refused(Refusal::Conflict(_)) => Code::AlreadyExists,
-            Error::Refused(Refusal::Precondition(_)) | Error::Hidden(_) | Error::NoWorker(_) | Error::FormerCluster => {
-                Code::FailedPrecondition
-            }
+            Error::Refused(Refusal::Precondition(_))
+            | Error::Hidden(_)
+            | Error::NoWorker(_)
+            | Error::FormerCluster => Code::FailedPrecondition,
             Error::NotFound(_) => Code::NotFound,
             Error::Host(status) => status.code(),
             Error::Refused(Refusal::Unavailable(_))

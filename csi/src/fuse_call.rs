@@ -98,11 +98,7 @@ impl FuseCalls {
     }
 
     /// Opens the root of a mount, or a directory below it: never one that a symbolic link leads to.
-    pub async fn open(
-        &self,
-        mount: &Path,
-        sub_path: Option<&SubPath>,
-    ) -> Result<OwnedFd, Error> {
+    pub async fn open(&self, mount: &Path, sub_path: Option<&SubPath>) -> Result<OwnedFd, Error> {
         let what = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let sub_path = sub_path.cloned();
         let opened = self.call(mount, "open", move |mount| {

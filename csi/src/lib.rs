@@ -7,10 +7,10 @@
 //! reconciled with these records. No asynchronous task ever touches a path of a FUSE file system:
 //! see [`fuse_call`].
 
+pub mod api_server;
 pub mod config;
 pub mod driver;
 pub mod error;
-pub mod api_server;
 pub mod fuse_call;
 pub mod host;
 pub mod kubelet;
@@ -22,9 +22,9 @@ pub mod reconcile;
 pub mod volume;
 
 use crate::{
+    api_server::ApiServer,
     config::CsiConfig,
     driver::Driver,
-    api_server::ApiServer,
     fuse_call::FuseCalls,
     host::Host,
     kubelet::{

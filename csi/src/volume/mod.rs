@@ -327,8 +327,7 @@ pub(crate) mod tests {
 
     #[test]
     fn fuzz_records() {
-        let mut record =
-            record::Record::staged(of_version_0_4("a/b"), "/staging".into());
+        let mut record = record::Record::staged(of_version_0_4("a/b"), "/staging".into());
         record.targets.insert("/pod".into(), flag::Flags::default());
         forebay_fuzz::fuzz(&[serde_json::to_vec(&record).unwrap()], |bytes| {
             if let Ok(record) = serde_json::from_slice::<record::Record>(bytes) {

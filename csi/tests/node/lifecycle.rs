@@ -77,16 +77,24 @@ fn many_pods_share_a_volume() {
 
 #[test]
 fn a_sub_path_is_the_root_of_the_mount() {
-    privately("lifecycle::a_sub_path_is_the_root_of_the_mount", async |world| {
-        let mut node = world.begin(Kind::Memory).await;
-        let mut stage = world.stage_request("v");
-        let expected = format!("{}/sub/inner", stage.volume_context["path"]);
-        stage.volume_context.insert("subPath".to_owned(), "sub//inner/".to_owned());
-        node.node_stage_volume(stage).await.unwrap();
-        let publish = world.publish_request("v", "pods/v", &[]);
-        node.node_publish_volume(publish).await.unwrap();
-        assert_eq!(fs::read_to_string(world.path("pods/v/data")).unwrap(), expected);
-    });
+    privately(
+        "lifecycle::a_sub_path_is_the_root_of_the_mount",
+        async |world| {
+            let mut node = world.begin(Kind::Memory).await;
+            let mut stage = world.stage_request("v");
+            let expected = format!("{}/sub/inner", stage.volume_context["path"]);
+            stage
+                .volume_context
+                .insert("subPath".to_owned(), "sub//inner/".to_owned());
+            node.node_stage_volume(stage).await.unwrap();
+            let publish = world.publish_request("v", "pods/v", &[]);
+            node.node_publish_volume(publish).await.unwrap();
+            assert_eq!(
+                fs::read_to_string(world.path("pods/v/data")).unwrap(),
+                expected
+            );
+        },
+    );
 }
 
 #[test]
@@ -100,12 +108,18 @@ fn a_sub_path_that_version_0_4_has_staged_shows_that_directory() {
                 world.node().await.node_stage_volume(stage).await.unwrap();
                 world.kill();
                 let file = world.path(&format!("state/volumes/{id}.json"));
-                let mut record: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+                let mut record: serde_json::Value =
+                    serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
                 record["volume"]["sub_path"] = sub_path.into();
                 fs::write(file, record.to_string()).unwrap();
                 world.start_driver();
                 let publish = world.publish_request(id, &format!("pods/{id}"), &[]);
-                world.node().await.node_publish_volume(publish).await.map(drop)
+                world
+                    .node()
+                    .await
+                    .node_publish_volume(publish)
+                    .await
+                    .map(drop)
             };
             at(world, "v", "sub/inner").await.unwrap();
             let deep = world.path("pods/v/deep");

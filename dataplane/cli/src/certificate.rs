@@ -82,17 +82,25 @@ pub(crate) fn of_command(dir: Option<PathBuf>) -> Result<Dialer, Failure> {
 /// has to start again: its connections bear the old name.
 struct Renamed;
 
+/// The operator has refused a certificate because the pod is no part of a CacheCluster.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct Disowned(forebay_client::Error);
+
+/// The CacheCluster of the certificate that the operator has issued last, even if that has expired.
+pub(crate) fn last_owner(tls: &TlsConfig) -> Option<String> {
+    tls.issuer.as_ref()?;
+    let principal = Files(tls.dir.clone()).read().ok()?.principal().ok()?;
+    principal.cluster().map(str::to_owned)
+}
+
 /// Shows a valid certificate as long as there is one.
 async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed {
     let files = Files(tls.dir);
     let Some(issuer) = tls.issuer else {
         match follow(&files, &identity).await {}
     };
-    // The last one, for as long as there is no operator.
-    let last = files.read();
-    if let Err(why) = last.and_then(|certificate| Ok(identity.show(&certificate)?)) {
-        tracing::debug!(%why, "there is no certificate of before");
-    }
+    let mut last = files.read().ok();
     let mut retry = RETRY[0];
     loop {
         let before = identity.principal();
@@ -103,6 +111,14 @@ async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed 
                 "this process has another name now: it starts again"
             );
             return Renamed;
+        }
+        // The last certificate serves while there is no operator. But a pod that was restored from a backup must not act
+        // under its former name.
+        if let Some(last) = last.take()
+            && renewed.as_ref().is_err_and(|why| !why.is::<Disowned>())
+            && let Err(why) = identity.show(&last)
+        {
+            tracing::debug!(%why, "cannot use the certificate of before");
         }
         let pause = match renewed {
             Ok(clear_text) => {
@@ -216,7 +232,13 @@ async fn request(issuer: &IssuerConfig, host: &str) -> anyhow::Result<Certificat
     let answer = timeout(ANSWER, operator.issue(request)).await;
     let answer = answer
         .map_err(|_| anyhow::anyhow!("{}: no answer in {} s", issuer.address, ANSWER.as_secs()))?
-        .map_err(|status| error_of(&issuer.address, "certificate", &status))?
+        .map_err(|status| {
+            let error = error_of(&issuer.address, "certificate", &status);
+            match status.code() {
+                tonic::Code::PermissionDenied => anyhow::Error::new(Disowned(error)),
+                _ => error.into(),
+            }
+        })?
         .into_inner();
     Ok(Certificate {
         chain: answer.certificate,

@@ -33,6 +33,11 @@ pub(crate) async fn master(file: &Path) -> Result<(), Failure> {
     config.mounts = mount_arg::with_options(config.mounts, &[])?;
     config.cluster = known_cluster(file)?;
     let data_dir = config.data_dir.clone();
+    if let Some(owner) = config.tls.as_ref().and_then(certificate::last_owner) {
+        recovery::note_owner(&data_dir, &owner).map_err(|error| {
+            Failure::run(format!("cannot write to {}: {error}", data_dir.display()))
+        })?;
+    }
     let dialer = certificate::dialer(config.tls.clone(), config.insecure, None, &shutdown);
     let starting = async {
         dialer.transport().ready().await;
@@ -223,15 +228,17 @@ pub(crate) async fn mounter(args: &MounterArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Waits until the daemon has started, which may depend on others. `None`: a signal came first.
+/// Waits until the daemon has started, which may depend on others. `None`: a signal came first. Fails if a
+/// background task has ended the process meanwhile.
 async fn started<T, E: Into<Failure>>(
     starting: impl Future<Output = Result<T, E>>,
     stop: &mut StopSignals,
     shutdown: &Shutdown,
 ) -> Result<Option<T>, Failure> {
     let started = tokio::select! {
+        biased;
         started = starting => started.map(Some).map_err(E::into),
-        () = stop.wait() => Ok(None),
+        stopped = stop.wait_or(shutdown) => stopped.map(|()| None),
     };
     if !matches!(started, Ok(Some(_))) {
         shutdown.finish().await;

@@ -131,6 +131,7 @@ impl Master {
                 Unreachable::Tolerate
             };
             let opened = mounts::open(&config.mounts, &under_stores, unreachable).await?;
+            recovery::restored::take_over(&config, dialer, shutdown).await?;
             let (data_dir, stored) = open_data_dir(config.clone()).await?;
             // Bound early: a port in use is reported before the journal is opened.
             let server = Server::bind(&config.listen, dialer.transport()).await?;

@@ -222,6 +222,14 @@ impl Meta {
         self.flush()
     }
 
+    /// Gives tables without a journal the identity of another cluster. [`Meta::record_loss`] must follow.
+    pub fn set_cluster(&self, cluster: &str) -> Result<()> {
+        self.commit_together(&mut self.applying.lock(), |txn| {
+            txn.batch.put(schema::cluster(), cluster);
+            Ok(())
+        })
+    }
+
     /// The last loss of the masters' state, even if it was released.
     pub fn loss(&self) -> Option<&Loss> {
         self.loss.as_ref()

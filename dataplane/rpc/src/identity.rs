@@ -39,6 +39,14 @@ pub struct Certificate {
     pub clear_text: bool,
 }
 
+impl Certificate {
+    /// The process that it names, whether or not it is valid now.
+    pub fn principal(&self) -> Result<Principal, CertificateError> {
+        let first = CertificateDer::from_pem_slice(self.chain.as_bytes());
+        principal(&first.map_err(CertificateError::new)?)
+    }
+}
+
 impl fmt::Debug for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Certificate").finish_non_exhaustive()

@@ -137,6 +137,14 @@ impl DataDir {
         }
     }
 
+    /// Records another cluster, after the content was rewritten for it. `None`: the content is gone, and so is the ID.
+    pub fn rebind(&self, cluster: Option<&str>) -> Result<(), ConfigError> {
+        self.replace(&mut self.identity.lock(), |bound| {
+            bound.cluster = cluster.map(str::to_owned);
+            bound.id = cluster.and(bound.id);
+        })
+    }
+
     /// The ID recorded with [`DataDir::bind_id`].
     pub fn id(&self) -> Option<u64> {
         self.identity.lock().id

@@ -171,7 +171,12 @@ impl<B: Backing> Fs<B> {
 
     /// Whether the mounts at the root and below have `locks=cluster`, and `readers=snapshot`. A missing root is reported later.
     async fn sharing(&self) -> Result<[bool; 2]> {
-        let dir = match self.root.locate(self.namespace(), Ino::ROOT).await.map(|it| it.value) {
+        let dir = match self
+            .root
+            .locate(self.namespace(), Ino::ROOT)
+            .await
+            .map(|it| it.value)
+        {
             Ok(Location::At(dir) | Location::Missing { parent: dir, .. }) => dir,
             Err(failure) if failure.errno == Code::NotFound.errno() => return Ok([false; 2]),
             Err(failure) => return Err(failure),
@@ -183,7 +188,9 @@ impl<B: Backing> Fs<B> {
     /// Fails unless the root exists. A writable mount creates it.
     pub(crate) async fn require_root(&self) -> Result<()> {
         if self.is_writable() {
-            self.root.provide(self.volume(), self.namespace(), Ino::ROOT).await?;
+            self.root
+                .provide(self.volume(), self.namespace(), Ino::ROOT)
+                .await?;
         } else {
             self.root.cluster_ino(self.namespace(), Ino::ROOT).await?;
         }
@@ -347,12 +354,20 @@ impl<B: Backing> Fs<B> {
     /// A name in a directory.
     pub async fn lookup(&self, parent: Ino, name: &[u8]) -> Result<Leased<Option<Found>>> {
         let name = name_of(name)?;
-        self.look_at(parent, |parent| self.lookup_at(parent, &name)).await
+        self.look_at(parent, |parent| self.lookup_at(parent, &name))
+            .await
     }
 
-    async fn lookup_at(&self, parent: Leased<Location>, name: &Name) -> Result<Leased<Option<Found>>> {
+    async fn lookup_at(
+        &self,
+        parent: Leased<Location>,
+        name: &Name,
+    ) -> Result<Leased<Option<Found>>> {
         let Location::At(dir) = parent.value else {
-            return Ok(Leased { value: None, valid: parent.valid });
+            return Ok(Leased {
+                value: None,
+                valid: parent.valid,
+            });
         };
         let found = self.find(dir, name).await?;
         if let Some((writing, file)) = self.writing.as_ref().zip(found.value)
@@ -427,12 +442,16 @@ impl<B: Backing> Fs<B> {
             let (value, valid) = (Attr { ino: node, ..attr }, Duration::ZERO);
             return Ok(Leased { value, valid });
         }
-        self.look_at(self.inode_of(node)?, |at| self.getattr_at(node, at)).await
+        self.look_at(self.inode_of(node)?, |at| self.getattr_at(node, at))
+            .await
     }
 
     async fn getattr_at(&self, node: Ino, at: Leased<Location>) -> Result<Leased<Attr>> {
         let Location::At(known) = at.value else {
-            return Ok(Leased { value: self.empty_root(), valid: at.valid });
+            return Ok(Leased {
+                value: self.empty_root(),
+                valid: at.valid,
+            });
         };
         let attr = self.volume().attr(Target::Inode(known)).await?;
         let mut shown = Leased {
@@ -515,7 +534,8 @@ impl<B: Backing> Fs<B> {
     }
 
     async fn listing(&self, ino: Ino, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {
-        self.look_at(ino, |at| self.listing_at(at.value, &walk)).await
+        self.look_at(ino, |at| self.listing_at(at.value, &walk))
+            .await
     }
 
     async fn listing_at(&self, at: Location, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {

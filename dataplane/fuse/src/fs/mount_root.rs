@@ -39,7 +39,10 @@ struct Resolved {
 pub(crate) enum Location {
     At(Ino),
     /// The root, while the name at `depth` of its path is no directory in `parent`.
-    Missing { parent: Ino, depth: usize },
+    Missing {
+        parent: Ino,
+        depth: usize,
+    },
 }
 
 impl Default for MountRoot {
@@ -121,14 +124,20 @@ impl MountRoot {
         match self.locate(namespace, ino).await?.value {
             Location::At(ino) => Ok(ino),
             Location::Missing { .. } => {
-                let text = format!("the volume's subPath does not exist, or is no directory: {self}");
+                let text =
+                    format!("the volume's subPath does not exist, or is no directory: {self}");
                 Err(Failure::of(Code::NotFound, text))
             }
         }
     }
 
     /// The cluster's number of a directory that is about to change. Creates a missing root, and the directories above it.
-    pub(crate) async fn provide(&self, volume: &Volume, namespace: &Namespace, ino: Ino) -> Result<Ino> {
+    pub(crate) async fn provide(
+        &self,
+        volume: &Volume,
+        namespace: &Namespace,
+        ino: Ino,
+    ) -> Result<Ino> {
         for _ in DATASET_DEPTH..=self.path.len() {
             match self.locate(namespace, ino).await?.value {
                 Location::At(ino) => return Ok(ino),

@@ -28,7 +28,7 @@ pub fn restore(dir: &Path, config: &MasterConfig) -> anyhow::Result<Manifest> {
         for item in &manifest.files {
             fs::copy(item.path(dir), rebuild.files().join(&item.name))?;
         }
-        rebuild.take_backup(&manifest, format!("the backup {shown}"))?;
+        rebuild.take_backup(&manifest, &manifest.cluster, format!("the backup {shown}"))?;
         rebuild.finish(&data_dir, &manifest.cluster)
     };
     restore()

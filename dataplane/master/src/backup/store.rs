@@ -23,6 +23,8 @@ use std::{
 
 /// Most directories that are listed.
 const MAX_LISTED: usize = 10_000;
+/// Most other clusters that are named.
+const MAX_STRANGERS: usize = 10;
 
 pub(crate) struct BackupStore {
     pub(crate) store: Arc<dyn UnderStore>,
@@ -119,10 +121,12 @@ impl BackupStore {
         Ok(names)
     }
 
-    /// Another cluster that has backups here.
-    pub(crate) async fn stranger(&self) -> Result<Option<String>> {
-        let mut found = self.directories("").await?.into_iter();
-        Ok(found.find(|name| *name != self.cluster && uuid::Uuid::parse_str(name).is_ok()))
+    /// Some other clusters that have backups here.
+    pub(crate) async fn strangers(&self) -> Result<Vec<String>> {
+        let found = self.directories("").await?.into_iter();
+        let others =
+            found.filter(|name| *name != self.cluster && uuid::Uuid::parse_str(name).is_ok());
+        Ok(others.take(MAX_STRANGERS).collect())
     }
 
     async fn directories(&self, prefix: &str) -> Result<Vec<String>> {

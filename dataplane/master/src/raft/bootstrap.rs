@@ -20,7 +20,7 @@ use bytes::Bytes;
 use forebay_client::Master;
 use forebay_config::MasterConfig;
 use forebay_consensus::{Bootstrap, Raft, START_OVER};
-use forebay_proto::v1::AddMasterRequest;
+use forebay_proto::v1::{AddMasterRequest, HelloResponse};
 use forebay_rpc::{Dialer, Server};
 use forebay_service::{Shutdown, config::ConfigError, data_dir::DataDir, http};
 use forebay_types::{Address, Addresses};
@@ -28,7 +28,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
 
 /// How often the other masters are asked.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The pause after a failed attempt to join: the reason may be permanent.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -113,17 +113,8 @@ async fn decide(
     if others.is_empty() && config.cluster.is_none() {
         return Ok(node_id::founder(config.id));
     }
-    let asking = Shutdown::new();
-    if let Some(listen) = config.http.filter(|_| config.cluster.is_some()) {
-        // Or the kubelet would end a long restore.
-        let readiness = Arc::new(|| Some("waiting for metadata".to_owned()));
-        http::serve(listen, Arc::default(), readiness, &asking).await?;
-    }
-    // The others ask this master at the same time.
-    let (hello, (healing, orders)) = (HelloService::empty(config.id), mpsc::channel(1));
     let twin = server.twin().context("cannot listen twice")?;
-    server::serve_hello(twin, hello, HealingService(healing), &asking);
-    let deciding = async {
+    let decide = |orders| async move {
         let Some(cluster) = &config.cluster else {
             drop(orders);
             return ask(config, dialer, others).await;
@@ -141,8 +132,34 @@ async fn decide(
         )
         .await
     };
+    serve_while_deciding(
+        config,
+        twin,
+        HelloService::empty(config.id),
+        shutdown,
+        decide,
+    )
+    .await
+}
+
+/// Answers the other masters, which decide at the same time, and passes the operator's orders to `decide`.
+pub(crate) async fn serve_while_deciding<T, F: Future<Output = T>>(
+    config: &MasterConfig,
+    server: Server,
+    hello: HelloService,
+    shutdown: &Shutdown,
+    decide: impl FnOnce(mpsc::Receiver<Order>) -> F,
+) -> anyhow::Result<T> {
+    let asking = Shutdown::new();
+    if let Some(listen) = config.http {
+        // Or the kubelet would end a long restore.
+        let readiness = Arc::new(|| Some("waiting for metadata".to_owned()));
+        http::serve(listen, Arc::default(), readiness, &asking).await?;
+    }
+    let (healing, orders) = mpsc::channel(1);
+    server::serve_hello(server, hello, HealingService(healing), &asking);
     let decided = tokio::select! {
-        node = deciding => Some(node),
+        decided = decide(orders) => Some(decided),
         () = shutdown.begun() => None,
     };
     asking.finish().await;
@@ -172,7 +189,7 @@ async fn join_or_heal(healer: &Healer<'_>, mut orders: mpsc::Receiver<Order>) ->
     }
 }
 
-fn others(config: &MasterConfig) -> Vec<Address> {
+pub(crate) fn others(config: &MasterConfig) -> Vec<Address> {
     let peers = config.peers.iter().filter(|peer| peer.id != config.id);
     let peers = peers.map(|peer| peer.address.clone());
     peers.chain(config.join.iter().cloned()).collect()
@@ -192,8 +209,10 @@ async fn ask(config: &MasterConfig, dialer: &Dialer, others: &[Address]) -> u64 
             tracing::info!(node, "joining the existing quorum");
             return node;
         }
-        if config.join.is_empty() && config.cluster.is_none() && answers.iter().all(Option::is_some)
-        {
+        let is_empty = |answer: &Option<HelloResponse>| {
+            answer.as_ref().is_some_and(|it| it.restored_index == 0)
+        };
+        if config.join.is_empty() && config.cluster.is_none() && answers.iter().all(is_empty) {
             tracing::info!("all masters are reachable: founding a quorum");
             return node_id::founder(config.id);
         }

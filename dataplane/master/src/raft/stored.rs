@@ -27,6 +27,15 @@ pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
+/// Replaces a small file of a directory atomically, even in a crash.
+pub(crate) fn write_durably(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+    let draft = dir.join(format!("{name}~"));
+    fs::write(&draft, text)?;
+    fs::File::open(&draft)?.sync_all()?;
+    fs::rename(draft, dir.join(name))?;
+    fs::File::open(dir)?.sync_all()
+}
+
 /// A data directory that this version can open.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stored {
@@ -73,6 +82,16 @@ impl Stored {
         }
         Ok(())
     }
+}
+
+/// The index of the last command that a data directory has, committed or not. Changes no file.
+pub(crate) fn last_index(dir: &Path) -> anyhow::Result<u64> {
+    let applied = Tables::inspect(&dir.join(TABLES))?.applied;
+    let Some(kv) = RocksKv::inspect(&dir.join(JOURNAL), &Options::default())? else {
+        return Ok(applied);
+    };
+    let last = commands(&*kv, applied + 1).last().transpose()?;
+    Ok(last.map_or(applied, |(index, _)| index))
 }
 
 /// The commands from `first` on, with their indexes.

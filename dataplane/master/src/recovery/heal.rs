@@ -30,7 +30,7 @@ pub(crate) async fn require_empty(
     let mut answers = Vec::new();
     for address in others {
         let why = match hello(dialer, address).await {
-            Some(answer) if answer.cluster.is_empty() => {
+            Some(answer) if answer.cluster.is_empty() && answer.restored_index == 0 => {
                 answers.push(answer);
                 continue;
             }
@@ -71,8 +71,12 @@ impl Healer<'_> {
         let rebuild = Rebuild::start(self.config, self.data_dir)?;
         let mut backup = None;
         if let Some(spec) = request.store.map(requested_mount).transpose()? {
+            let from = match request.from_cluster.as_str() {
+                "" => self.cluster,
+                other => other,
+            };
             let fetched = self
-                .fetch(&spec, request.needs_backup, &rebuild.files())
+                .fetch(&spec, from, request.needs_backup, &rebuild.files())
                 .await;
             backup = fetched.with_context(|| format!("cannot restore from {}", spec.uri))?;
         }
@@ -85,7 +89,7 @@ impl Healer<'_> {
         let level = Level(request.level).min(Level::HIGHEST);
         blocking(move || match backup {
             Some((source, manifest)) => building
-                .take_backup(&manifest, source.clone())
+                .take_backup(&manifest, &cluster, source.clone())
                 .context(source),
             None => building.take_nothing(&cluster, level, Some(policy)),
         })
@@ -106,14 +110,15 @@ impl Healer<'_> {
         Ok(())
     }
 
-    /// The newest whole backup, and its name for people. `None`: there has never been one.
+    /// The newest whole backup of a cluster, and its name for people. `None`: there has never been one.
     async fn fetch(
         &self,
         spec: &MountSpec,
+        cluster: &str,
         is_needed: bool,
         to: &Path,
     ) -> anyhow::Result<Option<(String, Manifest)>> {
-        let (store, cluster) = ((self.under_stores)(spec)?, self.cluster);
+        let store = (self.under_stores)(spec)?;
         store.probe().await?;
         let store = BackupStore {
             store,
@@ -129,11 +134,14 @@ impl Healer<'_> {
                 )))
             }
             (None, Some(why)) => bail!("no backup is whole: {why}"),
-            (None, None) if is_needed => match store.stranger().await? {
-                Some(other) => {
-                    bail!("it has backups of cluster {other}, but none of this cluster, {cluster}")
+            (None, None) if is_needed => match store.strangers().await?.join(", ").as_str() {
+                "" if cluster == self.cluster => {
+                    bail!("it has no backup of cluster {cluster}, although one was taken")
                 }
-                None => bail!("it has no backup of cluster {cluster}, although one was taken"),
+                "" => bail!("it has no backup of any cluster"),
+                others => {
+                    bail!("it has backups of cluster {others}, but none of cluster {cluster}")
+                }
             },
             (None, None) => Ok(None),
         }

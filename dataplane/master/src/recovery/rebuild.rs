@@ -93,8 +93,13 @@ impl Rebuild {
         self.config.data_dir.join(REBUILDING).join("files")
     }
 
-    /// Makes the tables of those files. `source` names them for people.
-    pub(crate) fn take_backup(&self, manifest: &Manifest, source: String) -> anyhow::Result<()> {
+    /// Makes the tables of `cluster` from those files. `source` names them for people.
+    pub(crate) fn take_backup(
+        &self,
+        manifest: &Manifest,
+        cluster: &str,
+        source: String,
+    ) -> anyhow::Result<()> {
         let meta = tables(&self.config).adopt(&self.files())?;
         ensure!(
             meta.applied() == manifest.index,
@@ -107,6 +112,7 @@ impl Rebuild {
             *said == found,
             "it says that it is of cluster {said}, its tables of {found}: restore another backup"
         );
+        meta.set_cluster(cluster)?;
         start_quorum(&self.config, self.node, &meta, Some(source))
     }
 

@@ -1,8 +1,11 @@
 //! Makes the only master that still has metadata a quorum by itself. That happens at its next start, and only on request,
 //! because it may lack the last changes.
 
-use super::rebuild::{start_quorum, tables};
-use crate::raft::stored::{JOURNAL, commands, damaged};
+use super::{
+    rebuild::{start_quorum, tables},
+    restored::record_owner,
+};
+use crate::raft::stored::{JOURNAL, commands, damaged, write_durably};
 use anyhow::Context as _;
 use forebay_config::MasterConfig;
 use forebay_kv_rocksdb::{Options, RocksKv};
@@ -14,14 +17,23 @@ use std::{
     path::Path,
 };
 
-/// A file in the data directory that records the request, …
+/// A file in the data directory that records the request, with the new owner of a restored disk, …
 const REQUESTED: &str = "forced";
 /// … and its name once the tables have all of the journal.
 const APPLIED: &str = "forced-applied";
 
-pub(crate) fn request(data_dir: &Path) -> io::Result<()> {
-    File::create(data_dir.join(REQUESTED))?;
-    File::open(data_dir)?.sync_all()
+/// `owner`: the CacheCluster that takes a restored disk over.
+pub(crate) fn request(data_dir: &Path, owner: Option<&str>) -> io::Result<()> {
+    write_durably(data_dir, REQUESTED, owner.unwrap_or_default())
+}
+
+/// Removes a request, if there is one.
+pub(super) fn withdraw(data_dir: &Path) -> io::Result<()> {
+    let files = [REQUESTED, APPLIED].map(|name| data_dir.join(name));
+    files
+        .iter()
+        .filter(|file| file.exists())
+        .try_for_each(fs::remove_file)
 }
 
 /// Whether the master of this directory has stopped in order to start again as a quorum of one.
@@ -45,12 +57,19 @@ pub(crate) fn resume(config: &MasterConfig) -> anyhow::Result<()> {
         fs::rename(dir.join(REQUESTED), dir.join(APPLIED))?;
         File::open(dir)?.sync_all()?;
     }
-    start_quorum(
-        config,
-        node,
-        &meta,
-        Some(format!("master {} alone", config.id)),
-    )?;
+    match fs::read_to_string(dir.join(APPLIED))?.as_str() {
+        "" => {
+            let source = format!("master {} alone", config.id);
+            start_quorum(config, node, &meta, Some(source))?;
+        }
+        owner => {
+            meta.set_cluster(owner)?;
+            let source = format!("the restored disk of master {}", config.id);
+            start_quorum(config, node, &meta, Some(source))?;
+            data_dir.rebind(Some(owner))?;
+            record_owner(dir, owner)?;
+        }
+    }
     fs::remove_file(dir.join(APPLIED))?;
     Ok(File::open(dir)?.sync_all()?)
 }

@@ -9,12 +9,21 @@ use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) struct HelloService {
     master: u64,
+    restored_index: u64,
 }
 
 impl HelloService {
     /// `master`: the number of this master, whose data directory is empty.
     pub(crate) fn empty(master: u64) -> HelloService {
-        HelloService { master }
+        HelloService::restored(master, 0)
+    }
+
+    /// A master whose disk was written for another CacheCluster.
+    pub(crate) fn restored(master: u64, restored_index: u64) -> HelloService {
+        HelloService {
+            master,
+            restored_index,
+        }
     }
 }
 
@@ -27,6 +36,7 @@ impl raft_server::Raft for HelloService {
         Ok(Response::new(HelloResponse {
             master: self.master,
             node: 0,
+            restored_index: self.restored_index,
             level: Level::HIGHEST.0,
             ..HelloResponse::default()
         }))

@@ -55,6 +55,7 @@ impl raft_server::Raft for RaftService {
                 && self.leadership.peers().opened(to, &token),
             level: Level::HIGHEST.0,
             disk_percent: self.proposer.disk().percent(),
+            restored_index: 0,
         }))
     }
 

@@ -50,6 +50,8 @@ impl RecoveryService {
                 .add(&checkpoint.dir, &manifest, meta.era()?, keep)
                 .await?,
             bytes: manifest.files.iter().map(|item| item.size).sum(),
+            // The credentials may be only for the directory of this cluster.
+            other_clusters: store.strangers().await.unwrap_or_default(),
         })
     }
 
@@ -76,7 +78,7 @@ impl RecoveryService {
         let others = others
             .ok_or_else(|| refusal("the address of a master is unknown: add it to 'peers'"))?;
         require_empty(&self.dialer, &others).await?;
-        survivor::request(self.data_dir.path()).map_err(|error| {
+        survivor::request(self.data_dir.path(), None).map_err(|error| {
             Error::new(
                 Code::Internal,
                 format!("cannot write to the data directory: {error}"),

@@ -62,6 +62,7 @@ impl Node {
                 store: store.cloned(),
                 needs_backup: true,
                 level: 2,
+                from_cluster: String::new(),
             };
             result = self.runtime.block_on(client.heal(request)).map(drop);
             !result

@@ -132,6 +132,7 @@ fn heal(observed: &Observed<'_>, master: u64, level: u32) -> Plan {
                 store,
                 needs_backup: backup::last(observed).is_some(),
                 level,
+                from_cluster: String::new(),
             });
             plan.attempt(
                 &observed.tasks,
