@@ -413,9 +413,10 @@ pub struct DatasetSummary {
 impl DatasetSummary {
     /// Summarizes the rest of `status`.
     pub fn of(status: &DatasetStatus) -> DatasetSummary {
-        let size = |store: &UnderStoreStatus| {
-            let more = if store.complete { "" } else { ">" };
-            format!("{more}{}", Quantity::rounded(store.bytes))
+        let size = |store: &UnderStoreStatus| match (store.complete, store.bytes) {
+            (true, bytes) => Quantity::rounded(bytes),
+            (false, 0) => "unlisted".to_owned(),
+            (false, bytes) => format!(">{}", Quantity::rounded(bytes)),
         };
         let cached = |cache: &CacheStatus| match cache.percent {
             Some(percent) => percent.to_string(),
@@ -454,6 +455,11 @@ mod tests {
         assert_eq!(summary(&status(true, 1 << 29)), ["1.00Gi", "50%"]);
         assert_eq!(summary(&status(true, 1 << 31)), ["1.00Gi", "100%"]);
         assert_eq!(summary(&status(false, 1 << 29)), [">1.00Gi", "512Mi"]);
+        let unlisted = DatasetStatus {
+            under_store: Some(UnderStoreStatus::default()),
+            ..DatasetStatus::default()
+        };
+        assert_eq!(summary(&unlisted), ["unlisted", ""]);
         assert_eq!(summary(&DatasetStatus::default()), ["", ""]);
     }
 }

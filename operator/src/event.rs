@@ -37,13 +37,10 @@ impl Events {
         about: &K,
         finding: &Finding,
     ) {
-        let note = if finding.message.is_empty() {
-            finding.kind
-        } else {
-            &finding.message
-        };
-        self.emit(about, !finding.is_warning(), finding.reason, note)
-            .await;
+        if let Some(note) = finding.note() {
+            self.emit(about, !finding.is_warning(), finding.reason, note)
+                .await;
+        }
     }
 
     /// Why the pods of a StatefulSet or DaemonSet could not be created lately.

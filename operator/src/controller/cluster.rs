@@ -313,8 +313,8 @@ impl ClusterController {
         let before = cluster.status.as_ref();
         let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
         let generation = cluster.metadata.generation;
-        plan.status.conditions =
-            condition::merge(conditions, &plan.findings, generation, clock::now());
+        let findings = condition::with_progress(&plan.findings, plan.is_rolling);
+        plan.status.conditions = condition::merge(conditions, &findings, generation, clock::now());
         self.status.write(cluster, before, &plan.status).await?;
         for finding in condition::transitions(conditions, &plan.findings) {
             self.events.emit_transition(cluster, finding).await;

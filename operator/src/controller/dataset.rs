@@ -221,9 +221,10 @@ impl DatasetController {
         let before = dataset.status.as_ref();
         let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
         let generation = dataset.metadata.generation;
+        let findings = condition::with_progress(&plan.findings, false);
         let status = DatasetStatus {
             observed_generation: generation,
-            conditions: condition::merge(conditions, &plan.findings, generation, clock::now()),
+            conditions: condition::merge(conditions, &findings, generation, clock::now()),
             ..plan.figures.clone()
         };
         self.status.write(dataset, before, &status).await?;

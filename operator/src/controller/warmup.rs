@@ -204,7 +204,8 @@ impl WarmupController {
         let mut status = plan.status.clone();
         status.waiting_pods =
             Some(self.informers.waiting_for(&Key::of(policy)) as u32).filter(|pods| *pods > 0);
-        status.conditions = condition::merge(conditions, &plan.findings, generation, clock::now());
+        let findings = condition::with_progress(&plan.findings, false);
+        status.conditions = condition::merge(conditions, &findings, generation, clock::now());
         self.status.write(policy, before, &status).await?;
         for finding in condition::transitions(conditions, &plan.findings) {
             self.events.emit_transition(policy, finding).await;

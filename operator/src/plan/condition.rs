@@ -19,6 +19,11 @@ pub const COMPLETE: &str = "Complete";
 /// The object cannot be deleted because it is in use.
 pub const DELETION_BLOCKED: &str = "DeletionBlocked";
 
+/// The object does not match its spec yet. Present only while it holds, as Flux and other users of kstatus expect.
+pub const RECONCILING: &str = "Reconciling";
+/// The object cannot match its spec until a person corrects something. Present only while it holds.
+pub const STALLED: &str = "Stalled";
+
 /// Maximum length of a message.
 const MESSAGE_MOST: usize = 4096;
 
@@ -67,6 +72,44 @@ impl Finding {
     pub fn is_warning(&self) -> bool {
         !self.is_good() && !self.reason.is_transient()
     }
+
+    /// The text of its event. `None`: the event of `Ready` says it all.
+    pub fn note(&self) -> Option<&str> {
+        match self.reason {
+            _ if !self.message.is_empty() => Some(&self.message),
+            Reason::Healthy => Some("nothing has failed"),
+            Reason::Settled => Some("all changes have been applied"),
+            _ => None,
+        }
+    }
+}
+
+/// The findings, and `Stalled` or `Reconciling` if they show that the spec is not in effect. `is_rolling`: a part of the
+/// spec on which `Ready` does not depend is being applied.
+pub fn with_progress(findings: &[Finding], is_rolling: bool) -> Vec<Finding> {
+    let holding = |kind| findings.iter().find(|it| it.kind == kind && it.holds);
+    let unready = findings
+        .iter()
+        .find(|it| it.kind == READY && (!it.holds || it.outdated));
+    let is_pending = unready.is_some() || is_rolling;
+    let degraded = holding(DEGRADED).filter(|it| is_pending || it.reason.is_refusal());
+    let stalled = unready
+        .into_iter()
+        .chain(degraded)
+        .find(|it| it.reason.needs_person());
+    let waiting = unready
+        .filter(|it| !it.holds)
+        .or(degraded)
+        .or(holding(PROGRESSING))
+        .or(unready);
+    let progress = match stalled {
+        Some(cause) => Some((STALLED, cause)),
+        None => waiting
+            .filter(|_| is_pending)
+            .map(|cause| (RECONCILING, cause)),
+    };
+    let progress = progress.map(|(kind, cause)| Finding::yes(kind, cause.reason, &cause.message));
+    findings.iter().cloned().chain(progress).collect()
 }
 
 /// The conditions with these findings and no others. The transition time changes only with the
@@ -204,6 +247,77 @@ mod tests {
         assert!(!warns(Finding::no(COMPLETE, Reason::Running, "")));
         assert!(warns(Finding::no(READY, Reason::NoWorkers, "")));
         assert!(warns(Finding::yes(DEGRADED, Reason::FilesFailed, "")));
+    }
+
+    #[test]
+    fn a_spec_that_is_not_in_effect_is_reconciling_or_stalled() {
+        let ready = || Finding::yes(READY, Reason::Readable, "");
+        let edited = || Finding {
+            outdated: true,
+            ..ready()
+        };
+        let unready = |reason| Finding::no(READY, reason, "");
+        let degraded = |reason| Finding::yes(DEGRADED, reason, "");
+        let progressing = |reason| Finding::yes(PROGRESSING, reason, "");
+        for (findings, is_rolling, expected) in [
+            (vec![ready()], false, ""),
+            (vec![ready(), progressing(Reason::Draining)], false, ""),
+            (vec![ready(), degraded(Reason::StoreUnreachable)], false, ""),
+            (
+                vec![ready(), degraded(Reason::Rejected)],
+                false,
+                "Stalled Rejected",
+            ),
+            (
+                vec![ready(), progressing(Reason::RollingOut)],
+                true,
+                "Reconciling RollingOut",
+            ),
+            (
+                vec![ready(), degraded(Reason::ImageNotPulled)],
+                true,
+                "Stalled ImageNotPulled",
+            ),
+            (
+                vec![edited(), progressing(Reason::Mounting)],
+                false,
+                "Reconciling Mounting",
+            ),
+            (
+                vec![edited(), degraded(Reason::StoreNotFound)],
+                false,
+                "Stalled StoreNotFound",
+            ),
+            (
+                vec![edited(), degraded(Reason::SecretNotFound)],
+                false,
+                "Reconciling SecretNotFound",
+            ),
+            (
+                vec![unready(Reason::ClusterNotFound)],
+                false,
+                "Reconciling ClusterNotFound",
+            ),
+            (
+                vec![unready(Reason::AccessDenied)],
+                false,
+                "Stalled AccessDenied",
+            ),
+        ] {
+            let added = with_progress(&findings, is_rolling).split_off(findings.len());
+            let added: Vec<_> = added
+                .iter()
+                .map(|it| format!("{} {}", it.kind, it.reason))
+                .collect();
+            assert_eq!(added.concat(), expected, "{findings:?}");
+        }
+    }
+
+    #[test]
+    fn no_event_has_only_the_name_of_its_condition() {
+        let note = |reason| Finding::no(DEGRADED, reason, "").note().map(str::to_owned);
+        assert_eq!(note(Reason::Healthy).unwrap(), "nothing has failed");
+        assert_eq!(note(Reason::NotReady), None);
     }
 
     #[test]

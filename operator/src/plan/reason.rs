@@ -61,6 +61,49 @@ impl Reason {
                 | Reason::NotReady
         )
     }
+
+    /// Whether the operator or the API server has refused a part of a spec.
+    pub fn is_refusal(self) -> bool {
+        matches!(
+            self,
+            Reason::Forbidden
+                | Reason::HostPathNotAllowed
+                | Reason::InvalidSchedule
+                | Reason::InvalidTimeZone
+                | Reason::NameInUse
+                | Reason::Rejected
+                | Reason::VolumeExpansionFailed
+        )
+    }
+
+    /// Whether waiting is unlikely to help. Missing objects do not count: those that are applied together come in any order.
+    pub fn needs_person(self) -> bool {
+        self.is_refusal()
+            || matches!(
+                self,
+                Reason::AccessDenied
+                    | Reason::FreezeBroken
+                    | Reason::GroupsOverlap
+                    | Reason::ImageNotPulled
+                    | Reason::InvalidMount
+                    | Reason::InvalidWarmup
+                    | Reason::MountFailed
+                    | Reason::NotGranted
+                    | Reason::PathInUse
+                    | Reason::PodsCrashing
+                    | Reason::PodsNotStarting
+                    | Reason::PodsRefused
+                    | Reason::QuorumLost
+                    | Reason::RecoveryFailed
+                    | Reason::SealKeyInvalid
+                    | Reason::SecondaryNotEmpty
+                    | Reason::SecretTooLarge
+                    | Reason::SecretUnreadable
+                    | Reason::StoreNotFound
+                    | Reason::StoreUnreachable
+                    | Reason::Unreadable
+            )
+    }
 }
 
 impl fmt::Display for Reason {

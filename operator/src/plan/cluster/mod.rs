@@ -90,6 +90,8 @@ pub struct Plan {
     /// Paths of mounts whose Dataset no longer exists.
     pub unmount: Vec<String>,
     pub findings: Vec<Finding>,
+    /// Whether masters or pods are being replaced, other than those that wait for a person to delete them.
+    pub is_rolling: bool,
     /// The status without conditions.
     pub status: CacheClusterStatus,
     pub requeue_after: Option<Duration>,
@@ -161,6 +163,8 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         step: membership.step,
         unmount: orphans(observed),
         findings,
+        is_rolling: membership.waits.is_some()
+            || status::is_rolling_out(observed, status::is_automatic),
         status,
         task,
         is_backup_due: backup.is_backup_due,

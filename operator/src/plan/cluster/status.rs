@@ -18,7 +18,7 @@ use crate::plan::{
 };
 use forebay_crds::{
     CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium, TierStatus,
-    UsedBy, WorkerGroupStatus,
+    UpdateStrategyType, UsedBy, WorkerGroup, WorkerGroupStatus,
 };
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use kube::ResourceExt;
@@ -378,15 +378,7 @@ fn progressing(facts: &Facts<'_>) -> Finding {
         return Finding::yes(PROGRESSING, Reason::ChangingMasters, waits.clone());
     }
     let observed = facts.observed;
-    let rolling = observed.masters.is_none_or(is_rolling_set)
-        || observed.cluster.spec.workers.iter().any(|group| {
-            let set = observed.workers.get(&group.name);
-            let gateways = observed.gateway.sets.get(&group.name);
-            let has_gateway = observed.cluster.spec.gateway.is_some();
-            set.is_none_or(|set| is_rolling(set))
-                || (has_gateway && gateways.is_none_or(|set| is_rolling(set)))
-        });
-    if rolling {
+    if is_rolling_out(observed, |_| true) {
         Finding::yes(
             PROGRESSING,
             Reason::RollingOut,
@@ -397,6 +389,29 @@ fn progressing(facts: &Facts<'_>) -> Finding {
     } else {
         Finding::no(PROGRESSING, Reason::Settled, "")
     }
+}
+
+/// Whether the pods of the masters, or of one of the groups that `counts`, are being created or replaced.
+pub(super) fn is_rolling_out(observed: &Observed<'_>, counts: fn(&WorkerGroup) -> bool) -> bool {
+    let has_gateway = observed.cluster.spec.gateway.is_some();
+    let mut groups = observed
+        .cluster
+        .spec
+        .workers
+        .iter()
+        .filter(|group| counts(group));
+    observed.masters.is_none_or(is_rolling_set)
+        || groups.any(|group| {
+            let set = observed.workers.get(&group.name);
+            let gateways = observed.gateway.sets.get(&group.name);
+            set.is_none_or(|set| is_rolling(set))
+                || (has_gateway && gateways.is_none_or(|set| is_rolling(set)))
+        })
+}
+
+/// Whether Kubernetes replaces the pods of a group by itself.
+pub(super) fn is_automatic(group: &WorkerGroup) -> bool {
+    group.update_strategy.as_ref().and_then(|it| it.kind) != Some(UpdateStrategyType::OnDelete)
 }
 
 fn is_rolling_set(set: &StatefulSet) -> bool {
