@@ -129,7 +129,13 @@ impl WarmupController {
         let named = &policy.spec.dataset_ref.name;
         let named = Key::new(policy.namespace().unwrap_or_default(), named);
         let unreadable = self.informers.unreadable.get::<Dataset>(&named);
+        let caches = view.as_ref().map(|view| view.caches()).unwrap_or_default();
+        let pods = self.informers.waiting_for(&Key::of(policy));
         warmup::plan(&Observed {
+            newest_pod: pods
+                .iter()
+                .filter_map(|pod| Some(pod.creation_timestamp()?.0))
+                .max(),
             policy,
             dataset,
             unreadable: unreadable.as_ref(),
@@ -144,6 +150,8 @@ impl WarmupController {
                 Some(view) => Masters::Leading {
                     warmups: &view.warmups,
                     workers: view.live_workers().len() as u32,
+                    caches: &caches,
+                    caches_since: view.caches_since,
                     seen: view.seen,
                 },
             },
@@ -202,8 +210,8 @@ impl WarmupController {
         let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
         let generation = policy.metadata.generation;
         let mut status = plan.status.clone();
-        status.waiting_pods =
-            Some(self.informers.waiting_for(&Key::of(policy)) as u32).filter(|pods| *pods > 0);
+        status.waiting_pods = Some(self.informers.waiting_for(&Key::of(policy)).len() as u32)
+            .filter(|pods| *pods > 0);
         let findings = condition::with_progress(&plan.findings, false);
         status.conditions = condition::merge(conditions, &findings, generation, clock::now());
         self.status.write(policy, before, &status).await?;

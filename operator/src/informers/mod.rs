@@ -454,9 +454,9 @@ impl Informers {
         })
     }
 
-    /// How many pods wait for a WarmupPolicy.
-    pub(crate) fn waiting_for(&self, policy: &Key) -> usize {
-        gated_pods::waiting_for(&self.gated_pods, policy).len()
+    /// The pods that wait for a WarmupPolicy.
+    pub(crate) fn waiting_for(&self, policy: &Key) -> Vec<Arc<ObservedPod>> {
+        gated_pods::waiting_for(&self.gated_pods, policy)
     }
 
     /// WarmupPolicies with these uids.

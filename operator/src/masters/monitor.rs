@@ -315,6 +315,11 @@ async fn ask(
         view.warmups = before.warmups.clone();
     }
     view.keep_usage(&before, USAGE_INTERVAL);
+    view.caches_since = if view.caches() == before.caches() {
+        before.caches_since
+    } else {
+        view.seen
+    };
     view
 }
 

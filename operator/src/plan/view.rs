@@ -3,7 +3,7 @@
 use crate::plan::{
     cluster::membership::{Member, Quorum},
     dataset::mount::{Row, Table},
-    name::{Key, dataset_of},
+    name::{Key, dataset_of, hash},
 };
 use forebay_crds::DrainStatus;
 use forebay_proto::{convert::mount_from_wire, v1};
@@ -43,6 +43,8 @@ pub struct View {
     pub table: Arc<Table>,
     /// Empty while there is no leader.
     pub workers: Vec<Worker>,
+    /// Since when [`View::caches`] has had its value.
+    pub caches_since: Timestamp,
     /// The identity and the feature level that the leader reports.
     pub cluster: Option<(String, u32)>,
     /// What the masters have lost, until a person releases it.
@@ -269,7 +271,7 @@ impl View {
         let state = |view: &View| {
             (
                 view.quorum.is_some(),
-                view.live_workers().len(),
+                view.caches(),
                 std::mem::discriminant(&view.warmups),
             )
         };
@@ -348,6 +350,16 @@ impl View {
     pub fn used(&self) -> u64 {
         let tiers = self.workers.iter().flat_map(|worker| &worker.tiers);
         sum(tiers.map(|tier| tier.used))
+    }
+
+    /// A hash that changes when cached data may have been lost: a worker has come, gone or got another pod, or a tier has failed.
+    pub fn caches(&self) -> String {
+        let live = self.live_workers();
+        let caches = live.iter().map(|(address, worker)| {
+            let working = worker.tiers.iter().filter(|tier| tier.fault.is_none());
+            format!("{address} {} {};", worker.id, working.count())
+        });
+        hash(&caches.collect::<Vec<_>>().concat())
     }
 
     /// Workers that send heartbeats, by address.

@@ -114,7 +114,7 @@ pub fn judge(
         ))
     });
     let obstacles = policies(pod).filter_map(|key| match find(&key) {
-        Some(policy) => obstacle(&policy).map(|(reason, text)| {
+        Some(policy) => obstacle(&policy, pod).map(|(reason, text)| {
             (
                 policy
                     .spec
@@ -154,8 +154,9 @@ pub fn judge(
     }
 }
 
-/// Why the present spec of a policy is not loaded.
-fn obstacle(policy: &WarmupPolicy) -> Option<(Reason, String)> {
+/// Why the present spec of a policy is not known to be loaded. A run verifies the cache at its end, so only one that has ended
+/// since the creation of the pod counts.
+fn obstacle(policy: &WarmupPolicy, pod: &ObservedPod) -> Option<(Reason, String)> {
     let waits = |text: &str| Some((Reason::WaitingForWarmup, text.to_owned()));
     let status = policy
         .status
@@ -163,10 +164,10 @@ fn obstacle(policy: &WarmupPolicy) -> Option<(Reason, String)> {
         .filter(|it| it.observed_generation == policy.metadata.generation);
     let condition = |kind| status?.conditions.iter().find(|it| it.type_ == kind);
     let holds = |condition: &Condition| condition.status == "True";
-    let is_current = status
-        .and_then(|it| it.run.as_ref())
-        .map(|run| run.generation)
-        == policy.metadata.generation;
+    let is_current = status.and_then(|it| it.run.as_ref()).is_some_and(|run| {
+        Some(run.generation) == policy.metadata.generation
+            && run.completion_time >= pod.creation_timestamp()
+    });
     match [READY, DEGRADED, COMPLETE].map(condition) {
         [Some(ready), ..] if !holds(ready) => waits(&ready.message),
         [_, Some(degraded), _] if holds(degraded) => {
@@ -187,14 +188,16 @@ mod tests {
 
     fn policy(key: &Key) -> Option<Arc<WarmupPolicy>> {
         let (complete, run) = match key.name.as_str() {
-            "done" => ("True", 2),
+            "done" | "earlier" => ("True", 2),
             "edited" => ("True", 1),
             "running" => ("False", 2),
             _ => return None,
         };
         let time = Timestamp::UNIX_EPOCH;
         let condition = json!({"type": COMPLETE, "status": complete, "reason": "", "message": "3 of 9", "lastTransitionTime": time});
-        let run = forebay_crds::RunStatus::started(run, from_value(json!(time)).unwrap());
+        let mut run = forebay_crds::RunStatus::started(run, from_value(json!(time)).unwrap());
+        let ended = time - Duration::from_secs(u64::from(key.name == "earlier"));
+        run.completion_time = from_value(json!(ended)).unwrap();
         let status = json!({"observedGeneration": 2, "conditions": [condition], "run": run});
         let spec = json!({"datasetRef": {"name": "d"}, "gateTimeout": "10m"});
         Some(Arc::new(
@@ -209,6 +212,7 @@ mod tests {
             ("done", 0, None, Reason::WarmupComplete),
             ("done", 99, None, Reason::WarmupComplete),
             ("done, running", 4, Some(6), Reason::WaitingForWarmup),
+            ("earlier", 0, Some(10), Reason::WaitingForWarmup),
             ("edited", 0, Some(10), Reason::WaitingForWarmup),
             ("running", 10, None, Reason::WarmupTimedOut),
             ("running,typo", 10, Some(50), Reason::WarmupNotFound),

@@ -2,12 +2,13 @@
 
 pub mod gate;
 pub mod observed;
+mod repetition;
 pub mod status;
 #[cfg(test)]
 mod tests;
 
 use crate::plan::{
-    condition::{Finding, PROGRESSING, READY},
+    condition::{COMPLETE, Finding, PROGRESSING, READY},
     dataset::{RELEASE_AFTER, mount},
     name::{FINALIZER, Key, cluster_of, root, uid},
     reason::Reason,
@@ -61,11 +62,13 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     } else if times.is_ok() {
         due.run = once(observed);
     }
+    let repetition = repetition::needed(observed);
+    let repeated = repetition.as_ref().filter(|it| it.wait.is_none());
+    due.run = due.run.or_else(|| Some(repeated?.run.clone()));
     due.run = due.run.map(|run| Run {
-        workers: everywhere(observed),
+        state: repetition::state(observed),
         ..run
     });
-    due.run = due.run.or_else(|| for_more_workers(observed));
     due.run = due.run.or_else(|| not_followed(observed));
     let blocked = match &times {
         Err((reason, message)) => Some((*reason, message.clone())),
@@ -73,6 +76,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     };
     let mut plan = Plan {
         finalizer: true,
+        requeue_after: repetition.as_ref().and_then(|it| it.wait),
         ..Plan::default()
     };
     let mut trouble = None;
@@ -101,6 +105,13 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         plan.call.is_some(),
         due.next,
     );
+    let complete = plan
+        .findings
+        .iter_mut()
+        .find(|it| it.kind == COMPLETE && it.holds);
+    if let Some((complete, repetition)) = complete.zip(repetition) {
+        *complete = Finding::no(COMPLETE, Reason::Waiting, repetition.why);
+    }
     let completion = run.as_ref().filter(|run| is_success(run));
     let success = completion.and_then(|run| run.completion_time.clone());
     let seconds = |time: Timestamp| Time(whole_seconds(time));
@@ -147,8 +158,7 @@ fn once(observed: &Observed<'_>) -> Option<Run> {
     let fresh = observed.just_started().map(|(run, _)| run);
     (!there.iter().chain(&fresh).any(wanted)).then_some(Run {
         generation,
-        time: None,
-        workers: None,
+        ..Run::default()
     })
 }
 
@@ -180,7 +190,7 @@ fn due_by(observed: &Observed<'_>, times: &Times) -> Due {
     let run = Run {
         generation: observed.generation(),
         time: Some(latest.unwrap_or(promised).as_second()),
-        workers: None,
+        ..Run::default()
     };
     let there = observed.reported();
     let started = there
@@ -199,34 +209,6 @@ fn due_by(observed: &Observed<'_>, times: &Times) -> Due {
         run: Some(run),
         next: Some(promised),
     }
-}
-
-/// Number of workers, if files are loaded on every node.
-fn everywhere(observed: &Observed<'_>) -> Option<u32> {
-    let placement = observed.policy.spec.placement.as_ref()?;
-    placement.every_node.as_ref()?;
-    match observed.masters {
-        Masters::Leading { workers, .. } => Some(workers),
-        Masters::Absent | Masters::NoLeader { .. } => None,
-    }
-}
-
-/// Another run on every node, if workers have joined since the last one started.
-fn for_more_workers(observed: &Observed<'_>) -> Option<Run> {
-    let workers = everywhere(observed)?;
-    let warmup = observed.reported()?;
-    let last = Run::parse(&warmup.run)?;
-    let had = last.workers.unwrap_or_default().max(warmup.workers);
-    let wanted = warmup.ended.is_some()
-        && had > 0
-        && workers > had
-        && last.generation == observed.generation()
-        && observed.just_started().is_none();
-    let run = Run {
-        workers: Some(workers),
-        ..last.clone()
-    };
-    wanted.then_some(run)
 }
 
 /// The last run again, if its leader failed before it had recorded `follow`.

@@ -19,6 +19,8 @@ pub struct Observed<'a> {
     pub masters: Masters<'a>,
     /// The last call about the policy.
     pub attempt: Option<&'a Attempt>,
+    /// When the newest pod that waits for the policy was created.
+    pub newest_pod: Option<Timestamp>,
     pub now: Timestamp,
 }
 
@@ -34,6 +36,9 @@ pub enum Masters<'a> {
         warmups: &'a Warmups,
         /// Number of workers that report to it.
         workers: u32,
+        /// See [`View::caches`](crate::plan::view::View::caches).
+        caches: &'a str,
+        caches_since: Timestamp,
         /// Time of the request.
         seen: Timestamp,
     },
@@ -107,16 +112,16 @@ impl Observed<'_> {
     }
 }
 
-/// A run as its name at the masters describes it: `g3` (generation 3), `g3-t1700000000` (scheduled
-/// at that time), `g3-w4` (on every node, while there were 4 workers).
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A run as its name at the masters describes it: `g3` (generation 3), and then `-t1700000000` (scheduled at that time),
+/// `-s9f…` (for that state of workers and Dataset) and `-r2` (its second repetition).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) generation: i64,
     /// Scheduled time, in seconds since the epoch.
     pub(super) time: Option<i64>,
-    /// Number of workers at the start, if files go to all of them: masters forget it when the run
-    /// ends.
-    pub(super) workers: Option<u32>,
+    /// A hash of the workers and of the Dataset's files at its start, if the policy must keep up with those.
+    pub(super) state: Option<String>,
+    pub(super) repetition: u64,
 }
 
 impl Run {
@@ -124,13 +129,15 @@ impl Run {
         let mut parts = name.split('-');
         let mut run = Run {
             generation: parts.next()?.strip_prefix('g')?.parse().ok()?,
-            time: None,
-            workers: None,
+            ..Run::default()
         };
         for part in parts {
             match part.split_at_checked(1)? {
                 ("t", time) => run.time = Some(time.parse().ok()?),
-                ("w", workers) => run.workers = Some(workers.parse().ok()?),
+                ("s", state) => run.state = Some(state.to_owned()),
+                ("r", repetition) => run.repetition = repetition.parse().ok()?,
+                // Version 0.4 recorded the number of workers.
+                ("w", _) => {}
                 _ => return None,
             }
         }
@@ -138,14 +145,13 @@ impl Run {
     }
 
     pub(super) fn name(&self) -> String {
-        let time = self.time.map(|time| format!("-t{time}"));
-        let workers = self.workers.map(|workers| format!("-w{workers}"));
-        format!(
-            "g{}{}{}",
-            self.generation,
-            time.unwrap_or_default(),
-            workers.unwrap_or_default()
-        )
+        let parts = [
+            Some(format!("g{}", self.generation)),
+            self.time.map(|time| format!("t{time}")),
+            self.state.as_ref().map(|state| format!("s{state}")),
+            (self.repetition > 0).then(|| format!("r{}", self.repetition)),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("-")
     }
 }
 

@@ -1,3 +1,5 @@
+mod repetition;
+
 use super::*;
 use crate::plan::{condition, view::Warmup, warmup::observed::Attempt};
 use forebay_client::Error as CallError;
@@ -72,6 +74,8 @@ struct Case {
     warmups: Warmups,
     leads: bool,
     workers: u32,
+    caches: &'static str,
+    newest_pod: Option<&'static str>,
     seen: String,
     attempt: Option<Attempt>,
     now: String,
@@ -85,6 +89,8 @@ impl Case {
             warmups: Warmups::Known(BTreeMap::new()),
             leads: true,
             workers: 2,
+            caches: "first",
+            newest_pod: None,
             seen: NOW.to_owned(),
             attempt: None,
             now: NOW.to_owned(),
@@ -126,10 +132,13 @@ impl Case {
             policy: &self.policy,
             dataset: self.dataset.as_ref(),
             unreadable: None,
+            newest_pod: self.newest_pod.map(at),
             masters: if self.leads {
                 Masters::Leading {
                     warmups: &self.warmups,
                     workers: self.workers,
+                    caches: self.caches,
+                    caches_since: at(NOW),
                     seen: at(&self.seen),
                 }
             } else {
@@ -332,42 +341,6 @@ fn failed_starts_are_retried_with_backoff() {
 }
 
 #[test]
-fn files_are_also_loaded_on_later_nodes() {
-    let ended = Some("2026-01-10T02:40:00Z");
-    let every = |warmup: Warmup, workers: u32| {
-        let case = Case::new(&json!({"placement": {"everyNode": {}}})).knows(warmup);
-        Case { workers, ..case }.starts()
-    };
-    assert_eq!(every(warmup("g3", ended, 10, 0), 2), None);
-    assert_eq!(every(warmup("g3", ended, 10, 0), 1), None);
-    assert_eq!(
-        every(warmup("g3", ended, 10, 0), 3).as_deref(),
-        Some("g3-w3")
-    );
-    // Masters forget the number of workers: it is in the name.
-    let forgetful = |run: &str| Warmup {
-        workers: 0,
-        ..warmup(run, ended, 10, 0)
-    };
-    assert_eq!(every(forgetful("g3-w2"), 2), None);
-    assert_eq!(every(forgetful("g3-w2"), 3).as_deref(), Some("g3-w3"));
-    assert_eq!(every(forgetful("g3"), 3), None);
-    assert_eq!(
-        every(warmup("g2-w3", ended, 10, 0), 3).as_deref(),
-        Some("g3-w3")
-    );
-    // As soon as the run has ended.
-    assert_eq!(every(warmup("g3", None, 4, 0), 3), None);
-    assert_eq!(every(warmup("g3-w3", ended, 4, 0), 3), None);
-    assert_eq!(
-        every(warmup("g3-t5", ended, 4, 0), 4).as_deref(),
-        Some("g3-t5-w4")
-    );
-    let one = once().knows(warmup("g3", ended, 10, 0));
-    assert_eq!(Case { workers: 9, ..one }.starts(), None);
-}
-
-#[test]
 fn a_schedule_runs_at_its_times() {
     let first = nightly().at("2026-01-09T12:00:01Z");
     let plan = first.plan();
@@ -521,6 +494,7 @@ fn plan_of_nowhere(case: &Case) -> Plan {
         policy: &case.policy,
         dataset: None,
         unreadable: None,
+        newest_pod: None,
         masters: Masters::Absent,
         attempt: None,
         now: at(NOW),
@@ -529,9 +503,14 @@ fn plan_of_nowhere(case: &Case) -> Plan {
 
 #[test]
 fn run_names_are_unique() {
-    for name in ["g3", "g3-t1700000000", "g3-w4", "g3-t1700000000-w4"] {
+    for name in ["g3", "g3-t1700000000", "g3-s9f", "g3-t1700000000-s9f-r2"] {
         assert_eq!(Run::parse(name).unwrap().name(), name);
     }
+    assert_eq!(
+        Run::parse("g3-w4"),
+        Run::parse("g3"),
+        "as version 0.4 wrote it"
+    );
     for name in ["", "3", "g", "g3-", "g3-x1", "g3-t", "nightly"] {
         assert_eq!(Run::parse(name), None, "{name}");
     }
