@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
 /// Desired masters and workers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "forebay.io",
     version = "v1alpha1",
@@ -148,7 +148,7 @@ pub struct Kerberos {
 }
 
 /// Settings of the masters.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.storage) || !has(self.storage.memory) || !self.storage.memory || has(self.replicas) && self.replicas >= 3")
     .message("storage.memory needs 3 or 5 replicas: a single master would lose all metadata with its pod"))]
@@ -232,7 +232,7 @@ fn ten_gibibytes() -> Quantity {
 }
 
 /// Workers with the same settings.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkerGroup {
     /// Name of the group, such as `default` or `gpu`: at most 20 lower-case letters, digits and

@@ -1,14 +1,17 @@
 //! Settings of pods that users can change.
 
 use crate::{Quantity, SecretRef, quantity::cores, schema};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use k8s_openapi::{
+    api::core::v1::{Affinity, TopologySpreadConstraint},
+    apimachinery::pkg::util::intstr::IntOrString,
+};
 use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Scheduling and resources of pods.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodSettings {
     /// Labels that a node must have to run the pods, such as `{node.kubernetes.io/instance-type:
@@ -21,8 +24,8 @@ pub struct PodSettings {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub tolerations: Vec<Toleration>,
-    /// Name of the PriorityClass of the pods. Defaults to the default priority of the Kubernetes
-    /// cluster.
+    /// Name of the PriorityClass of the pods. Defaults to the class `forebay`, which the installation
+    /// creates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
@@ -55,7 +58,7 @@ pub struct EnvVar {
 
 /// The parts of a pod template that can be set. Others could give the pods more rights than the author
 /// of the CacheCluster has.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct PodTemplate {
     /// Labels and annotations of the pods.
@@ -86,7 +89,7 @@ fn annotations(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Fields of the pod specification that can be set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTemplateSpec {
     /// Secrets with the credentials of the registry, in the namespace of the CacheCluster.
@@ -98,6 +101,23 @@ pub struct PodTemplateSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub scheduler_name: Option<String>,
+    /// ServiceAccount of the pods, in the namespace of the CacheCluster. You must be allowed to create its tokens. Defaults
+    /// to `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub service_account_name: Option<String>,
+    /// Affinity, as in a pod. It adds to the rule that keeps masters, or workers, on different nodes. Defaults to none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::of_kubernetes::<Affinity>")]
+    pub affinity: Option<Affinity>,
+    /// Spread constraints, as in a pod. One without a `labelSelector` counts these pods. By default, masters prefer
+    /// different zones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        schema_with = "schema::of_kubernetes::<Vec<TopologySpreadConstraint>>",
+        length(max = 8)
+    )]
+    pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
     /// Security settings of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security_context: Option<SecurityContext>,

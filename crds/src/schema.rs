@@ -1,7 +1,10 @@
 //! Pieces of schemas that several types share.
 
 use kube::core::Rule;
-use schemars::{Schema, json_schema};
+use schemars::{
+    JsonSchema, Schema, SchemaGenerator, json_schema,
+    transform::{RecursiveTransform, Transform as _},
+};
 
 /// A text of at most `max_length` bytes that the API server checks by a CEL rule: unlike a pattern,
 /// a rule answers in words.
@@ -34,4 +37,16 @@ pub(crate) fn texts(max_length: u32) -> Schema {
         "maxProperties": 16,
         "additionalProperties": {"type": "string", "maxLength": max_length},
     })
+}
+
+/// A type of Kubernetes without its descriptions, which would make the definition too large for `kubectl apply`.
+pub(crate) fn of_kubernetes<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = T::json_schema(generator);
+    let shorten = |schema: &mut Schema| {
+        if schema.remove("description").is_some() {
+            schema.insert("description".to_owned(), "As in a pod.".into());
+        }
+    };
+    RecursiveTransform(shorten).transform(&mut schema);
+    schema
 }

@@ -15,6 +15,10 @@ hostPaths: [/var/lib/forebay]
 # Namespaces that the operator serves, such as [cache, team-a]; they must exist. It gets no rights in others. Empty: all.
 watchNamespaces: []
 
+# PriorityClass of masters, workers and gateways whose CacheCluster names none. The chart creates `forebay`, which
+# preempts ordinary pods. "": the default priority of Kubernetes.
+cachePriorityClassName: forebay
+
 operator:
   # With two or more replicas, one is the leader and the others stand by; a PodDisruptionBudget is created.
   replicas: 1

@@ -16,6 +16,7 @@ resources:
 - csi-driver.yaml
 - network-policy.yaml
 - quota.yaml
+- priority-class.yaml
 images:
 - name: forebay
   newName: forebay

@@ -29,6 +29,8 @@ spec:
         - {name: FOREBAY_OPERATOR_IMAGE, value: "set by kustomization.yaml"}
         # Directories of nodes that tiers of CacheClusters may use, separated by commas; not those below them.
         - {name: FOREBAY_OPERATOR_HOST_PATHS, value: /var/lib/forebay}
+        # Of masters, workers and gateways whose CacheCluster names none. Empty: the default of Kubernetes.
+        - {name: FOREBAY_OPERATOR_PRIORITY_CLASS, value: forebay}
         # Namespaces to serve, separated by commas. Empty: all.
         - {name: FOREBAY_OPERATOR_WATCH_NAMESPACES, value: ""}
         - name: FOREBAY_OPERATOR_IDENTITY

@@ -185,3 +185,46 @@ metadata:
 spec:
   policyName: forebay-backup-secret
   validationActions: [Deny]
+---
+# The image of a CacheCluster gets the cloud identity of the ServiceAccounts of its pods. So its author must be allowed to
+# create their tokens. Checked when one is added, and when the image or the variables change.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-pod-accounts
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [forebay.io]
+      apiVersions: ["*"]
+      resources: [cacheclusters]
+      operations: [CREATE, UPDATE]
+  variables:
+  - name: specs
+    expression: "oldObject == null ? [dyn(object.spec)] : [dyn(object.spec), dyn(oldObject.spec)]"
+  # For the masters and each group of workers of a spec: the ServiceAccount, the image and the variables.
+  - name: uses
+    expression: >-
+      variables.specs.map(spec, ((has(spec.masters) ? [dyn(spec.masters)] : []) + spec.workers.map(w, dyn(w))).map(p, [
+      dyn(p.?template.?spec.?serviceAccountName.orValue('')), dyn(spec.?image.orValue('')), dyn(p.?env.orValue([]))]))
+  - name: accounts
+    expression: "variables.uses[0].filter(u, u[0] != '' && (oldObject == null || !(u in variables.uses[1]))).map(u, u[0])"
+  # An expression can afford only two checks, so the right to all names is checked first.
+  - name: anyAccounts
+    expression: "authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).check('create').allowed()"
+  validations:
+  - expression: >-
+      variables.accounts.size() == 0 || variables.anyAccounts ||
+      ([variables.accounts[0]] + variables.accounts.filter(n, n != variables.accounts[0])).all(n,
+      authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(n).check('create').allowed())
+    messageExpression: "'masters and workers can only use ServiceAccounts whose tokens the author of the CacheCluster may create, and you may not create those of ' + variables.accounts.join(', ')"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-pod-accounts
+spec:
+  policyName: forebay-pod-accounts
+  validationActions: [Deny]

@@ -9,7 +9,7 @@ use crate::{
             AUDIENCE, AUTHORITY, Bearer, Refusal, bearer, config_map, controller, member, node,
             operator,
         },
-        name::{Key, MANAGED_BY, MANAGER, Names, labels, uid},
+        name::{CLUSTER, Key, MANAGED_BY, MANAGER, Names, instance_of, label, labels, uid},
         succession::{Succession, succession},
     },
 };
@@ -313,12 +313,29 @@ impl Issuer {
     /// Only pods of Forebay learn anything about their node.
     async fn succession_of(&self, token: String) -> Answer<Succession> {
         let (bearer, pod) = answer!(self.caller(token).await?);
-        answer!(self.holder_of(&bearer, &pod).await?);
+        // The group of a pod that is being deleted may be gone.
+        if pod.metadata.deletion_timestamp.is_none() {
+            answer!(self.holder_of(&bearer, &pod).await?);
+        }
+        let cluster = answer!(self.labelled_cluster(&pod).await?);
         let name = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
         let name = name.unwrap_or_default();
         let node = Api::<Node>::all(self.client.clone()).get_opt(&name).await;
         let node = node.map_err(Error::api(format!("cannot read node {name}")))?;
-        Ok(Ok(succession(&pod, node.as_ref())))
+        Ok(Ok(succession(&pod, node.as_ref(), &cluster.spec.workers)))
+    }
+
+    /// The CacheCluster that the labels of a pod name.
+    async fn labelled_cluster(&self, pod: &Pod) -> Answer<CacheCluster> {
+        let gone = || Refusal::Never("the pod belongs to no CacheCluster".to_owned());
+        let key = answer!(instance_of(&pod.metadata).ok_or_else(gone));
+        let api = Api::<CacheCluster>::namespaced(self.client.clone(), &key.namespace);
+        let cluster = api.get_opt(&key.name).await;
+        let cluster = cluster.map_err(Error::api(format!("cannot read CacheCluster {key}")))?;
+        let is_its = |cluster: &CacheCluster| {
+            label(&pod.metadata, CLUSTER) == cluster.metadata.uid.as_deref()
+        };
+        Ok(cluster.filter(is_its).ok_or_else(gone))
     }
 
     /// Whom the bearer of a token may call himself.

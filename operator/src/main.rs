@@ -19,6 +19,9 @@ struct Flags {
     /// pods that erase cache directories after a CacheCluster was deleted
     #[arg(long, env = "FOREBAY_OPERATOR_IMAGE")]
     image: String,
+    /// PriorityClass of masters, workers and gateways, unless a CacheCluster names another one [default: none]
+    #[arg(long, env = "FOREBAY_OPERATOR_PRIORITY_CLASS")]
+    priority_class: Option<String>,
     /// Directories of nodes that CacheClusters may use as hostPath, separated by commas;
     /// subdirectories are not included
     #[arg(
@@ -99,6 +102,7 @@ async fn run(flags: Flags) -> Result<bool, String> {
     let client = Client::try_from(config).map_err(|e| e.to_string())?;
     let settings = Settings {
         image: flags.image,
+        priority_class: flags.priority_class.filter(|name| !name.is_empty()),
         host_paths: flags.host_paths.into_iter().collect(),
         watch_namespaces: flags
             .watch_namespaces

@@ -28,7 +28,8 @@ use crate::{
 };
 use forebay_rpc::Dialer;
 use forebay_service::{Shutdown, config::ConfigError, http, webhook::Receiver};
-use kube::Client;
+use k8s_openapi::api::core::v1::{LocalObjectReference, Pod};
+use kube::{Api, Client, api::ListParams};
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use std::{
@@ -53,6 +54,8 @@ const PODS_AT_ONCE: u16 = 32;
 pub struct Settings {
     /// Image of masters and workers, unless a CacheCluster names another one.
     pub image: String,
+    /// PriorityClass of masters, workers and gateways, unless a CacheCluster names another one.
+    pub priority_class: Option<String>,
     /// Directories of nodes that CacheClusters may use.
     pub host_paths: HostPaths,
     /// Namespace of the Lease and of the pods that erase cache directories.
@@ -207,6 +210,24 @@ impl Operator {
         })
     }
 
+    /// Those of this replica's pod. None if it runs outside of Kubernetes.
+    async fn pull_secrets(&self) -> Vec<LocalObjectReference> {
+        let pods = Api::<Pod>::namespaced(self.client.clone(), &self.settings.namespace);
+        let own =
+            ListParams::default().fields(&format!("metadata.name={}", self.settings.identity));
+        match pods.list(&own).await {
+            Ok(found) => found
+                .into_iter()
+                .filter_map(|pod| pod.spec?.image_pull_secrets)
+                .flatten()
+                .collect(),
+            Err(error) => {
+                tracing::warn!(%error, "cannot read the operator's pod: erasers get no pull secrets");
+                Vec::new()
+            }
+        }
+    }
+
     fn admission(&self) -> Admission {
         Admission {
             client: self.client.clone(),
@@ -310,6 +331,8 @@ impl Operator {
             metrics: Arc::clone(&self.metrics),
             authority: authority.issuer.certificate().to_owned(),
             image: self.settings.image.clone(),
+            pull_secrets: self.pull_secrets().await,
+            priority_class: self.settings.priority_class.clone(),
             system: namespace.clone(),
             is_ipv6: self.settings.pod_ip.is_some_and(|ip| ip.is_ipv6()),
             host_paths: host_paths.clone(),

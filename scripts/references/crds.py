@@ -17,8 +17,13 @@ required field is needed only if its parent is set. The API server also checks f
 combinations of fields, and its message names the rule."""
 
 COLUMNS = ["Field", "Type", "Description"]
-# Lists of Kubernetes' own types, whose fields Kubernetes documents.
-STANDARD_LISTS = {"conditions": "Condition", "tolerations": "Toleration"}
+# Kubernetes' own types, whose fields Kubernetes documents.
+STANDARD_TYPES = {
+    "affinity": "Affinity",
+    "conditions": "Condition",
+    "tolerations": "Toleration",
+    "topologySpreadConstraints": "TopologySpreadConstraint",
+}
 # Smaller objects are repeated, because that is easier to read than a cross-reference.
 MIN_SHARED_FIELDS = 3
 
@@ -32,13 +37,13 @@ def type_name(path: str, schema: Schema) -> str:
     if schema.get("x-kubernetes-int-or-string"):
         return "integer or string"
     if "items" in schema:
-        item = STANDARD_LISTS.get(path.rpartition(".")[2]) or type_name(path, schema["items"])
+        item = STANDARD_TYPES.get(path.rpartition(".")[2]) or type_name(path, schema["items"])
         limit = f" (at most {schema['maxItems']})" if "maxItems" in schema else ""
         return f"list of {item}{limit}"
     if isinstance(values := schema.get("additionalProperties"), dict):
         return f"map of {type_name(path, values)}"
     if "type" in schema:
-        return str(schema["type"])
+        return STANDARD_TYPES.get(path.rpartition(".")[2]) or str(schema["type"])
     if schema.get("x-kubernetes-preserve-unknown-fields"):
         return "any"
     raise GenerationError(f"crds/yaml: cannot name the type of {path}")
@@ -61,7 +66,7 @@ def rows(prefix: str, parent: Schema, listed: dict[str, str]) -> Iterator[Row]:
         if name in parent.get("required", []):
             kind += "; required"
         text = description(path, schema)
-        inner = {} if name in STANDARD_LISTS else schema.get("items", schema)
+        inner = {} if name in STANDARD_TYPES else schema.get("items", schema)
         fields = inner.get("properties", {})
         first = listed.setdefault(json.dumps([fields, inner.get("required")]), path)
         if first != path and len(fields) >= MIN_SHARED_FIELDS:

@@ -6,6 +6,9 @@ in place of ours. The defaults must equal those in values.yaml.
 {{- if not (hasKey .Values "console") }}
 {{- $_ := set .Values "console" (dict "groups" (list "system:authenticated")) }}
 {{- end }}
+{{- if not (hasKey .Values "cachePriorityClassName") }}
+{{- $_ := set .Values "cachePriorityClassName" "forebay" }}
+{{- end }}
 {{- $isIncomplete := false }}
 {{- range $default := list
   (list .Values "imagePullSecrets" list)

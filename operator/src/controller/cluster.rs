@@ -39,7 +39,7 @@ use k8s_openapi::{
     ByteString,
     api::{
         apps::v1::{DaemonSet, StatefulSet},
-        core::v1::{PersistentVolumeClaim, Secret},
+        core::v1::{LocalObjectReference, PersistentVolumeClaim, Secret},
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
     jiff::{SignedDuration, Timestamp},
@@ -86,6 +86,8 @@ pub(crate) struct ClusterController {
     /// Certificate of the authority for masters and workers, in PEM.
     pub(crate) authority: String,
     pub(crate) image: String,
+    pub(crate) pull_secrets: Vec<LocalObjectReference>,
+    pub(crate) priority_class: Option<String>,
     /// The operator's own namespace.
     pub(crate) system: String,
     /// The first address of each pod is one of IPv6, as is that of this one.
@@ -176,6 +178,8 @@ impl ClusterController {
             now: clock::now(),
             authority: &self.authority,
             image: &self.image,
+            pull_secrets: &self.pull_secrets,
+            priority_class: self.priority_class.as_deref(),
             system: &self.system,
             is_ipv6: self.is_ipv6,
             host_paths: &self.host_paths,

@@ -16,8 +16,8 @@ use crate::{
         cluster::{erase::ERASER, observed_pod::ObservedPod, worker::WORKER},
         dataset::{UserVolume, storage_class, user_claim, volume},
         name::{
-            CLUSTER, COMPONENT, DATASET, DATASET_NAME, DATASET_NAMESPACE, Key, MANAGED_BY, MANAGER,
-            Names, cluster_of, uid,
+            CLUSTER, COMPONENT, DATASET, Key, MANAGED_BY, MANAGER, Names, cluster_of, instance_of,
+            label, labelled_dataset, uid,
         },
         object::Kind,
         succession::is_leaving,
@@ -134,14 +134,14 @@ impl Informers {
         let of_cluster = |queues: &Queues| {
             let queue = queues.clusters.clone();
             move |meta: &ObjectMeta| {
-                if let Some(key) = cluster_key(meta) {
+                if let Some(key) = instance_of(meta) {
                     queue.push(&key);
                 }
             }
         };
         let of_dataset = |queues: &Queues| {
             let (datasets, clusters) = (queues.datasets.clone(), of_cluster(queues));
-            move |meta: &ObjectMeta| match dataset_key(meta) {
+            move |meta: &ObjectMeta| match labelled_dataset(meta) {
                 Some(key) => datasets.push(&key),
                 None => clusters(meta),
             }
@@ -570,18 +570,4 @@ fn reference<K: Resource<DynamicType = ()>>(key: &Key) -> Ref<K> {
 
 fn is_eraser(set: &DaemonSet) -> bool {
     set.labels().get(COMPONENT).is_some_and(|c| c == ERASER)
-}
-
-fn cluster_key(meta: &ObjectMeta) -> Option<Key> {
-    let labels = meta.labels.as_ref()?;
-    labels.get(COMPONENT)?;
-    let name = labels.get("app.kubernetes.io/instance")?;
-    Some(Key::new(meta.namespace.clone()?, name))
-}
-
-fn dataset_key(meta: &ObjectMeta) -> Option<Key> {
-    let labels = meta.labels.as_ref()?;
-    labels.get(DATASET)?;
-    let namespace = labels.get(DATASET_NAMESPACE).or(meta.namespace.as_ref())?;
-    Some(Key::new(namespace, labels.get(DATASET_NAME)?))
 }

@@ -76,6 +76,25 @@ pub fn uid<K: Resource>(object: &K) -> String {
     object.meta().uid.clone().unwrap_or_default()
 }
 
+/// The value of a label.
+pub fn label<'a>(meta: &'a ObjectMeta, name: &str) -> Option<&'a str> {
+    meta.labels.as_ref()?.get(name).map(String::as_str)
+}
+
+/// The CacheCluster that the labels of one of its parts name.
+pub fn instance_of(meta: &ObjectMeta) -> Option<Key> {
+    label(meta, COMPONENT)?;
+    let name = label(meta, "app.kubernetes.io/instance")?;
+    Some(Key::new(meta.namespace.clone()?, name))
+}
+
+/// The Dataset that the labels of a volume, a claim or a ConfigMap name.
+pub fn labelled_dataset(meta: &ObjectMeta) -> Option<Key> {
+    label(meta, DATASET)?;
+    let namespace = label(meta, DATASET_NAMESPACE).or(meta.namespace.as_deref())?;
+    Some(Key::new(namespace, label(meta, DATASET_NAME)?))
+}
+
 /// The CacheCluster that a Dataset refers to.
 pub fn cluster_of(dataset: &Dataset) -> Key {
     let cluster = &dataset.spec.cluster_ref;

@@ -1,5 +1,7 @@
 //! Whether a worker that is told to stop gets a successor on its node (decision 40).
 
+use crate::plan::cluster::scheduling::Nodes;
+use forebay_crds::WorkerGroup;
 use k8s_openapi::api::core::v1::{Node, Pod, Taint, Toleration};
 
 /// Taints of nodes that are about to be removed. They count even if the worker tolerates them.
@@ -30,8 +32,8 @@ pub enum Succession {
     Unknown,
 }
 
-/// For the pod of a worker. `node` is `None` if that was deleted.
-pub fn succession(pod: &Pod, node: Option<&Node>) -> Succession {
+/// For the pod of a worker. `node` is `None` if that was deleted. `groups` are those that its CacheCluster has now.
+pub fn succession(pod: &Pod, node: Option<&Node>, groups: &[WorkerGroup]) -> Succession {
     let Some(node) = node.filter(|node| node.metadata.deletion_timestamp.is_none()) else {
         return Succession::Prevented("the node is being deleted".to_owned());
     };
@@ -46,6 +48,12 @@ pub fn succession(pod: &Pod, node: Option<&Node>) -> Succession {
             .is_some_and(|text| text.contains("node is shutting down"))
     }) {
         return Succession::Prevented("the node is shutting down".to_owned());
+    }
+    if !groups
+        .iter()
+        .any(|group| Nodes::of(&group.pods).contains(node))
+    {
+        return Succession::Prevented("no group of workers selects the node".to_owned());
     }
     let tolerations = pod.spec.iter().flat_map(|spec| &spec.tolerations).flatten();
     let keeps_out = |taint: &&Taint| {
@@ -85,7 +93,28 @@ mod tests {
         let metadata = json!({"deletionTimestamp": is_deleted.then_some("2026-01-01T00:00:00Z")});
         let pod =
             json!({"metadata": metadata, "spec": {"containers": [], "tolerations": tolerations}});
-        succession(&from_value(pod).unwrap(), Some(&from_value(node).unwrap()))
+        let outside =
+            json!({"matchExpressions": [{"key": "pool", "operator": "NotIn", "values": ["old"]}]});
+        let affinity = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [outside]}}});
+        let group = json!({"name": "g", "tiers": [], "template": {"spec": {"affinity": affinity}}});
+        succession(
+            &from_value(pod).unwrap(),
+            Some(&from_value(node).unwrap()),
+            &[from_value(group).unwrap()],
+        )
+    }
+
+    #[test]
+    fn a_node_that_the_workers_have_left_gets_no_successor() {
+        let of_pool = |pool| {
+            of(
+                true,
+                &json!([]),
+                json!({"metadata": {"labels": {"pool": pool}}}),
+            )
+        };
+        assert_eq!(of_pool("new"), Succession::Expected);
+        assert!(matches!(of_pool("old"), Succession::Prevented(_)));
     }
 
     #[test]

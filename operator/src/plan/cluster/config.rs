@@ -203,6 +203,7 @@ mod tests {
     use super::*;
 
     const SETUP: Setup<'static> = Setup {
+        priority_class: None,
         image: "",
         operator_image: "",
         seal: "",

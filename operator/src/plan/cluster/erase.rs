@@ -8,7 +8,8 @@ use crate::plan::{
     cluster::{
         footprint::{Directories, Footprint},
         layout::NODE_RUN,
-        pod::{host_directory, mount, node_selector, quantities, root_with, seccomp, tolerations},
+        pod::{host_directory, mount, quantities, root_with, seccomp},
+        scheduling::{Nodes, node_selector, tolerations},
         worker::WORKER,
     },
     name::{CLUSTER, COMPONENT, GROUP, Labels, Names, hash, labels},
@@ -18,9 +19,9 @@ use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy},
         core::v1::{
-            Affinity, Container, NodeAffinity, NodeSelector, NodeSelectorRequirement,
-            NodeSelectorTerm, PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec,
-            PodTemplateSpec, ResourceRequirements, Toleration,
+            Affinity, Container, LocalObjectReference, NodeAffinity, NodeSelector,
+            NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, PodAntiAffinity,
+            PodSecurityContext, PodSpec, PodTemplateSpec, ResourceRequirements, Toleration,
         },
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
@@ -56,6 +57,7 @@ pub fn objects(
     footprint: &Footprint<'_>,
     allowed: &HostPaths,
     image: &str,
+    pull_secrets: &[LocalObjectReference],
     namespace: &str,
 ) -> Vec<DaemonSet> {
     let groups = cluster.spec.workers.iter();
@@ -63,7 +65,16 @@ pub fn objects(
     let used = footprint.by_directories().into_iter();
     let used = used.map(|(directories, nodes)| Target::of_nodes(directories, &nodes));
     (groups.chain(used))
-        .map(|target| daemon_set(&Names::of(cluster), target, allowed, image, namespace))
+        .map(|target| {
+            daemon_set(
+                &Names::of(cluster),
+                target,
+                allowed,
+                image,
+                pull_secrets,
+                namespace,
+            )
+        })
         .collect()
 }
 
@@ -72,8 +83,7 @@ struct Target<'a> {
     name: String,
     directories: Directories<'a>,
     node_selector: Option<Labels>,
-    /// A node must match one of them, if there are any.
-    terms: Vec<NodeSelectorTerm>,
+    nodes: Nodes,
     tolerations: Vec<Toleration>,
 }
 
@@ -86,7 +96,8 @@ impl<'a> Target<'a> {
             name: group.name.clone(),
             directories: paths.map(|path| path.trim_end_matches('/')).collect(),
             node_selector: Some(node_selector(&group.pods)),
-            terms: others.into_iter().collect(),
+            nodes: Nodes::matching(others.into_iter().collect())
+                .and(&Nodes::by_affinity(&group.pods)),
             tolerations: [tolerations(&group.pods), down.into()].concat(),
         }
     }
@@ -98,7 +109,7 @@ impl<'a> Target<'a> {
             name: hash(&format!("{directories:?} {nodes:?}")),
             directories: directories.clone(),
             node_selector: None,
-            terms: nodes.iter().map(|node| by_name("In", [*node])).collect(),
+            nodes: Nodes::matching(nodes.iter().map(|node| by_name("In", [*node])).collect()),
             tolerations: vec![tolerate(None)],
         }
     }
@@ -131,6 +142,7 @@ fn daemon_set(
     target: Target<'_>,
     allowed: &HostPaths,
     image: &str,
+    pull_secrets: &[LocalObjectReference],
     namespace: &str,
 ) -> DaemonSet {
     let mut paths = target.directories;
@@ -147,12 +159,15 @@ fn daemon_set(
         let path = format!("{path}/{}", names.uid);
         host_directory(&format!("directory-{n}"), path)
     });
-    let node_affinity = (!target.terms.is_empty()).then(|| NodeAffinity {
-        required_during_scheduling_ignored_during_execution: Some(NodeSelector {
-            node_selector_terms: target.terms,
-        }),
-        ..NodeAffinity::default()
-    });
+    let node_affinity = target
+        .nodes
+        .terms()
+        .map(|node_selector_terms| NodeAffinity {
+            required_during_scheduling_ignored_during_execution: Some(NodeSelector {
+                node_selector_terms,
+            }),
+            ..NodeAffinity::default()
+        });
     let spec = PodSpec {
         automount_service_account_token: Some(false),
         enable_service_links: Some(false),
@@ -171,6 +186,7 @@ fn daemon_set(
         containers: vec![container("done", image, &["--wait"], paths.len())],
         volumes: Some(volumes.collect()),
         node_selector: target.node_selector,
+        image_pull_secrets: (!pull_secrets.is_empty()).then(|| pull_secrets.to_vec()),
         ..PodSpec::default()
     };
     DaemonSet {
@@ -278,6 +294,7 @@ mod tests {
             &Footprint::default(),
             &allowed,
             "ours",
+            &[],
             "forebay-system",
         );
         let json = sets.iter().map(|set| serde_json::to_value(set).unwrap());

@@ -18,7 +18,7 @@ use k8s_openapi::{
             StatefulSetSpec,
         },
         core::v1::{
-            Affinity, ConfigMap, PersistentVolumeClaim, PodAffinityTerm, PodAntiAffinity, Service,
+            ConfigMap, PersistentVolumeClaim, PodAffinityTerm, PodAntiAffinity, Service,
             ServicePort, ServiceSpec, WeightedPodAffinityTerm,
         },
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
@@ -76,7 +76,7 @@ pub fn objects(
             .into_iter()
             .collect(),
         certificates: config::certificates(MASTER_VOLUME),
-        affinity: apart(&selector),
+        apart: apart(&selector),
         config_map: names.master(),
         optional_file: Some(id_file()),
         config_hash: file.hash,
@@ -144,7 +144,7 @@ fn id_file() -> String {
 }
 
 /// Prefers a node without another master.
-fn apart(masters: &LabelSelector) -> Affinity {
+fn apart(masters: &LabelSelector) -> PodAntiAffinity {
     let term = WeightedPodAffinityTerm {
         weight: 100,
         pod_affinity_term: PodAffinityTerm {
@@ -153,12 +153,9 @@ fn apart(masters: &LabelSelector) -> Affinity {
             ..PodAffinityTerm::default()
         },
     };
-    Affinity {
-        pod_anti_affinity: Some(PodAntiAffinity {
-            preferred_during_scheduling_ignored_during_execution: Some(vec![term]),
-            ..PodAntiAffinity::default()
-        }),
-        ..Affinity::default()
+    PodAntiAffinity {
+        preferred_during_scheduling_ignored_during_execution: Some(vec![term]),
+        ..PodAntiAffinity::default()
     }
 }
 

@@ -16,6 +16,7 @@ pub mod observed;
 pub mod observed_pod;
 pub mod pod;
 pub mod recovery;
+pub mod scheduling;
 pub mod status;
 pub mod task;
 #[cfg(test)]
@@ -52,6 +53,8 @@ pub struct Setup<'a> {
     pub image: &'a str,
     /// For containers that run as root.
     pub operator_image: &'a str,
+    /// For pods whose settings name none.
+    pub priority_class: Option<&'a str>,
     /// Uid of the Secret with the key for credentials.
     pub seal: &'a str,
     /// Certificate of the authority, in PEM.
@@ -203,6 +206,7 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
         &footprint,
         observed.host_paths,
         observed.image,
+        observed.pull_secrets,
         observed.system,
     );
     Plan {
@@ -241,6 +245,7 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
     let setup = Setup {
         image,
         operator_image: observed.image,
+        priority_class: observed.priority_class,
         seal,
         authority: observed.authority,
         system: observed.system,

@@ -14,7 +14,7 @@ use forebay_crds::{CacheCluster, ObjectRef};
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, StatefulSet},
-        core::v1::{ConfigMap, PersistentVolumeClaim},
+        core::v1::{ConfigMap, LocalObjectReference, PersistentVolumeClaim},
     },
     jiff::Timestamp,
 };
@@ -60,6 +60,10 @@ pub struct Observed<'a> {
     pub authority: &'a str,
     /// The operator's own image, the default for masters and workers.
     pub image: &'a str,
+    /// The Secrets with which the operator's own image is pulled.
+    pub pull_secrets: &'a [LocalObjectReference],
+    /// The default for masters, workers and gateways.
+    pub priority_class: Option<&'a str>,
     /// The operator's own namespace.
     pub system: &'a str,
     /// The first address of each pod is one of IPv6.

@@ -2,19 +2,23 @@
 
 use crate::plan::{
     certificate::AUDIENCE,
-    cluster::{Setup, layout::TOKEN},
+    cluster::{
+        Setup,
+        layout::TOKEN,
+        scheduling::{self, node_selector, tolerations},
+    },
     name::{Labels, Names},
 };
 use forebay_crds::{Kerberos, PodSettings, Quantity, ResourceList};
 use k8s_openapi::{
     api::core::v1::{
-        Affinity, Capabilities, ConfigMapProjection, Container, ContainerPort,
-        EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, HostPathVolumeSource, KeyToPath,
-        Lifecycle, LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimSpec,
+        Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, EnvVar,
+        EnvVarSource, HTTPGetAction, HostPathVolumeSource, KeyToPath, Lifecycle,
+        LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimSpec, PodAntiAffinity,
         PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ProjectedVolumeSource,
         ResourceRequirements, SELinuxOptions, SeccompProfile, SecretProjection, SecretVolumeSource,
-        SecurityContext, ServiceAccountTokenProjection, Toleration, Volume, VolumeMount,
-        VolumeProjection, VolumeResourceRequirements,
+        SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
+        VolumeResourceRequirements,
     },
     apimachinery::pkg::{api::resource, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
@@ -51,7 +55,8 @@ pub struct Daemon<'a> {
     pub volumes: Vec<Volume>,
     /// Directory of its certificate.
     pub certificates: String,
-    pub affinity: Affinity,
+    /// Keeps it away from its own kind.
+    pub apart: PodAntiAffinity,
     /// ConfigMap with `NAME.toml`.
     pub config_map: String,
     /// Another file that it may have.
@@ -178,6 +183,7 @@ impl Daemon<'_> {
         let annotations = std::iter::once((CONFIG_HASH, self.config_hash)).chain(seal);
         let annotations = annotations.map(|(name, value)| (name.to_owned(), value));
         let annotations = metadata.annotations.into_iter().chain(annotations);
+        let selector = names.selector(name);
         let labels = metadata.labels.into_iter().chain(labels.clone());
         let pull_secrets = spec.image_pull_secrets.into_iter();
         let pull_secrets: Vec<_> = pull_secrets
@@ -214,7 +220,13 @@ impl Daemon<'_> {
                     fs_group_change_policy: Some("OnRootMismatch".to_owned()),
                     ..PodSecurityContext::default()
                 }),
-                affinity: Some(self.affinity),
+                affinity: Some(scheduling::affinity(spec.affinity, self.apart)),
+                topology_spread_constraints: scheduling::spread(
+                    spec.topology_spread_constraints,
+                    &selector,
+                    name,
+                ),
+                service_account_name: spec.service_account_name,
                 init_containers: chown(&container, is_host_path, self.setup.operator_image)
                     .map(|init| vec![init]),
                 containers: vec![container],
@@ -223,7 +235,10 @@ impl Daemon<'_> {
                 scheduler_name: spec.scheduler_name,
                 node_selector: Some(node_selector(settings)),
                 tolerations: Some(tolerations(settings)).filter(|all| !all.is_empty()),
-                priority_class_name: settings.priority_class_name.clone(),
+                priority_class_name: settings
+                    .priority_class_name
+                    .clone()
+                    .or(self.setup.priority_class.map(str::to_owned)),
                 ..PodSpec::default()
             }),
         }
@@ -462,18 +477,6 @@ pub fn seccomp() -> SeccompProfile {
         type_: "RuntimeDefault".to_owned(),
         ..SeccompProfile::default()
     }
-}
-
-/// The nodes that the user selects, of those that can run the image.
-pub fn node_selector(settings: &PodSettings) -> BTreeMap<String, String> {
-    let linux = ("kubernetes.io/os".to_owned(), "linux".to_owned());
-    let given = settings.node_selector.clone().into_iter();
-    given.chain([linux]).collect()
-}
-
-/// The taints that the user tolerates.
-pub fn tolerations(settings: &PodSettings) -> Vec<Toleration> {
-    settings.tolerations.iter().map(Toleration::from).collect()
 }
 
 /// Resources of containers and volumes, by name.

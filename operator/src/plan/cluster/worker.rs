@@ -14,7 +14,7 @@ use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet},
         core::v1::{
-            Affinity, ConfigMap, EmptyDirVolumeSource, EnvVar, EphemeralVolumeSource,
+            ConfigMap, EmptyDirVolumeSource, EnvVar, EphemeralVolumeSource,
             PersistentVolumeClaimTemplate, PodAffinityTerm, PodAntiAffinity, Volume, VolumeMount,
         },
     },
@@ -80,7 +80,7 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         mounts,
         volumes,
         certificates: config::certificates(&layout::worker_volume(group)),
-        affinity: one_per_node(&names, WORKER, group),
+        apart: one_per_node(&names, WORKER, group),
         config_map: name.clone(),
         optional_file: None,
         config_hash: file.hash,
@@ -144,7 +144,7 @@ pub fn update_strategy(group: &WorkerGroup) -> DaemonSetUpdateStrategy {
 }
 
 /// A node has one worker and one gateway of a cluster: two workers would share its socket.
-pub fn one_per_node(names: &Names, component: &str, group: &WorkerGroup) -> Affinity {
+pub fn one_per_node(names: &Names, component: &str, group: &WorkerGroup) -> PodAntiAffinity {
     let requirement = |key: &str, operator: &str, value: &str| LabelSelectorRequirement {
         key: key.to_owned(),
         operator: operator.to_owned(),
@@ -163,12 +163,9 @@ pub fn one_per_node(names: &Names, component: &str, group: &WorkerGroup) -> Affi
         label_selector: Some(other_groups),
         ..PodAffinityTerm::default()
     };
-    Affinity {
-        pod_anti_affinity: Some(PodAntiAffinity {
-            required_during_scheduling_ignored_during_execution: Some(vec![term]),
-            ..PodAntiAffinity::default()
-        }),
-        ..Affinity::default()
+    PodAntiAffinity {
+        required_during_scheduling_ignored_during_execution: Some(vec![term]),
+        ..PodAntiAffinity::default()
     }
 }
 

@@ -118,7 +118,7 @@ pub fn of_group(
         mounts,
         volumes,
         certificates: config::certificates(GATEWAY_VOLUME),
-        affinity: one_per_node(&names, GATEWAY, group),
+        apart: one_per_node(&names, GATEWAY, group),
         config_map: name.clone(),
         optional_file: None,
         config_hash: file.hash,

@@ -16,7 +16,10 @@ use crate::plan::{
     view::{Tier, View, Worker},
 };
 use forebay_crds::ObjectRef;
-use k8s_openapi::{api::apps::v1::DaemonSet, jiff::Timestamp};
+use k8s_openapi::{
+    api::{apps::v1::DaemonSet, core::v1::LocalObjectReference},
+    jiff::Timestamp,
+};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -180,6 +183,10 @@ impl Case {
                 key: None,
             },
             image: "forebay:1",
+            pull_secrets: &[LocalObjectReference {
+                name: "registry".to_owned(),
+            }],
+            priority_class: Some("forebay"),
             system: "forebay-system",
             is_ipv6: false,
             host_paths: &self.host_paths,

@@ -125,3 +125,43 @@ fn an_edit_replaces_pods_and_another_number_of_masters_does_not() {
     let lru = |c: &mut Case| c.cluster.spec.workers[0].eviction = forebay_crds::Eviction::Lru;
     assert_ne!(hash(&lru, "DaemonSet"), hash(&|_| {}, "DaemonSet"));
 }
+
+#[test]
+fn pods_get_a_priority_an_account_and_their_place() {
+    let pod = |case: &Case, kind: &str| {
+        let set = case
+            .applied()
+            .into_iter()
+            .find(|it| it["kind"] == kind)
+            .unwrap();
+        set["spec"]["template"]["spec"].clone()
+    };
+    let mut case = Case::default();
+    assert_eq!(pod(&case, "StatefulSet")["priorityClassName"], "high");
+    assert_eq!(pod(&case, "DaemonSet")["priorityClassName"], "forebay");
+    let spread = |case: &Case| pod(case, "StatefulSet")["topologySpreadConstraints"][0].clone();
+    assert_eq!(spread(&case)["topologyKey"], "topology.kubernetes.io/zone");
+    assert!(pod(&case, "DaemonSet")["topologySpreadConstraints"].is_null());
+
+    let away = json!({"weight": 1, "podAffinityTerm": {"topologyKey": "rack"}});
+    let template = json!({"spec": {
+        "serviceAccountName": "cache",
+        "affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [away]}},
+        "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule"}],
+    }});
+    case.cluster.spec.masters.pods.template = serde_json::from_value(template).unwrap();
+    let master = pod(&case, "StatefulSet");
+    assert_eq!(master["serviceAccountName"], "cache");
+    let apart =
+        &master["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
+    assert_eq!([&apart[0], &apart[1]["weight"]], [&away, &json!(100)]);
+    assert_eq!(spread(&case)["topologyKey"], "rack");
+    assert_eq!(
+        spread(&case)["labelSelector"]["matchLabels"]["forebay.io/cluster"],
+        "U"
+    );
+    assert_eq!(
+        pod(&case.deleted(), "DaemonSet")["imagePullSecrets"],
+        json!([{"name": "registry"}])
+    );
+}
