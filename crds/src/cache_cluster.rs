@@ -2,7 +2,7 @@
 
 use crate::{
     Access, Backup, CacheClusterStatus, Duration, Gateway, NamespaceLimits, PodSettings, Quantity,
-    SecretRef, SourceClaim, Tier, schema,
+    RestoreFrom, SecretRef, SourceClaim, Tier, schema,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::{CustomResource, KubeSchema};
@@ -165,6 +165,10 @@ pub struct Masters {
     /// Backups of the metadata, from which masters that have lost it start. Defaults to none: they start empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
+    /// Starts the cluster from the newest backup of another one. It has no effect once the cluster has run, so it can stay in
+    /// the manifest. Defaults to starting empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_from: Option<RestoreFrom>,
     /// Where they run and what they get.
     #[serde(flatten)]
     pub pods: PodSettings,
@@ -176,6 +180,7 @@ impl Default for Masters {
             replicas: one(),
             storage: MasterStorage::default(),
             backup: None,
+            restore_from: None,
             pods: PodSettings::default(),
         }
     }

@@ -16,6 +16,7 @@ pub struct CacheClusterStatus {
     /// `Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained.
     /// `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the
     /// cluster cannot be deleted because Datasets use it. `GatewayReady`, with `spec.gateway`: a gateway serves S3 clients.
+    /// `Reconciling` or `Stalled`: the spec is not in effect yet, or cannot be.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -70,6 +71,9 @@ pub struct MastersStatus {
     /// The last backup that has succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_backup: Option<BackupStatus>,
+    /// Whether the cluster has never run, and waits for the backup of `spec.masters.restoreFrom`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restoring: bool,
 }
 
 /// State of a group of workers.

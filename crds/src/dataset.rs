@@ -267,7 +267,7 @@ pub struct DatasetStatus {
     pub observed_generation: Option<i64>,
     /// `Ready`: pods can read the Dataset. `Progressing`: a change is being applied. `Degraded`:
     /// pods can read the Dataset, but a mount has failed. The message names the mount and what to
-    /// do.
+    /// do. `Reconciling` or `Stalled`: the spec is not in effect yet, or cannot be.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

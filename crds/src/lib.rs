@@ -42,7 +42,7 @@ mod warmup_policy;
 
 pub use access::Access;
 pub use auth::Auth;
-pub use backup::{Backup, BackupStatus};
+pub use backup::{Backup, BackupStatus, RestoreFrom};
 pub use cache::*;
 pub use cache_cluster::*;
 pub use claim::SourceClaim;

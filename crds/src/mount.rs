@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 #[x_kube(validation = Rule::new("!has(self.auth) || !has(self.secretRef)").message("can have only one of auth and secretRef"))]
 #[x_kube(validation = Rule::new("!has(self.events) || (has(self.events.sqs) ? self.uri.startsWith('s3://') : has(self.events.pubsub) ? self.uri.startsWith('gs://') : !has(self.events.azureQueue) || self.uri.startsWith('az://'))")
     .message("events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"))]
+#[x_kube(validation = Rule::new("!has(self.frozenDigest) || has(self.frozen)").message("frozenDigest requires frozen"))]
 #[x_kube(validation = Rule::new("!has(self.move) || has(self.secondary)").message("move requires secondary: set or remove both"))]
 #[x_kube(validation = Rule::new("!has(self.move) || !has(self.secondary) || !has(self.secondary.readOnly) || !self.secondary.readOnly || (self.move.to == 'primary' && !has(self.move.deleteSourceAfter))")
     .message("with secondary.readOnly, move.to must be primary, and move.deleteSourceAfter must not be set"))]
@@ -71,6 +72,12 @@ pub struct Mount {
     #[schemars(length(max = 63))]
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+$')").message("must be letters, digits, '.', '_' and '-'"))]
     pub frozen: Option<String>,
+    /// The digest that the frozen list must have, as `status.revisions` shows it. With another list, the Dataset is not ready,
+    /// and a new Dataset serves no pod. Defaults to accepting any list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    #[x_kube(validation = Rule::new("self.matches('^[0-9a-f]{32}$')").message("must be 32 hexadecimal digits, as in status.revisions"))]
+    pub frozen_digest: Option<String>,
     /// Source of notifications with which changes in the store of `uri` show at once. Queues are read with the credentials
     /// of that store. Defaults to none: changes show after `sync`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

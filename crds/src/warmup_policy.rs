@@ -210,7 +210,8 @@ pub struct WarmupPolicyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// `Ready`: the policy can run. `Progressing`: a run is in progress. `Complete`: the last run
-    /// loaded all files. `Degraded`: some files could not be loaded.
+    /// loaded all files. `Degraded`: some files could not be loaded. `Reconciling` or `Stalled`: the policy
+    /// cannot run yet, or not at all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -186,6 +186,48 @@ spec:
   policyName: forebay-backup-secret
   validationActions: [Deny]
 ---
+# The same holds for the credentials of spec.masters.restoreFrom.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-restore-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [forebay.io]
+      apiVersions: ["*"]
+      resources: [cacheclusters]
+      operations: [CREATE, UPDATE]
+  variables:
+  - name: secret
+    expression: "dyn(object.spec).?masters.?restoreFrom.?auth.?secretRef.?name.orValue('')"
+  - name: account
+    expression: "dyn(object.spec).?masters.?restoreFrom.?auth.?serviceAccountName.orValue('')"
+  - name: isUnchanged
+    expression: >-
+      oldObject != null && dyn(oldObject.spec).?masters.?restoreFrom == dyn(object.spec).?masters.?restoreFrom &&
+      oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
+  validations:
+  - expression: >-
+      variables.secret == '' || variables.isUnchanged ||
+      authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(variables.secret).check('get').allowed()
+    messageExpression: "'restoreFrom can only use a Secret that the author of the CacheCluster may read, and you may not read ' + variables.secret"
+    reason: Forbidden
+  - expression: >-
+      variables.account == '' || variables.isUnchanged ||
+      authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(variables.account).check('create').allowed()
+    messageExpression: "'restoreFrom can only use a ServiceAccount whose tokens the author of the CacheCluster may create, and you may not create those of ' + variables.account"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-restore-secret
+spec:
+  policyName: forebay-restore-secret
+  validationActions: [Deny]
+---
 # The image of a CacheCluster gets the cloud identity of the ServiceAccounts of its pods. So its author must be allowed to
 # create their tokens. Checked when one is added, and when the image or the variables change.
 apiVersion: admissionregistration.k8s.io/v1

@@ -112,14 +112,16 @@ impl ClusterController {
         };
         let watched = keys::watched(&cluster, &tenants).into_iter();
         let watched = watched.map(|slot| slot.secret).chain([seal_key.clone()]);
-        let of_backups = backup::secret(&cluster).map(|name| Key::new(&key.namespace, name));
+        let of_backups = backup::secrets(&cluster).map(|name| Key::new(&key.namespace, name));
+        let of_backups: Vec<Key> = of_backups.collect();
         let mut secrets = self
             .secrets
             .refer(&user, &watched.chain(of_backups.clone()).collect());
-        let of_backups =
-            of_backups.and_then(|key| Some((key.name.clone(), secrets.get(&key)?.credentials())));
-        let of_backups = of_backups.into_iter().collect();
-        let tokens = backup::token(&cluster).into_iter().collect();
+        let of_backups = of_backups
+            .into_iter()
+            .filter_map(|key| Some((key.name.clone(), secrets.get(&key)?.credentials())));
+        let of_backups = of_backups.collect();
+        let tokens = backup::tokens(&cluster).collect();
         let tokens = self.tokens.of(&names.uid, &key.namespace, tokens).await;
         let seal = secrets.remove(&seal_key).unwrap_or(SecretState::Loading);
         let masters = self.masters(&cluster, &names, &seal);
@@ -322,6 +324,9 @@ impl ClusterController {
         self.status.write(cluster, before, &plan.status).await?;
         for finding in condition::transitions(conditions, &plan.findings) {
             self.events.emit_transition(cluster, finding).await;
+        }
+        if let Some((reason, note)) = plan.note.as_ref().filter(|_| plan.finalizer) {
+            self.events.emit(cluster, false, *reason, note).await;
         }
         Ok(())
     }

@@ -376,6 +376,14 @@ impl Informers {
         })
     }
 
+    /// The Dataset for which a volume was created or adopted.
+    pub(crate) fn dataset_of(&self, volume: &PersistentVolume) -> Option<Arc<Dataset>> {
+        let dataset = self
+            .datasets
+            .get(&reference(&labelled_dataset(&volume.metadata)?))?;
+        (dataset.metadata.uid.as_deref() == label(&volume.metadata, DATASET)).then_some(dataset)
+    }
+
     /// The volumes that a cluster serves.
     pub(crate) fn volumes_of(&self, cluster: &Names) -> Vec<Arc<PersistentVolume>> {
         (self.volumes).state_filter(|volume| volume::cluster(volume) == Some(&cluster.uid))

@@ -6,6 +6,7 @@ use crate::{
     masters::{gateway::GatewayPublisher, group::MasterGroup, recovery::await_mounts},
     plan::{
         access::{self, Granted},
+        dataset::may_serve,
         view::View,
     },
 };
@@ -60,7 +61,13 @@ pub(super) async fn publish(
         let Some(cluster) = informers.clusters.get(&cluster) else {
             return;
         };
-        let volumes = informers.volumes_of(names);
+        let mut volumes = informers.volumes_of(names);
+        let all = volumes.len();
+        volumes.retain(|volume| {
+            let dataset = informers.dataset_of(volume);
+            dataset.is_none_or(|dataset| may_serve(&dataset, &view.table, &view.usage))
+        });
+        let are_withheld = volumes.len() < all;
         let buckets = gateway.plan(&cluster, &volumes, &view, &informers);
         let users = informers.claim_users.state();
         let mut needed = access::needed(&informers.pods_of(names), &volumes, &users);
@@ -94,7 +101,7 @@ pub(super) async fn publish(
             tokio::select! {
                 () = sleep(wait) => {}
                 _ = changes.changed() => {}
-                () = masters.wait_for(|view| gateway.is_outdated(view) || awaits(view, resend_at)) => {}
+                () = masters.wait_for(|next| gateway.is_outdated(next) || awaits(next, resend_at) || are_withheld && next.seen > view.seen) => {}
             }
         }
     }

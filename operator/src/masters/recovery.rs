@@ -70,6 +70,7 @@ async fn call(channel: Channel, request: Request) -> Result<Option<BackupStatus>
                 uri,
                 name: stored.name,
                 bytes: stored.bytes,
+                other_clusters: stored.other_clusters,
             }))
         }
     }

@@ -32,11 +32,11 @@ reasons! {
     Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MasterDiskFilling MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
-    MountFailed Mounting MoveFailing NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady
+    MountFailed Mounting MoveFailing NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady OtherBackups
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
-    TokenNotIssued Unreadable UpgradePending UploadsFailing VolumeExpansionFailed VolumeOutdated VolumePending VolumeReplaced Waiting
+    TokenNotIssued Unreadable UpgradePending UploadsFailing VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
     WaitingForWarmup WarmupComplete WarmupNotFound WarmupTimedOut
     WebhookFailed WorkersDown WorkersStarting
 }

@@ -77,12 +77,15 @@ pub enum Disk {
     Empty,
     /// Nothing, and it asks the others to add it.
     Joining,
+    /// That of another CacheCluster, which it compares with the disks of the others.
+    Restored,
     Kept,
 }
 
 impl From<v1::HelloResponse> for Disk {
     fn from(hello: v1::HelloResponse) -> Disk {
         match (hello.node, hello.cluster.is_empty()) {
+            _ if hello.restored_index > 0 => Disk::Restored,
             (0, _) => Disk::Empty,
             (_, true) => Disk::Joining,
             (_, false) => Disk::Kept,

@@ -3,6 +3,7 @@
 use crate::plan::{
     cluster::{
         observed::Observed,
+        recovery,
         task::{Plan, Request, Task},
     },
     dataset::{
@@ -12,7 +13,7 @@ use crate::plan::{
     reason::Reason,
     schedule::Times,
 };
-use forebay_crds::{Backup, BackupStatus, CacheCluster};
+use forebay_crds::{Backup, BackupStatus, CacheCluster, RestoreFrom, Store};
 use forebay_proto::{
     convert::mount_request,
     v1::{MountRequest, StoreBackupRequest},
@@ -24,48 +25,52 @@ use std::time::Duration;
 /// The pause after a backup has failed.
 const RETRY: Duration = Duration::from_mins(1);
 
-/// The name of the Secret that the backups need.
-pub fn secret(cluster: &CacheCluster) -> Option<String> {
-    Some(
-        cluster
-            .spec
-            .masters
-            .backup
-            .as_ref()?
-            .store()
-            .auth(None)
-            .secret_ref?
-            .name,
-    )
+/// The stores of backups that are in use.
+fn stores(cluster: &CacheCluster) -> impl Iterator<Item = Store<'_>> {
+    let masters = &cluster.spec.masters;
+    let restored = masters
+        .restore_from
+        .iter()
+        .filter(|_| recovery::is_restoring(cluster));
+    masters
+        .backup
+        .iter()
+        .map(Backup::store)
+        .chain(restored.map(RestoreFrom::store))
 }
 
-/// The token that they need.
-pub fn token(cluster: &CacheCluster) -> Option<TokenSpec> {
-    let store = cluster.spec.masters.backup.as_ref()?.store();
-    auth::token(store, store.auth(None).service_account_name?).ok()
+/// The names of the Secrets that they need.
+pub fn secrets(cluster: &CacheCluster) -> impl Iterator<Item = String> {
+    stores(cluster).filter_map(|store| Some(store.auth(None).secret_ref?.name))
 }
 
-/// Their store, with its sealed credentials. `Err(None)`: those are being loaded.
+/// The tokens that they need.
+pub fn tokens(cluster: &CacheCluster) -> impl Iterator<Item = TokenSpec> {
+    stores(cluster)
+        .filter_map(|store| auth::token(store, store.auth(None).service_account_name?).ok())
+}
+
+/// A store of backups, with its sealed credentials. `Err(None)`: those are being loaded.
 pub(super) fn store(
-    backup: &Backup,
+    store: Store<'_>,
     cluster: &CacheCluster,
     sources: &Sources<'_>,
 ) -> Result<MountRequest, Option<String>> {
     let endpoints = cluster.spec.allowed_endpoints.iter().map(String::as_str);
     let networks: Vec<_> = ["public", "private"].into_iter().chain(endpoints).collect();
-    let mut options = backup.store().options();
+    let mut options = store.options();
     options.insert(NETWORKS.key.to_owned(), networks.join(","));
     options.insert(WRITE.to_owned(), "through".to_owned());
     // No Dataset has that path, so the credentials open for none.
     let mut wanted = Wanted {
         before: None,
         path: "/".to_owned(),
-        uri: backup.uri.clone(),
+        uri: store.uri.to_owned(),
         options,
         sync: SyncPolicy::Never,
         credentials: None,
     };
-    match auth::add_from(sources, backup.store(), None, &mut wanted) {
+    match auth::add_from(sources, store, None, &mut wanted) {
         Ok(()) => Ok(mount_request(&wanted.spec())),
         Err(Standing::Failed { message, .. }) => Err(Some(message)),
         Err(_) => Err(None),
@@ -85,6 +90,26 @@ pub(super) fn last<'a>(observed: &'a Observed<'_>) -> Option<&'a BackupStatus> {
             .as_ref()
     };
     observed.tasks.last_backup.as_ref().or_else(reported)
+}
+
+/// The event of a cluster that has started empty, once its first backup has found those of others.
+pub(super) fn others(observed: &Observed<'_>) -> Option<(Reason, String)> {
+    let reported = observed.cluster.status.as_ref()?.masters.as_ref()?;
+    let first = observed
+        .tasks
+        .last_backup
+        .as_ref()
+        .filter(|_| reported.last_backup.is_none())?;
+    let is_restored =
+        observed.cluster.spec.masters.restore_from.is_some() || observed.view.loss.is_some();
+    (!first.other_clusters.is_empty() && !is_restored).then(|| {
+        let text = format!(
+            "{} also has backups of cluster {}: if this cluster replaces that one, delete it, and create it again with spec.masters.restoreFrom",
+            first.uri,
+            first.other_clusters.join(", ")
+        );
+        (Reason::OtherBackups, text)
+    })
 }
 
 pub(super) fn plan(observed: &Observed<'_>) -> Plan {
@@ -115,7 +140,7 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
     let Some(quorum) = &observed.view.quorum else {
         return plan;
     };
-    let error = match store(backup, observed.cluster, &observed.sources) {
+    let error = match store(backup.store(), observed.cluster, &observed.sources) {
         Ok(store) if plan.is_backup_due => {
             let request = StoreBackupRequest {
                 store: Some(store),

@@ -171,6 +171,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         status,
         task,
         is_backup_due: backup.is_backup_due,
+        note: backup::others(observed),
         requeue_after: [look, backup.requeue_after, recovery.requeue_after]
             .into_iter()
             .flatten()
@@ -298,9 +299,9 @@ fn grow(observed: &Observed<'_>) -> Vec<(Key, String)> {
 
 /// Mounts of Datasets that were deleted while no master was reachable. Mounts elsewhere belong to
 /// somebody else, and scratch mounts have the only copy of their files. None while a Dataset cannot
-/// be read: it may own them.
+/// be read: it may own them. None after a loss either, until that is released: Datasets may be restored later than their cluster.
 fn orphans(observed: &Observed<'_>) -> Vec<String> {
-    if !observed.unreadable.is_empty() {
+    if !observed.unreadable.is_empty() || observed.view.loss.is_some() {
         return Vec::new();
     }
     let table = &observed.view.table;

@@ -7,16 +7,29 @@ use crate::plan::{
         task::{Plan, Request, Task},
     },
     dataset::mount::{Table, Wanted},
-    name::{Key, MASTER_PORTS, Names, root},
+    name::{Key, MASTER_PORTS, Names, root, uid},
     reason::Reason,
     view::Disk,
 };
-use forebay_crds::Dataset;
+use forebay_crds::{Backup, CacheCluster, Dataset, RestoreFrom};
 use forebay_proto::v1::HealRequest;
 use std::{sync::Arc, time::Duration};
 
 /// The pause after a recovery has failed.
 const RETRY: Duration = Duration::from_secs(10);
+
+/// Whether the cluster has never run, and its masters wait for a backup of another one. They still wait if `restoreFrom` was
+/// removed meanwhile.
+pub(super) fn is_restoring(cluster: &CacheCluster) -> bool {
+    match cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.masters.as_ref())
+    {
+        Some(masters) if masters.cluster_id.is_some() => masters.restoring,
+        _ => cluster.spec.masters.restore_from.is_some(),
+    }
+}
 
 /// The identity and the feature level to remember. Masters that have founded another cluster do not replace them, unless workers
 /// accept these masters.
@@ -31,7 +44,15 @@ pub(super) fn identity(observed: &Observed<'_>) -> Option<(String, u32)> {
     let is_ours = |(id, _): &(String, u32)| {
         known.as_ref().is_none_or(|(known, _)| known == id) || !observed.view.workers.is_empty()
     };
-    observed.view.cluster.clone().filter(is_ours).or(known)
+    // A restored cluster is another one than its source, which may still run (decision 84).
+    let restored = || is_restoring(observed.cluster).then(|| (uid(observed.cluster), 0));
+    observed
+        .view
+        .cluster
+        .clone()
+        .filter(is_ours)
+        .or(known)
+        .or_else(restored)
 }
 
 /// A command for people that runs in a master.
@@ -59,12 +80,19 @@ pub(super) fn loss(observed: &Observed<'_>) -> Option<(Reason, String)> {
 
 /// Its fault is why the cluster is not ready. `masters`: how many there are.
 pub(super) fn plan(observed: &Observed<'_>, masters: u32) -> Plan {
-    let (view, Some((id, level))) = (observed.view, identity(observed)) else {
-        return Plan::default();
-    };
+    let view = observed.view;
     let waiting = |reason, message| Plan {
         fault: Some((reason, message)),
         ..Plan::default()
+    };
+    if view.disks.values().any(|disk| *disk == Disk::Restored)
+        && view.disks.len() == masters as usize
+    {
+        let text = "the disks of the masters were written for another CacheCluster: starting from the newest";
+        return waiting(Reason::Recovering, text.to_owned());
+    }
+    let Some((id, level)) = identity(observed) else {
+        return Plan::default();
     };
     if view
         .cluster
@@ -80,7 +108,8 @@ pub(super) fn plan(observed: &Observed<'_>, masters: u32) -> Plan {
             .collect()
     };
     let [silent, kept, empty] = [None, Some(Disk::Kept), Some(Disk::Empty)].map(with);
-    if 2 * (silent.len() + kept.len()) > masters as usize {
+    let is_starting = is_restoring(observed.cluster) && !(silent.is_empty() && kept.is_empty());
+    if is_starting || 2 * (silent.len() + kept.len()) > masters as usize {
         return Plan::default();
     }
     let pod = |id: &u64| Names::of(observed.cluster).master_pod(*id);
@@ -119,20 +148,31 @@ pub(super) fn plan(observed: &Observed<'_>, masters: u32) -> Plan {
 }
 
 fn heal(observed: &Observed<'_>, master: u64, level: u32) -> Plan {
-    let (mut plan, spec) = (
-        Plan::default(),
-        observed.cluster.spec.masters.backup.as_ref(),
-    );
-    let error = match spec
-        .map(|spec| backup::store(spec, observed.cluster, &observed.sources))
-        .transpose()
-    {
+    let spec = &observed.cluster.spec.masters;
+    let is_restoring = is_restoring(observed.cluster);
+    let source = spec.restore_from.as_ref().filter(|_| is_restoring);
+    let (store, field, what) = if is_restoring {
+        (
+            source.map(RestoreFrom::store),
+            "restoreFrom",
+            "the new cluster has no metadata yet",
+        )
+    } else {
+        (
+            spec.backup.as_ref().map(Backup::store),
+            "backup",
+            "all masters have lost their metadata",
+        )
+    };
+    let mut plan = Plan::default();
+    let sealed = store.map(|store| backup::store(store, observed.cluster, &observed.sources));
+    let error = match sealed.transpose() {
         Ok(store) => {
             let request = Request::Heal(HealRequest {
                 store,
-                needs_backup: backup::last(observed).is_some(),
+                needs_backup: is_restoring || backup::last(observed).is_some(),
                 level,
-                from_cluster: String::new(),
+                from_cluster: source.map(|it| it.cluster.clone()).unwrap_or_default(),
             });
             plan.attempt(
                 &observed.tasks,
@@ -143,18 +183,17 @@ fn heal(observed: &Observed<'_>, master: u64, level: u32) -> Plan {
         }
         Err(why) => why,
     };
-    let lost = "all masters have lost their metadata";
-    plan.fault = Some(match (error, spec) {
+    plan.fault = Some(match (error, store) {
         (Some(why), Some(_)) => (
             Reason::RecoveryFailed,
-            format!("{lost}: {why}; correct that, or remove spec.masters.backup to start empty"),
+            format!("{what}: {why}; correct that, or remove spec.masters.{field} to start empty"),
         ),
-        (Some(why), None) => (Reason::RecoveryFailed, format!("{lost}: {why}")),
-        (None, Some(spec)) => (
+        (Some(why), None) => (Reason::RecoveryFailed, format!("{what}: {why}")),
+        (None, Some(store)) => (
             Reason::Recovering,
-            format!("{lost}: restoring it from {}", spec.uri),
+            format!("{what}: restoring it from {}", store.uri),
         ),
-        (None, None) => (Reason::Recovering, format!("{lost}: starting empty")),
+        (None, None) => (Reason::Recovering, format!("{what}: starting empty")),
     });
     plan
 }

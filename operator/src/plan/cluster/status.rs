@@ -73,6 +73,7 @@ pub fn status(facts: &Facts<'_>) -> (Vec<Finding>, CacheClusterStatus) {
         cluster_id,
         feature_level: level.filter(|level| *level > 0),
         last_backup: backup::last(observed).cloned(),
+        restoring: recovery::is_restoring(cluster) && view.cluster.is_none(),
     };
     let workers = groups.iter().map(|group| WorkerGroupStatus {
         name: group.name.to_owned(),

@@ -3,7 +3,7 @@
 use super::{
     Masters, Observed, Plan, UserVolume,
     claim::{self, VolumeAndClaim},
-    has_finalizer, mount, status, unmount_next, volume,
+    has_finalizer, mount, status, unmount_next, volume, was_served,
 };
 use crate::plan::{
     condition::{DEGRADED, DELETION_BLOCKED, Finding, PROGRESSING, READY},
@@ -19,12 +19,6 @@ use std::time::Duration;
 pub const RELEASE_AFTER: SignedDuration = SignedDuration::from_secs(60);
 /// … or have failed to unmount it this many times.
 const REFUSALS: u32 = 5;
-
-/// Whether masters have reported its files.
-fn was_mounted(dataset: &Dataset) -> bool {
-    let status = dataset.status.as_ref();
-    status.is_some_and(|status| status.under_store.is_some())
-}
 
 /// Whether workers may have files that the under store lacks. No timeout deletes such a Dataset.
 fn may_be_dirty(dataset: &Dataset) -> bool {
@@ -133,7 +127,7 @@ fn next_step(observed: &Observed<'_>) -> Plan {
     match observed.masters {
         // The mounts are deleted with the cluster, or by the operator if it stays.
         Masters::NoLeader { .. }
-            if cluster.metadata.deletion_timestamp.is_some() || !was_mounted(dataset) =>
+            if cluster.metadata.deletion_timestamp.is_some() || !was_served(dataset) =>
         {
             gone(None)
         }

@@ -134,12 +134,17 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
             let webhook = observed
                 .webhook
                 .filter(|_| events.iter().any(|it| it.url.is_some()));
+            let figures = if may_serve(observed.dataset, table, usage) {
+                status::figures(observed.dataset, usage, observed.now)
+            } else {
+                DatasetStatus::default()
+            };
             DatasetStatus {
                 events,
                 webhook_ca: webhook.map(|it| it.authority.clone()),
                 moving: moving::figures(observed.dataset, usage),
                 revisions: revision::figures(observed.dataset, table, usage),
-                ..status::figures(observed.dataset, usage, observed.now)
+                ..figures
             }
         }
         Masters::NoLeader { .. } => status::unchanged(observed.dataset),
@@ -150,6 +155,35 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     };
     reclaim::plan(observed, &mut plan);
     plan
+}
+
+/// Whether the masters have reported figures for a Dataset, so that existing mounts are its own.
+fn was_served(dataset: &Dataset) -> bool {
+    dataset
+        .status
+        .as_ref()
+        .is_some_and(|status| status.under_store.is_some())
+}
+
+/// Whether pods may see what the masters have at the path of a Dataset. A new Dataset may find the mounts of a former one of
+/// its name there, or another list than it names.
+pub fn may_serve(dataset: &Dataset, table: &Table, usage: &BTreeMap<String, MountUsage>) -> bool {
+    let is_own = || {
+        let root = root(&Key::of(dataset));
+        let wanted = dataset
+            .spec
+            .mounts
+            .iter()
+            .map(|mount| Wanted::new(&root, mount, None));
+        let mut wanted: Vec<Wanted> = wanted.collect();
+        wanted.retain(|it| {
+            table
+                .get(&it.path)
+                .is_some_and(|row| it.shows_files_of(row))
+        });
+        mount::unwanted(&root, table, &wanted).is_empty()
+    };
+    was_served(dataset) || is_own() && revision::have_their_digests(dataset, table, usage)
 }
 
 /// The claims whose pods prefer nodes that cache the data.
@@ -371,9 +405,7 @@ fn mounts(
 ) {
     let dataset = observed.dataset;
     let root = root(&Key::of(dataset));
-    // The masters have reported figures for it, so that existing mounts are its own.
-    let status = dataset.status.as_ref();
-    let in_use = status.is_some_and(|status| status.under_store.is_some());
+    let in_use = was_served(dataset);
     let mut found = Vec::new();
     let mut all = Vec::new();
     for mount in &dataset.spec.mounts {

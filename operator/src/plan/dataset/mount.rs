@@ -6,7 +6,7 @@ use forebay_crds::Mount;
 use forebay_proto::v1::mount_request::Before;
 use forebay_types::{
     Code, MountSpec, Sealed, SealedId, SyncPolicy,
-    mount_option::{COMMIT, SECONDARY},
+    mount_option::{COMMIT, FROZEN, SECONDARY},
 };
 use forebay_ufs_spec::one_of;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -102,6 +102,12 @@ impl Wanted {
             uses_former_secondary: false,
             is_spreading: false,
         }
+    }
+
+    /// Whether a row has the same stores, and the same name of a frozen list.
+    pub fn shows_files_of(&self, row: &Row) -> bool {
+        let is_same = |option: &&str| self.options.get(*option) == row.options.get(*option);
+        self.uri == row.uri && [SECONDARY, FROZEN].iter().all(is_same)
     }
 
     /// A restored backup may have an earlier one.

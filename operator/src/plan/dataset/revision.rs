@@ -125,6 +125,23 @@ pub(super) fn figures(dataset: &Dataset, table: &Table, usage: &Usage) -> Vec<Re
         .collect()
 }
 
+fn is_named(mount: &Mount, list: &FreezeStatus) -> bool {
+    mount
+        .frozen_digest
+        .as_ref()
+        .is_none_or(|digest| *digest == list.digest)
+}
+
+/// Whether every mount that names a digest has that list.
+pub(super) fn have_their_digests(dataset: &Dataset, table: &Table, usage: &Usage) -> bool {
+    let mut named = dataset
+        .spec
+        .mounts
+        .iter()
+        .filter(|mount| mount.frozen_digest.is_some());
+    named.all(|mount| matches!(reported(dataset, mount, table, usage), Some((_, Some(list))) if is_named(mount, &list)))
+}
+
 /// A Dataset is ready when its lists are complete. `findings` are those of its mounts.
 pub(super) fn amend(findings: &mut [Finding], dataset: &Dataset, table: &Table, usage: &Usage) {
     for mount in &dataset.spec.mounts {
@@ -139,6 +156,13 @@ pub(super) fn amend(findings: &mut [Finding], dataset: &Dataset, table: &Table, 
             list.state(),
             list.trouble().map(|why| format!("{}: {why}", mount.path)),
         ) {
+            (State::Frozen, _) if !is_named(mount, &list) => {
+                let why = format!(
+                    "{}: the list has the digest {}, not that of frozenDigest: restore a backup with that list, or correct frozenDigest",
+                    mount.path, list.digest
+                );
+                *ready = Finding::no(READY, Reason::FreezeBroken, why);
+            }
             (State::Frozen, None) => {}
             (State::Frozen, Some(why)) => {
                 *degraded = Finding::yes(DEGRADED, Reason::FreezeBroken, why);

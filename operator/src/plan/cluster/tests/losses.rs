@@ -139,3 +139,87 @@ fn another_identity_counts_only_when_workers_accept_it() {
         ("C", Reason::RecoveryFailed)
     );
 }
+
+fn restoring() -> Case {
+    let mut case = lose(Case::default(), &[Empty; 3]);
+    let source = json!({"uri": "s3://old", "cluster": "OLD", "auth": {"anonymous": true}});
+    case.cluster.spec.masters.restore_from = serde_json::from_value(source).unwrap();
+    case
+}
+
+fn heal_request(case: &Case) -> (Option<String>, String) {
+    let Request::Heal(request) = case.plan().task.unwrap().request else {
+        panic!("a backup without a leader");
+    };
+    (
+        request.store.map(|it| it.mount.unwrap().uri),
+        request.from_cluster,
+    )
+}
+
+#[test]
+fn restore_from_acts_only_until_the_cluster_has_run() {
+    let mut case = restoring();
+    let from_old = (Some("s3://old".to_owned()), "OLD".to_owned());
+    assert_eq!(heal_request(&case), from_old);
+    assert_eq!(
+        case.applied()[1]["data"]["master.cluster"],
+        "U",
+        "the masters wait"
+    );
+    case.cluster.status = Some(case.plan().status);
+    assert_eq!(heal_request(&case), from_old);
+    for starting in [&[Empty, Empty][..], &[Kept, Joining, Empty]] {
+        let plan = lose(restoring(), starting).plan();
+        assert_eq!(
+            (plan.task, plan.findings[0].reason),
+            (None, Reason::MastersStarting)
+        );
+    }
+
+    let source = case.cluster.spec.masters.restore_from.take();
+    assert_eq!(heal_request(&case), (None, String::new()), "given up");
+    case.cluster.spec.masters.restore_from = source;
+
+    case.view = Case::default().view;
+    case.view.cluster = Some(("U".to_owned(), 2));
+    case.cluster.status = Some(case.plan().status);
+    assert_eq!(
+        heal_request(&lose(case, &[Empty; 3])),
+        (None, String::new())
+    );
+}
+
+#[test]
+fn restored_disks_precede_restore_from() {
+    let plan = lose(restoring(), &[Empty, Disk::Restored, Empty]).plan();
+    assert_eq!(
+        (plan.task, plan.findings[0].reason),
+        (None, Reason::Recovering)
+    );
+}
+
+#[test]
+fn the_first_backup_of_an_empty_cluster_mentions_those_of_others() {
+    let mut case = public();
+    let masters = case
+        .cluster
+        .status
+        .as_mut()
+        .unwrap()
+        .masters
+        .as_mut()
+        .unwrap();
+    case.tasks.last_backup = masters.last_backup.take();
+    assert_eq!(case.plan().note, None);
+    case.tasks.last_backup.as_mut().unwrap().other_clusters = vec!["OLD".to_owned()];
+    assert!(
+        case.plan()
+            .note
+            .unwrap()
+            .1
+            .contains("backups of cluster OLD")
+    );
+    case.cluster.status = Some(case.plan().status);
+    assert_eq!(case.plan().note, None, "only once");
+}

@@ -478,3 +478,47 @@ fn a_restored_backup_changes_neither_commit_nor_digest() {
         ("Lost", Some("new"))
     );
 }
+
+#[test]
+fn a_new_dataset_serves_neither_the_store_of_its_predecessor_nor_another_list() {
+    let digest = "0".repeat(32);
+    let mounts = json!([{"uri": "s3://b", "secretRef": {"name": "s"}, "frozen": "v1", "frozenDigest": digest}]);
+    let case = |uri: &str, name: &str, digest: &str| {
+        let mut row = row(uri, "k");
+        row.options.insert("frozen".to_owned(), name.to_owned());
+        let mut list = forebay_proto::v1::FreezeStatus {
+            name: name.to_owned(),
+            digest: digest.to_owned(),
+            since_ns: 1,
+            ..Default::default()
+        };
+        list.set_state(forebay_proto::v1::freeze_status::State::Frozen);
+        let usage = MountUsage {
+            frozen: Some(list),
+            ..MountUsage::default()
+        };
+        Case {
+            dataset: dataset(&mounts),
+            table: Some([("/ns/d".to_owned(), row)].into()),
+            usage: [("/ns/d".to_owned(), usage)].into(),
+            ..Case::default()
+        }
+    };
+    for (case, expected) in [
+        (case("s3://b", "v1", &digest), true),
+        (case("s3://former", "v1", &digest), false),
+        (case("s3://b", "v0", &digest), false),
+        (case("s3://b", "v1", "other"), false),
+    ] {
+        assert_eq!(
+            may_serve(&case.dataset, case.table.as_ref().unwrap(), &case.usage),
+            expected
+        );
+        assert_eq!(case.plan().figures.under_store.is_some(), expected);
+    }
+    assert!(case("s3://b", "v1", &digest).plan().findings[0].holds);
+    assert_eq!(
+        case("s3://b", "v1", "other").plan().findings[0].reason,
+        Reason::FreezeBroken
+    );
+}
