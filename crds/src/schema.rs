@@ -39,13 +39,21 @@ pub(crate) fn texts(max_length: u32) -> Schema {
     })
 }
 
-/// A type of Kubernetes without its descriptions, which would make the definition too large for `kubectl apply`.
+/// A type of Kubernetes with limits, and without its descriptions, which would make the definition too large for `kubectl apply`.
 pub(crate) fn of_kubernetes<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = T::json_schema(generator);
     let shorten = |schema: &mut Schema| {
         if schema.remove("description").is_some() {
             schema.insert("description".to_owned(), "As in a pod.".into());
         }
+        let (keyword, limit) = match schema.get("type").and_then(|kind| kind.as_str()) {
+            Some("array") => ("maxItems", 256),
+            // The longest key of a label.
+            Some("string") => ("maxLength", 317),
+            _ if schema.get("additionalProperties").is_some() => ("maxProperties", 64),
+            _ => return,
+        };
+        schema.insert(keyword.to_owned(), limit.into());
     };
     RecursiveTransform(shorten).transform(&mut schema);
     schema

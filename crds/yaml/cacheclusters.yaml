@@ -751,8 +751,8 @@ spec:
                     type: object
                   priorityClassName:
                     description: >-
-                      Name of the PriorityClass of the pods. Defaults to the default priority of the
-                      Kubernetes cluster.
+                      Name of the PriorityClass of the pods. Defaults to the class `forebay`, which
+                      the installation creates.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -824,6 +824,356 @@ spec:
                     x-kubernetes-validations:
                     - message: requests.memory must not exceed limits.memory
                       rule: "!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || !isQuantity(self.requests.memory) || !isQuantity(self.limits.memory) || quantity(self.requests.memory).compareTo(quantity(self.limits.memory)) <= 0"
+                  restoreFrom:
+                    description: >-
+                      Starts the cluster from the newest backup of another one. It has no effect once
+                      the cluster has run, so it can stay in the manifest. Defaults to starting empty.
+                    properties:
+                      auth:
+                        description: >-
+                          How to authenticate to the store, with a Secret or ServiceAccount in the
+                          namespace of the CacheCluster.
+                        properties:
+                          anonymous:
+                            description: "`true` sends unsigned requests, for public buckets."
+                            type: boolean
+                          secretRef:
+                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                            properties:
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          serviceAccountName:
+                            description: "ServiceAccount in the same namespace. Its tokens are exchanged for temporary credentials of the identity in the options: `roleArn` for s3, `identityProvider` for gs, `tenantId` and `clientId` for az. The author of this object must be allowed to create its tokens."
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
+                            type: string
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "requires exactly one of secretRef, serviceAccountName and anonymous: true"
+                          rule: "[has(self.secretRef), has(self.serviceAccountName), has(self.anonymous) && self.anonymous].exists_one(x, x)"
+                      cluster:
+                        description: "ID of that cluster: its `status.masters.clusterId`, which is also the name of its directory below `uri`."
+                        maxLength: 64
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "must be the ID of a cluster, such as 0b9c3c1e-6f0a-4c1b-9d53-2a7e5f8d4c10: list the directories below uri"
+                          rule: self.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')
+                      options:
+                        description: Options of the store, as in the mount of a Dataset.
+                        properties:
+                          account:
+                            description: Storage account. Only for az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          acl:
+                            description: >-
+                              Canned ACL of uploads and copies, such as `bucket-owner-full-control`. Only for
+                              s3 and gs.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          anonymous:
+                            description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
+                            x-kubernetes-preserve-unknown-fields: true
+                          clientId:
+                            description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          connectTimeout:
+                            description: >-
+                              Maximum time to connect, including TLS. Defaults to `5s`. Only for s3, gs, az
+                              and hf.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          connections:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Maximum number of concurrent requests per process and mount. Defaults to `256`.
+                              Only for s3, gs, az, hdfs and hf.
+                            maximum: 10000.0
+                            minimum: 1.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          dirMode:
+                            description: Permissions of all directories. Defaults to `0755`.
+                            maximum: 511.0
+                            minimum: 0.0
+                            type: integer
+                          encryptionScope:
+                            description: Encryption scope of uploads. Only for az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          endpoint:
+                            description: >-
+                              URL of the service without the bucket, such as `https://host:port`. Only for
+                              s3, gs, az and hf.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be http://host:port or https://host:port, without user and query
+                              rule: self.matches('^https?://[^@?#]+$')
+                          fileMode:
+                            description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                            maximum: 511.0
+                            minimum: 0.0
+                            type: integer
+                          gid:
+                            description: Number of the group of all files and directories.
+                            format: int64
+                            maximum: 4294967295.0
+                            minimum: 0.0
+                            type: integer
+                          identityProvider:
+                            description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          idleTimeout:
+                            description: >-
+                              Maximum pause within a response before the rest is requested again. Defaults to
+                              `10s`. Only for s3, gs, az, hdfs and hf.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          kmsKeyName:
+                            description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          links:
+                            description: >-
+                              With `copy`, `link` copies a file in the store, and fails if the new name
+                              exists. Defaults to `off`. Only for s3, gs, az, hdfs and pvc.
+                            enum:
+                            - "off"
+                            - copy
+                            type: string
+                          listParallel:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Maximum number of concurrent requests to list a large directory; `1` lists it
+                              sequentially. Defaults to `16`. Only for s3, gs and hdfs.
+                            maximum: 256.0
+                            minimum: 1.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          listing:
+                            description: "`false` for a bucket whose objects may be read but not listed: files open by path, and directories cannot be read. Defaults to `true`. Only for s3, gs and az."
+                            type: boolean
+                          pathStyle:
+                            description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
+                            x-kubernetes-preserve-unknown-fields: true
+                          region:
+                            description: Region of the bucket. Only for s3.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          requestTimeout:
+                            description: >-
+                              Maximum time to wait for a response. Defaults to `15s`. Only for s3, gs, az,
+                              hdfs and hf.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          requesterPays:
+                            description: "`true` pays for requests to a bucket whose owner has enabled Requester Pays. Defaults to `false`. Only for s3."
+                            type: boolean
+                          retries:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Maximum number of retries of a request after transient failures. Defaults to
+                              `6`. Only for s3, gs, az, hdfs and hf.
+                            maximum: 100.0
+                            minimum: 0.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          retryBudget:
+                            anyOf:
+                            - {}
+                            - {}
+                            description: >-
+                              Number of retries that a mount can make in a row; ten successful requests
+                              restore one. Defaults to `100`. Only for s3, gs, az, hdfs and hf.
+                            maximum: 1000000.0
+                            minimum: 0.0
+                            pattern: ^[0-9]{1,7}$
+                            x-kubernetes-int-or-string: true
+                          roleArn:
+                            description: "With a ServiceAccount: ARN of the IAM role that trusts it. Only for s3."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          sse:
+                            description: Server-side encryption that uploads and copies ask for. Only for s3.
+                            enum:
+                            - AES256
+                            - aws:kms
+                            - aws:kms:dsse
+                            type: string
+                          sseKmsKeyId:
+                            description: >-
+                              ID, ARN or alias of the KMS key for uploads and copies; implies `sse=aws:kms`.
+                              Only for s3.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          storageClass:
+                            description: >-
+                              Storage class of new objects, such as `STANDARD_IA` or `NEARLINE`; in Azure the
+                              access tier, such as `Cool`. Only for s3, gs and az.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          symlinks:
+                            description: >-
+                              With `show`, read-only mounts list a symbolic link as `NAME` instead of the
+                              file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
+                            enum:
+                            - files
+                            - show
+                            type: string
+                          syncRequests:
+                            description: "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour. Only for s3, gs, az and hdfs."
+                            format: int64
+                            maximum: 1000000.0
+                            minimum: 1.0
+                            type: integer
+                          syncTimeout:
+                            description: >-
+                              Maximum time to compare cached metadata with the store; after that, cached
+                              metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
+                              gs, az and hdfs.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a duration such as 500ms, 10s or 2m
+                              rule: >-
+                                self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          tenantId:
+                            description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                          tokenEndpoint:
+                            description: "With a ServiceAccount: URL of the service that exchanges its token, such as `https://host:port`. Only for s3, gs and az."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be http://host:port or https://host:port, without user and query
+                              rule: self.matches('^https?://[^@?#]+$')
+                          uid:
+                            description: Number of the user who owns all files and directories.
+                            format: int64
+                            maximum: 4294967295.0
+                            minimum: 0.0
+                            type: integer
+                          user:
+                            description: User name that is sent to HDFS. Only for hdfs.
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be letters, digits, '.', '_' and '-'
+                              rule: self.matches('^[A-Za-z0-9._-]+$')
+                        type: object
+                      uri:
+                        description: Its `spec.masters.backup.uri`, such as `s3://backups/forebay`.
+                        maxLength: 1280
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix,
+                            hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without
+                            user, password and '?'
+                          rule: >-
+                            self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255}|pvc://[A-Za-z0-9.-]{1,255}|hf://[A-Za-z0-9._-]{1,255})(/[^?]*)?$')
+                        - message: must have no empty name, . or .. in its path
+                          rule: "!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')"
+                    required:
+                    - cluster
+                    - uri
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
+                        requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse,
+                        sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
+                        syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: >-
+                        supported options of gs:// are endpoint, anonymous, listing, identityProvider,
+                        tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode,
+                        uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
+                        idleTimeout, connections, listParallel, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: >-
+                        supported options of az:// are endpoint, anonymous, listing, account, tenantId,
+                        clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope,
+                        fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
+                        idleTimeout, connections, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                    - message: >-
+                        supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid,
+                        gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
+                        listParallel, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                    - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
+                      rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retries) || has(self.options.retryBudget) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: >-
+                        supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid,
+                        gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget
+                      rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.links) || has(self.options.symlinks) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    - message: auth is required for a bucket
+                      rule: has(self.auth) || self.uri.startsWith('hdfs://')
+                    - message: uri must name a bucket or HDFS
+                      rule: "!self.uri.startsWith('pvc://') && !self.uri.startsWith('hf://')"
                   storage:
                     default:
                       size: 10Gi
@@ -900,6 +1250,619 @@ spec:
                       spec:
                         description: Specification of the pods.
                         properties:
+                          affinity:
+                            description: >-
+                              Affinity, as in a pod. It adds to the rule that keeps masters, or workers, on
+                              different nodes. Defaults to none.
+                            properties:
+                              nodeAffinity:
+                                description: As in a pod.
+                                properties:
+                                  preferredDuringSchedulingIgnoredDuringExecution:
+                                    description: As in a pod.
+                                    items:
+                                      description: As in a pod.
+                                      properties:
+                                        preference:
+                                          description: As in a pod.
+                                          properties:
+                                            matchExpressions:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                            matchFields:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                          type: object
+                                        weight:
+                                          description: As in a pod.
+                                          format: int32
+                                          type: integer
+                                      required:
+                                      - preference
+                                      - weight
+                                      type: object
+                                    maxItems: 256
+                                    type: array
+                                  requiredDuringSchedulingIgnoredDuringExecution:
+                                    description: As in a pod.
+                                    properties:
+                                      nodeSelectorTerms:
+                                        description: As in a pod.
+                                        items:
+                                          description: As in a pod.
+                                          properties:
+                                            matchExpressions:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                            matchFields:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                          type: object
+                                        maxItems: 256
+                                        type: array
+                                    required:
+                                    - nodeSelectorTerms
+                                    type: object
+                                type: object
+                              podAffinity:
+                                description: As in a pod.
+                                properties:
+                                  preferredDuringSchedulingIgnoredDuringExecution:
+                                    description: As in a pod.
+                                    items:
+                                      description: As in a pod.
+                                      properties:
+                                        podAffinityTerm:
+                                          description: As in a pod.
+                                          properties:
+                                            labelSelector:
+                                              description: As in a pod.
+                                              properties:
+                                                matchExpressions:
+                                                  description: As in a pod.
+                                                  items:
+                                                    description: As in a pod.
+                                                    properties:
+                                                      key:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      operator:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      values:
+                                                        description: As in a pod.
+                                                        items:
+                                                          maxLength: 317
+                                                          type: string
+                                                        maxItems: 256
+                                                        type: array
+                                                    required:
+                                                    - key
+                                                    - operator
+                                                    type: object
+                                                  maxItems: 256
+                                                  type: array
+                                                matchLabels:
+                                                  additionalProperties:
+                                                    maxLength: 317
+                                                    type: string
+                                                  description: As in a pod.
+                                                  maxProperties: 64
+                                                  type: object
+                                              type: object
+                                            matchLabelKeys:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                            mismatchLabelKeys:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                            namespaceSelector:
+                                              description: As in a pod.
+                                              properties:
+                                                matchExpressions:
+                                                  description: As in a pod.
+                                                  items:
+                                                    description: As in a pod.
+                                                    properties:
+                                                      key:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      operator:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      values:
+                                                        description: As in a pod.
+                                                        items:
+                                                          maxLength: 317
+                                                          type: string
+                                                        maxItems: 256
+                                                        type: array
+                                                    required:
+                                                    - key
+                                                    - operator
+                                                    type: object
+                                                  maxItems: 256
+                                                  type: array
+                                                matchLabels:
+                                                  additionalProperties:
+                                                    maxLength: 317
+                                                    type: string
+                                                  description: As in a pod.
+                                                  maxProperties: 64
+                                                  type: object
+                                              type: object
+                                            namespaces:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                            topologyKey:
+                                              description: As in a pod.
+                                              maxLength: 317
+                                              type: string
+                                          required:
+                                          - topologyKey
+                                          type: object
+                                        weight:
+                                          description: As in a pod.
+                                          format: int32
+                                          type: integer
+                                      required:
+                                      - podAffinityTerm
+                                      - weight
+                                      type: object
+                                    maxItems: 256
+                                    type: array
+                                  requiredDuringSchedulingIgnoredDuringExecution:
+                                    description: As in a pod.
+                                    items:
+                                      description: As in a pod.
+                                      properties:
+                                        labelSelector:
+                                          description: As in a pod.
+                                          properties:
+                                            matchExpressions:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                maxLength: 317
+                                                type: string
+                                              description: As in a pod.
+                                              maxProperties: 64
+                                              type: object
+                                          type: object
+                                        matchLabelKeys:
+                                          description: As in a pod.
+                                          items:
+                                            maxLength: 317
+                                            type: string
+                                          maxItems: 256
+                                          type: array
+                                        mismatchLabelKeys:
+                                          description: As in a pod.
+                                          items:
+                                            maxLength: 317
+                                            type: string
+                                          maxItems: 256
+                                          type: array
+                                        namespaceSelector:
+                                          description: As in a pod.
+                                          properties:
+                                            matchExpressions:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                maxLength: 317
+                                                type: string
+                                              description: As in a pod.
+                                              maxProperties: 64
+                                              type: object
+                                          type: object
+                                        namespaces:
+                                          description: As in a pod.
+                                          items:
+                                            maxLength: 317
+                                            type: string
+                                          maxItems: 256
+                                          type: array
+                                        topologyKey:
+                                          description: As in a pod.
+                                          maxLength: 317
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    maxItems: 256
+                                    type: array
+                                type: object
+                              podAntiAffinity:
+                                description: As in a pod.
+                                properties:
+                                  preferredDuringSchedulingIgnoredDuringExecution:
+                                    description: As in a pod.
+                                    items:
+                                      description: As in a pod.
+                                      properties:
+                                        podAffinityTerm:
+                                          description: As in a pod.
+                                          properties:
+                                            labelSelector:
+                                              description: As in a pod.
+                                              properties:
+                                                matchExpressions:
+                                                  description: As in a pod.
+                                                  items:
+                                                    description: As in a pod.
+                                                    properties:
+                                                      key:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      operator:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      values:
+                                                        description: As in a pod.
+                                                        items:
+                                                          maxLength: 317
+                                                          type: string
+                                                        maxItems: 256
+                                                        type: array
+                                                    required:
+                                                    - key
+                                                    - operator
+                                                    type: object
+                                                  maxItems: 256
+                                                  type: array
+                                                matchLabels:
+                                                  additionalProperties:
+                                                    maxLength: 317
+                                                    type: string
+                                                  description: As in a pod.
+                                                  maxProperties: 64
+                                                  type: object
+                                              type: object
+                                            matchLabelKeys:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                            mismatchLabelKeys:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                            namespaceSelector:
+                                              description: As in a pod.
+                                              properties:
+                                                matchExpressions:
+                                                  description: As in a pod.
+                                                  items:
+                                                    description: As in a pod.
+                                                    properties:
+                                                      key:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      operator:
+                                                        description: As in a pod.
+                                                        maxLength: 317
+                                                        type: string
+                                                      values:
+                                                        description: As in a pod.
+                                                        items:
+                                                          maxLength: 317
+                                                          type: string
+                                                        maxItems: 256
+                                                        type: array
+                                                    required:
+                                                    - key
+                                                    - operator
+                                                    type: object
+                                                  maxItems: 256
+                                                  type: array
+                                                matchLabels:
+                                                  additionalProperties:
+                                                    maxLength: 317
+                                                    type: string
+                                                  description: As in a pod.
+                                                  maxProperties: 64
+                                                  type: object
+                                              type: object
+                                            namespaces:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                            topologyKey:
+                                              description: As in a pod.
+                                              maxLength: 317
+                                              type: string
+                                          required:
+                                          - topologyKey
+                                          type: object
+                                        weight:
+                                          description: As in a pod.
+                                          format: int32
+                                          type: integer
+                                      required:
+                                      - podAffinityTerm
+                                      - weight
+                                      type: object
+                                    maxItems: 256
+                                    type: array
+                                  requiredDuringSchedulingIgnoredDuringExecution:
+                                    description: As in a pod.
+                                    items:
+                                      description: As in a pod.
+                                      properties:
+                                        labelSelector:
+                                          description: As in a pod.
+                                          properties:
+                                            matchExpressions:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                maxLength: 317
+                                                type: string
+                                              description: As in a pod.
+                                              maxProperties: 64
+                                              type: object
+                                          type: object
+                                        matchLabelKeys:
+                                          description: As in a pod.
+                                          items:
+                                            maxLength: 317
+                                            type: string
+                                          maxItems: 256
+                                          type: array
+                                        mismatchLabelKeys:
+                                          description: As in a pod.
+                                          items:
+                                            maxLength: 317
+                                            type: string
+                                          maxItems: 256
+                                          type: array
+                                        namespaceSelector:
+                                          description: As in a pod.
+                                          properties:
+                                            matchExpressions:
+                                              description: As in a pod.
+                                              items:
+                                                description: As in a pod.
+                                                properties:
+                                                  key:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  operator:
+                                                    description: As in a pod.
+                                                    maxLength: 317
+                                                    type: string
+                                                  values:
+                                                    description: As in a pod.
+                                                    items:
+                                                      maxLength: 317
+                                                      type: string
+                                                    maxItems: 256
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              maxItems: 256
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                maxLength: 317
+                                                type: string
+                                              description: As in a pod.
+                                              maxProperties: 64
+                                              type: object
+                                          type: object
+                                        namespaces:
+                                          description: As in a pod.
+                                          items:
+                                            maxLength: 317
+                                            type: string
+                                          maxItems: 256
+                                          type: array
+                                        topologyKey:
+                                          description: As in a pod.
+                                          maxLength: 317
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    maxItems: 256
+                                    type: array
+                                type: object
+                            type: object
                           imagePullSecrets:
                             description: >-
                               Secrets with the credentials of the registry, in the namespace of the
@@ -947,6 +1910,95 @@ spec:
                                     type: string
                                 type: object
                             type: object
+                          serviceAccountName:
+                            description: >-
+                              ServiceAccount of the pods, in the namespace of the CacheCluster. You must be
+                              allowed to create its tokens. Defaults to `default`.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          topologySpreadConstraints:
+                            description: >-
+                              Spread constraints, as in a pod. One without a `labelSelector` counts these
+                              pods. By default, masters prefer different zones.
+                            items:
+                              description: As in a pod.
+                              properties:
+                                labelSelector:
+                                  description: As in a pod.
+                                  properties:
+                                    matchExpressions:
+                                      description: As in a pod.
+                                      items:
+                                        description: As in a pod.
+                                        properties:
+                                          key:
+                                            description: As in a pod.
+                                            maxLength: 317
+                                            type: string
+                                          operator:
+                                            description: As in a pod.
+                                            maxLength: 317
+                                            type: string
+                                          values:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      maxItems: 256
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        maxLength: 317
+                                        type: string
+                                      description: As in a pod.
+                                      maxProperties: 64
+                                      type: object
+                                  type: object
+                                matchLabelKeys:
+                                  description: As in a pod.
+                                  items:
+                                    maxLength: 317
+                                    type: string
+                                  maxItems: 256
+                                  type: array
+                                maxSkew:
+                                  description: As in a pod.
+                                  format: int32
+                                  type: integer
+                                minDomains:
+                                  description: As in a pod.
+                                  format: int32
+                                  type: integer
+                                nodeAffinityPolicy:
+                                  description: As in a pod.
+                                  maxLength: 317
+                                  type: string
+                                nodeTaintsPolicy:
+                                  description: As in a pod.
+                                  maxLength: 317
+                                  type: string
+                                topologyKey:
+                                  description: As in a pod.
+                                  maxLength: 317
+                                  type: string
+                                whenUnsatisfiable:
+                                  description: As in a pod.
+                                  maxLength: 317
+                                  type: string
+                              required:
+                              - maxSkew
+                              - topologyKey
+                              - whenUnsatisfiable
+                              type: object
+                            maxItems: 8
+                            type: array
                         type: object
                     type: object
                   tolerations:
@@ -1091,8 +2143,8 @@ spec:
                       type: object
                     priorityClassName:
                       description: >-
-                        Name of the PriorityClass of the pods. Defaults to the default priority of the
-                        Kubernetes cluster.
+                        Name of the PriorityClass of the pods. Defaults to the class `forebay`, which
+                        the installation creates.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -1217,6 +2269,619 @@ spec:
                         spec:
                           description: Specification of the pods.
                           properties:
+                            affinity:
+                              description: >-
+                                Affinity, as in a pod. It adds to the rule that keeps masters, or workers, on
+                                different nodes. Defaults to none.
+                              properties:
+                                nodeAffinity:
+                                  description: As in a pod.
+                                  properties:
+                                    preferredDuringSchedulingIgnoredDuringExecution:
+                                      description: As in a pod.
+                                      items:
+                                        description: As in a pod.
+                                        properties:
+                                          preference:
+                                            description: As in a pod.
+                                            properties:
+                                              matchExpressions:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                              matchFields:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                            type: object
+                                          weight:
+                                            description: As in a pod.
+                                            format: int32
+                                            type: integer
+                                        required:
+                                        - preference
+                                        - weight
+                                        type: object
+                                      maxItems: 256
+                                      type: array
+                                    requiredDuringSchedulingIgnoredDuringExecution:
+                                      description: As in a pod.
+                                      properties:
+                                        nodeSelectorTerms:
+                                          description: As in a pod.
+                                          items:
+                                            description: As in a pod.
+                                            properties:
+                                              matchExpressions:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                              matchFields:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                            type: object
+                                          maxItems: 256
+                                          type: array
+                                      required:
+                                      - nodeSelectorTerms
+                                      type: object
+                                  type: object
+                                podAffinity:
+                                  description: As in a pod.
+                                  properties:
+                                    preferredDuringSchedulingIgnoredDuringExecution:
+                                      description: As in a pod.
+                                      items:
+                                        description: As in a pod.
+                                        properties:
+                                          podAffinityTerm:
+                                            description: As in a pod.
+                                            properties:
+                                              labelSelector:
+                                                description: As in a pod.
+                                                properties:
+                                                  matchExpressions:
+                                                    description: As in a pod.
+                                                    items:
+                                                      description: As in a pod.
+                                                      properties:
+                                                        key:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        operator:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        values:
+                                                          description: As in a pod.
+                                                          items:
+                                                            maxLength: 317
+                                                            type: string
+                                                          maxItems: 256
+                                                          type: array
+                                                      required:
+                                                      - key
+                                                      - operator
+                                                      type: object
+                                                    maxItems: 256
+                                                    type: array
+                                                  matchLabels:
+                                                    additionalProperties:
+                                                      maxLength: 317
+                                                      type: string
+                                                    description: As in a pod.
+                                                    maxProperties: 64
+                                                    type: object
+                                                type: object
+                                              matchLabelKeys:
+                                                description: As in a pod.
+                                                items:
+                                                  maxLength: 317
+                                                  type: string
+                                                maxItems: 256
+                                                type: array
+                                              mismatchLabelKeys:
+                                                description: As in a pod.
+                                                items:
+                                                  maxLength: 317
+                                                  type: string
+                                                maxItems: 256
+                                                type: array
+                                              namespaceSelector:
+                                                description: As in a pod.
+                                                properties:
+                                                  matchExpressions:
+                                                    description: As in a pod.
+                                                    items:
+                                                      description: As in a pod.
+                                                      properties:
+                                                        key:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        operator:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        values:
+                                                          description: As in a pod.
+                                                          items:
+                                                            maxLength: 317
+                                                            type: string
+                                                          maxItems: 256
+                                                          type: array
+                                                      required:
+                                                      - key
+                                                      - operator
+                                                      type: object
+                                                    maxItems: 256
+                                                    type: array
+                                                  matchLabels:
+                                                    additionalProperties:
+                                                      maxLength: 317
+                                                      type: string
+                                                    description: As in a pod.
+                                                    maxProperties: 64
+                                                    type: object
+                                                type: object
+                                              namespaces:
+                                                description: As in a pod.
+                                                items:
+                                                  maxLength: 317
+                                                  type: string
+                                                maxItems: 256
+                                                type: array
+                                              topologyKey:
+                                                description: As in a pod.
+                                                maxLength: 317
+                                                type: string
+                                            required:
+                                            - topologyKey
+                                            type: object
+                                          weight:
+                                            description: As in a pod.
+                                            format: int32
+                                            type: integer
+                                        required:
+                                        - podAffinityTerm
+                                        - weight
+                                        type: object
+                                      maxItems: 256
+                                      type: array
+                                    requiredDuringSchedulingIgnoredDuringExecution:
+                                      description: As in a pod.
+                                      items:
+                                        description: As in a pod.
+                                        properties:
+                                          labelSelector:
+                                            description: As in a pod.
+                                            properties:
+                                              matchExpressions:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  maxLength: 317
+                                                  type: string
+                                                description: As in a pod.
+                                                maxProperties: 64
+                                                type: object
+                                            type: object
+                                          matchLabelKeys:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                          mismatchLabelKeys:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                          namespaceSelector:
+                                            description: As in a pod.
+                                            properties:
+                                              matchExpressions:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  maxLength: 317
+                                                  type: string
+                                                description: As in a pod.
+                                                maxProperties: 64
+                                                type: object
+                                            type: object
+                                          namespaces:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                          topologyKey:
+                                            description: As in a pod.
+                                            maxLength: 317
+                                            type: string
+                                        required:
+                                        - topologyKey
+                                        type: object
+                                      maxItems: 256
+                                      type: array
+                                  type: object
+                                podAntiAffinity:
+                                  description: As in a pod.
+                                  properties:
+                                    preferredDuringSchedulingIgnoredDuringExecution:
+                                      description: As in a pod.
+                                      items:
+                                        description: As in a pod.
+                                        properties:
+                                          podAffinityTerm:
+                                            description: As in a pod.
+                                            properties:
+                                              labelSelector:
+                                                description: As in a pod.
+                                                properties:
+                                                  matchExpressions:
+                                                    description: As in a pod.
+                                                    items:
+                                                      description: As in a pod.
+                                                      properties:
+                                                        key:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        operator:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        values:
+                                                          description: As in a pod.
+                                                          items:
+                                                            maxLength: 317
+                                                            type: string
+                                                          maxItems: 256
+                                                          type: array
+                                                      required:
+                                                      - key
+                                                      - operator
+                                                      type: object
+                                                    maxItems: 256
+                                                    type: array
+                                                  matchLabels:
+                                                    additionalProperties:
+                                                      maxLength: 317
+                                                      type: string
+                                                    description: As in a pod.
+                                                    maxProperties: 64
+                                                    type: object
+                                                type: object
+                                              matchLabelKeys:
+                                                description: As in a pod.
+                                                items:
+                                                  maxLength: 317
+                                                  type: string
+                                                maxItems: 256
+                                                type: array
+                                              mismatchLabelKeys:
+                                                description: As in a pod.
+                                                items:
+                                                  maxLength: 317
+                                                  type: string
+                                                maxItems: 256
+                                                type: array
+                                              namespaceSelector:
+                                                description: As in a pod.
+                                                properties:
+                                                  matchExpressions:
+                                                    description: As in a pod.
+                                                    items:
+                                                      description: As in a pod.
+                                                      properties:
+                                                        key:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        operator:
+                                                          description: As in a pod.
+                                                          maxLength: 317
+                                                          type: string
+                                                        values:
+                                                          description: As in a pod.
+                                                          items:
+                                                            maxLength: 317
+                                                            type: string
+                                                          maxItems: 256
+                                                          type: array
+                                                      required:
+                                                      - key
+                                                      - operator
+                                                      type: object
+                                                    maxItems: 256
+                                                    type: array
+                                                  matchLabels:
+                                                    additionalProperties:
+                                                      maxLength: 317
+                                                      type: string
+                                                    description: As in a pod.
+                                                    maxProperties: 64
+                                                    type: object
+                                                type: object
+                                              namespaces:
+                                                description: As in a pod.
+                                                items:
+                                                  maxLength: 317
+                                                  type: string
+                                                maxItems: 256
+                                                type: array
+                                              topologyKey:
+                                                description: As in a pod.
+                                                maxLength: 317
+                                                type: string
+                                            required:
+                                            - topologyKey
+                                            type: object
+                                          weight:
+                                            description: As in a pod.
+                                            format: int32
+                                            type: integer
+                                        required:
+                                        - podAffinityTerm
+                                        - weight
+                                        type: object
+                                      maxItems: 256
+                                      type: array
+                                    requiredDuringSchedulingIgnoredDuringExecution:
+                                      description: As in a pod.
+                                      items:
+                                        description: As in a pod.
+                                        properties:
+                                          labelSelector:
+                                            description: As in a pod.
+                                            properties:
+                                              matchExpressions:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  maxLength: 317
+                                                  type: string
+                                                description: As in a pod.
+                                                maxProperties: 64
+                                                type: object
+                                            type: object
+                                          matchLabelKeys:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                          mismatchLabelKeys:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                          namespaceSelector:
+                                            description: As in a pod.
+                                            properties:
+                                              matchExpressions:
+                                                description: As in a pod.
+                                                items:
+                                                  description: As in a pod.
+                                                  properties:
+                                                    key:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    operator:
+                                                      description: As in a pod.
+                                                      maxLength: 317
+                                                      type: string
+                                                    values:
+                                                      description: As in a pod.
+                                                      items:
+                                                        maxLength: 317
+                                                        type: string
+                                                      maxItems: 256
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                maxItems: 256
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  maxLength: 317
+                                                  type: string
+                                                description: As in a pod.
+                                                maxProperties: 64
+                                                type: object
+                                            type: object
+                                          namespaces:
+                                            description: As in a pod.
+                                            items:
+                                              maxLength: 317
+                                              type: string
+                                            maxItems: 256
+                                            type: array
+                                          topologyKey:
+                                            description: As in a pod.
+                                            maxLength: 317
+                                            type: string
+                                        required:
+                                        - topologyKey
+                                        type: object
+                                      maxItems: 256
+                                      type: array
+                                  type: object
+                              type: object
                             imagePullSecrets:
                               description: >-
                                 Secrets with the credentials of the registry, in the namespace of the
@@ -1264,6 +2929,95 @@ spec:
                                       type: string
                                   type: object
                               type: object
+                            serviceAccountName:
+                              description: >-
+                                ServiceAccount of the pods, in the namespace of the CacheCluster. You must be
+                                allowed to create its tokens. Defaults to `default`.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            topologySpreadConstraints:
+                              description: >-
+                                Spread constraints, as in a pod. One without a `labelSelector` counts these
+                                pods. By default, masters prefer different zones.
+                              items:
+                                description: As in a pod.
+                                properties:
+                                  labelSelector:
+                                    description: As in a pod.
+                                    properties:
+                                      matchExpressions:
+                                        description: As in a pod.
+                                        items:
+                                          description: As in a pod.
+                                          properties:
+                                            key:
+                                              description: As in a pod.
+                                              maxLength: 317
+                                              type: string
+                                            operator:
+                                              description: As in a pod.
+                                              maxLength: 317
+                                              type: string
+                                            values:
+                                              description: As in a pod.
+                                              items:
+                                                maxLength: 317
+                                                type: string
+                                              maxItems: 256
+                                              type: array
+                                          required:
+                                          - key
+                                          - operator
+                                          type: object
+                                        maxItems: 256
+                                        type: array
+                                      matchLabels:
+                                        additionalProperties:
+                                          maxLength: 317
+                                          type: string
+                                        description: As in a pod.
+                                        maxProperties: 64
+                                        type: object
+                                    type: object
+                                  matchLabelKeys:
+                                    description: As in a pod.
+                                    items:
+                                      maxLength: 317
+                                      type: string
+                                    maxItems: 256
+                                    type: array
+                                  maxSkew:
+                                    description: As in a pod.
+                                    format: int32
+                                    type: integer
+                                  minDomains:
+                                    description: As in a pod.
+                                    format: int32
+                                    type: integer
+                                  nodeAffinityPolicy:
+                                    description: As in a pod.
+                                    maxLength: 317
+                                    type: string
+                                  nodeTaintsPolicy:
+                                    description: As in a pod.
+                                    maxLength: 317
+                                    type: string
+                                  topologyKey:
+                                    description: As in a pod.
+                                    maxLength: 317
+                                    type: string
+                                  whenUnsatisfiable:
+                                    description: As in a pod.
+                                    maxLength: 317
+                                    type: string
+                                required:
+                                - maxSkew
+                                - topologyKey
+                                - whenUnsatisfiable
+                                type: object
+                              maxItems: 8
+                              type: array
                           type: object
                       type: object
                     tiers:
@@ -1467,7 +3221,7 @@ spec:
             description: Most recently observed state of the CacheCluster.
             properties:
               conditions:
-                description: "`Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained. `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the cluster cannot be deleted because Datasets use it. `GatewayReady`, with `spec.gateway`: a gateway serves S3 clients."
+                description: "`Ready`: masters and workers are available. `Progressing`: a change is being rolled out, or a node drained. `Degraded`: the cluster is available, but a component has failed. `DeletionBlocked`: the cluster cannot be deleted because Datasets use it. `GatewayReady`, with `spec.gateway`: a gateway serves S3 clients. `Reconciling` or `Stalled`: the spec is not in effect yet, or cannot be."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1615,6 +3369,11 @@ spec:
                       name:
                         description: Its directory below `uri`.
                         type: string
+                      otherClusters:
+                        description: IDs of up to ten other clusters that have backups below `uri`.
+                        items:
+                          type: string
+                        type: array
                       time:
                         description: When it was started.
                         format: date-time
@@ -1641,6 +3400,11 @@ spec:
                     description: Desired number of masters.
                     minimum: 0.0
                     type: integer
+                  restoring:
+                    description: >-
+                      Whether the cluster has never run, and waits for the backup of
+                      `spec.masters.restoreFrom`.
+                    type: boolean
                   term:
                     description: Raft term of the leader. Every election increases it.
                     minimum: 0.0

@@ -396,6 +396,16 @@ spec:
                       x-kubernetes-validations:
                       - message: must be letters, digits, '.', '_' and '-'
                         rule: self.matches('^[A-Za-z0-9._-]+$')
+                    frozenDigest:
+                      description: >-
+                        The digest that the frozen list must have, as `status.revisions` shows it. With
+                        another list, the Dataset is not ready, and a new Dataset serves no pod.
+                        Defaults to accepting any list.
+                      maxLength: 64
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be 32 hexadecimal digits, as in status.revisions
+                        rule: self.matches('^[0-9a-f]{32}$')
                     markers:
                       description: "Glob patterns of further files that are revalidated at each open, relative to the mount, such as `**/CURRENT`: at most 16. Defaults to none."
                       items:
@@ -1160,6 +1170,8 @@ spec:
                     rule: "!has(self.auth) || !has(self.secretRef)"
                   - message: "events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"
                     rule: "!has(self.events) || (has(self.events.sqs) ? self.uri.startsWith('s3://') : has(self.events.pubsub) ? self.uri.startsWith('gs://') : !has(self.events.azureQueue) || self.uri.startsWith('az://'))"
+                  - message: frozenDigest requires frozen
+                    rule: "!has(self.frozenDigest) || has(self.frozen)"
                   - message: "move requires secondary: set or remove both"
                     rule: "!has(self.move) || has(self.secondary)"
                   - message: >-
@@ -1312,7 +1324,7 @@ spec:
                 - uniqueBytes
                 type: object
               conditions:
-                description: "`Ready`: pods can read the Dataset. `Progressing`: a change is being applied. `Degraded`: pods can read the Dataset, but a mount has failed. The message names the mount and what to do."
+                description: "`Ready`: pods can read the Dataset. `Progressing`: a change is being applied. `Degraded`: pods can read the Dataset, but a mount has failed. The message names the mount and what to do. `Reconciling` or `Stalled`: the spec is not in effect yet, or cannot be."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

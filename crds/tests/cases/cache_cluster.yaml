@@ -226,3 +226,24 @@ spec: {claims: [{name: nfs}, {name: nfs, writable: true}]}
 ---
 refused: "spec.claims.0.group: 0 is less than the minimum of 1.0"
 spec: {claims: [{name: nfs, group: 0}]}
+---
+accepted: the backups of another cluster
+spec: {masters: {restoreFrom: {uri: "s3://backups", cluster: 0b9c3c1e-6f0a-4c1b-9d53-2a7e5f8d4c10, auth: {secretRef: {name: keys}}}}}
+---
+refused: "spec.masters.restoreFrom: auth is required for a bucket"
+spec: {masters: {restoreFrom: {uri: "s3://backups", cluster: 0b9c3c1e-6f0a-4c1b-9d53-2a7e5f8d4c10}}}
+---
+refused: "spec.masters.restoreFrom.cluster: must be the ID of a cluster, such as 0b9c3c1e-6f0a-4c1b-9d53-2a7e5f8d4c10: list the directories below uri"
+spec: {masters: {restoreFrom: {uri: "s3://backups", cluster: ../demo, auth: {secretRef: {name: keys}}}}}
+---
+accepted: a ServiceAccount, an affinity and spread constraints
+spec:
+  masters:
+    template:
+      spec:
+        serviceAccountName: masters
+        affinity:
+          nodeAffinity:
+            requiredDuringSchedulingIgnoredDuringExecution:
+              nodeSelectorTerms: [{matchExpressions: [{key: pool, operator: NotIn, values: [spot]}]}]
+        topologySpreadConstraints: [{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: DoNotSchedule}]

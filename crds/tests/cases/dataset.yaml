@@ -302,6 +302,15 @@ spec: {write: {mode: through}, mounts: [{uri: "hf://org/model"}]}
 refused: "spec: write cannot be used with frozen or hf://, which are read-only: write to another Dataset"
 spec: {write: {mode: through}, mounts: [{uri: "s3://a", frozen: v1}]}
 ---
+accepted: a frozen list with its digest
+spec: {mounts: [{uri: "s3://a", frozen: v1, frozenDigest: 0123456789abcdef0123456789abcdef}]}
+---
+refused: "spec.mounts[0]: frozenDigest requires frozen"
+spec: {mounts: [{uri: "s3://a", frozenDigest: 0123456789abcdef0123456789abcdef}]}
+---
+refused: "spec.mounts[0].frozenDigest: must be 32 hexadecimal digits, as in status.revisions"
+spec: {mounts: [{uri: "s3://a", frozen: v1, frozenDigest: v1}]}
+---
 accepted: a frozen bucket
 spec: {mounts: [{uri: "s3://a", frozen: Run_1.2-b, options: {listing: true}}]}
 ---

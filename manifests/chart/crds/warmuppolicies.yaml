@@ -195,7 +195,7 @@ spec:
             description: Most recently observed state of the WarmupPolicy.
             properties:
               conditions:
-                description: "`Ready`: the policy can run. `Progressing`: a run is in progress. `Complete`: the last run loaded all files. `Degraded`: some files could not be loaded."
+                description: "`Ready`: the policy can run. `Progressing`: a run is in progress. `Complete`: the last run loaded all files. `Degraded`: some files could not be loaded. `Reconciling` or `Stalled`: the policy cannot run yet, or not at all."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
