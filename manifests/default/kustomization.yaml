@@ -11,6 +11,7 @@ resources:
 - console.yaml
 - secret-access.yaml
 - dataset-policy.yaml
+- deletion-policy.yaml
 - user-roles.yaml
 - node.yaml
 - csi-driver.yaml

@@ -16,6 +16,10 @@ rules:
   # Whether a worker that is told to stop will get a successor, and which workers to drain.
   resources: [nodes]
   verbs: [get, list, watch]
+- apiGroups: [""]
+  # A condition tells Kubernetes that the workers of a deleted namespace have stopped.
+  resources: [namespaces/status]
+  verbs: [get, patch]
 - apiGroups: [admissionregistration.k8s.io]
   # By it pods prefer nodes that hold what they mount. This one, and no other.
   resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings]
@@ -98,8 +102,12 @@ rules:
 - apiGroups: [""]
   # Which masters and workers do not run, and which nodes need a ticket for a volume.
   resources: [pods]
-  # patch: the scheduling gate forebay.io/warmup.
-  verbs: [list, watch, patch]
+  # patch: the scheduling gate forebay.io/warmup. delete: restored pods of masters and workers.
+  verbs: [list, watch, patch, delete]
+- apiGroups: [""]
+  # The minimum size of the claim of a Dataset.
+  resources: [limitranges]
+  verbs: [list]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]

@@ -6,17 +6,18 @@ use crate::{
     informers::Informers,
     metrics::Metrics,
     plan::{
+        adoption::{Standing, standing},
         dataset::claim::VolumeAction,
         drift,
-        name::{CLUSTER, DATASET, Key, MANAGED_BY, MANAGER, Names, hash},
+        name::{Key, MANAGER, Names, hash},
         object::{Kind, Object},
     },
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
-    Api, Client,
-    api::{DeleteParams, Patch, PatchParams, Preconditions, ValidationDirective},
-    core::{DynamicObject, PartialObjectMeta},
+    Api, Client, Resource,
+    api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions, ValidationDirective},
+    core::{ApiResource, DynamicObject, PartialObjectMeta},
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -92,8 +93,36 @@ impl Applier {
                 .map_err(Error::api(what()))?
                 .map(|there: PartialObjectMeta<DynamicObject>| there.metadata),
         };
-        if there.is_some_and(|there| !is_ours(&there, object.metadata())) {
-            return Err(Error::NameInUse(format!("{kind} {key}")));
+        match there
+            .as_ref()
+            .map(|there| (there, standing(there, object.metadata())))
+        {
+            None | Some((_, Standing::Ours)) => {}
+            Some((_, Standing::Foreign)) => return Err(Error::NameInUse(format!("{kind} {key}"))),
+            // Its spec cannot change, and pods may use it.
+            Some((_, Standing::Leftover)) if kind == Kind::PersistentVolumeClaim => {}
+            Some((there, Standing::Leftover)) => {
+                // Applying would keep the fields that we do not set, and cannot change a selector. A StatefulSet must not
+                // take the disks of its masters with it.
+                let is_set = kind == Kind::StatefulSet;
+                let params = if is_set {
+                    DeleteParams::orphan()
+                } else {
+                    DeleteParams::background()
+                };
+                tracing::info!(%kind, object = %key, "replacing an object of a former owner");
+                self.delete_with(
+                    &kind.resource(),
+                    &key,
+                    there.uid.as_deref().unwrap_or_default(),
+                    params,
+                )
+                .await?;
+                if is_set {
+                    // Its deletion takes a moment, and requeues the cluster.
+                    return Ok(());
+                }
+            }
         }
         let params = PatchParams {
             field_validation: Some(ValidationDirective::Strict),
@@ -117,19 +146,61 @@ impl Applier {
 
     /// Deletes the object of that uid.
     pub(crate) async fn delete(&self, kind: Kind, key: &Key, uid: &str) -> Result<()> {
-        let params = DeleteParams::background().preconditions(Preconditions {
+        self.delete_with(&kind.resource(), key, uid, DeleteParams::background())
+            .await?;
+        self.forget(kind, key);
+        Ok(())
+    }
+
+    /// Deletes the object of that uid, of a kind that the operator does not apply.
+    pub(crate) async fn delete_other<K: Resource<DynamicType = ()>>(
+        &self,
+        key: &Key,
+        uid: &str,
+    ) -> Result<()> {
+        self.delete_with(
+            &ApiResource::erase::<K>(&()),
+            key,
+            uid,
+            DeleteParams::background(),
+        )
+        .await
+    }
+
+    async fn delete_with(
+        &self,
+        resource: &ApiResource,
+        key: &Key,
+        uid: &str,
+        params: DeleteParams,
+    ) -> Result<()> {
+        let params = params.preconditions(Preconditions {
             uid: Some(uid.to_owned()),
             resource_version: None,
         });
         self.metrics.write("delete");
-        match self.api(kind, key).delete(&key.name, &params).await {
+        match self.api_of(resource, key).delete(&key.name, &params).await {
             Err(error) if !is_missing(&error) && !has_code(&error, 409) => {
-                Err(Error::api(format!("cannot delete {kind} {key}"))(error))
+                Err(Error::api(format!("cannot delete {} {key}", resource.kind))(error))
             }
-            _ => {
-                self.forget(kind, key);
-                Ok(())
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates an object, unless one of its name exists.
+    pub(crate) async fn create(&self, object: &Object) -> Result<()> {
+        let (kind, key) = (object.kind(), object.key());
+        let body = serde_json::from_value(object.to_json()).expect("it is an object of the API");
+        let params = PostParams {
+            field_manager: Some(MANAGER.to_owned()),
+            ..PostParams::default()
+        };
+        self.metrics.write("create");
+        match self.api(kind, &key).create(&params, &body).await {
+            Err(error) if !has_code(&error, 409) => {
+                Err(Error::api(format!("cannot create {kind} {key}"))(error))
             }
+            _ => Ok(()),
         }
     }
 
@@ -155,9 +226,20 @@ impl Applier {
         Ok(())
     }
 
-    /// Deletes or releases a volume.
+    /// Changes a volume or a claim other than by applying it.
     pub(crate) async fn change_volume(&self, action: &VolumeAction) -> Result<()> {
         match action {
+            VolumeAction::Rewrite(rewrite) if rewrite.replaces() => {
+                self.create(&rewrite.record(&self.informers.volumes.system).into())
+                    .await
+            }
+            VolumeAction::Rewrite(rewrite) => {
+                let mut change = json!(rewrite.next);
+                change["metadata"]["resourceVersion"] =
+                    json!(rewrite.former.metadata.resource_version);
+                self.merge(Kind::PersistentVolume, &Key::of(&rewrite.former), &change)
+                    .await
+            }
             VolumeAction::DeleteClaim(key, uid) => {
                 self.delete(Kind::PersistentVolumeClaim, key, uid).await
             }
@@ -200,11 +282,14 @@ impl Applier {
     }
 
     fn api(&self, kind: Kind, key: &Key) -> Api<DynamicObject> {
-        let resource = kind.resource();
+        self.api_of(&kind.resource(), key)
+    }
+
+    fn api_of(&self, resource: &ApiResource, key: &Key) -> Api<DynamicObject> {
         if key.namespace.is_empty() {
-            Api::all_with(self.client.clone(), &resource)
+            Api::all_with(self.client.clone(), resource)
         } else {
-            Api::namespaced_with(self.client.clone(), &key.namespace, &resource)
+            Api::namespaced_with(self.client.clone(), &key.namespace, resource)
         }
     }
 }
@@ -223,41 +308,5 @@ fn version(meta: &ObjectMeta) -> String {
     match (meta.generation, &meta.resource_version) {
         (Some(generation), _) => format!("{uid} {generation}"),
         (None, version) => format!("{uid} {}", version.as_deref().unwrap_or_default()),
-    }
-}
-
-/// Whether an object has the labels of the wanted one that name its owner.
-fn is_ours(there: &ObjectMeta, wanted: &ObjectMeta) -> bool {
-    let label = |meta: &ObjectMeta, name: &str| meta.labels.as_ref()?.get(name).cloned();
-    let mut names = [MANAGED_BY, CLUSTER, DATASET].into_iter();
-    names.all(|name| label(there, name) == label(wanted, name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn objects_with_other_labels_are_not_ours() {
-        let meta = |labels: &[(&str, &str)]| ObjectMeta {
-            labels: Some(
-                labels
-                    .iter()
-                    .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
-                    .collect(),
-            ),
-            ..ObjectMeta::default()
-        };
-        let wanted = meta(&[(MANAGED_BY, MANAGER), (CLUSTER, "u")]);
-        assert!(is_ours(
-            &meta(&[(MANAGED_BY, MANAGER), (CLUSTER, "u"), ("x", "y")]),
-            &wanted
-        ));
-        assert!(!is_ours(
-            &meta(&[(MANAGED_BY, MANAGER), (CLUSTER, "v")]),
-            &wanted
-        ));
-        assert!(!is_ours(&meta(&[]), &wanted));
-        assert!(!is_ours(&ObjectMeta::default(), &wanted));
     }
 }

@@ -8,8 +8,8 @@ use crate::{
     console::{self, Console},
     controller::{
         self, Queue, cluster::ClusterController, dataset::DatasetController,
-        erasure::ErasureController, gate::GateController, user_claim::UserClaimController,
-        warmup::WarmupController,
+        erasure::ErasureController, gate::GateController, rewrite::RewriteController,
+        user_claim::UserClaimController, warmup::WarmupController,
     },
     election::Election,
     event::Events,
@@ -28,6 +28,7 @@ use crate::{
 };
 use forebay_rpc::Dialer;
 use forebay_service::{Shutdown, config::ConfigError, http, webhook::Receiver};
+use futures::channel::mpsc;
 use k8s_openapi::api::core::v1::{LocalObjectReference, Pod};
 use kube::{Api, Client, api::ListParams};
 use parking_lot::Mutex;
@@ -47,6 +48,7 @@ const DATASETS_AT_ONCE: u16 = 32;
 const POLICIES_AT_ONCE: u16 = 32;
 const CLAIMS_AT_ONCE: u16 = 32;
 const ERASURES_AT_ONCE: u16 = 8;
+const REWRITES_AT_ONCE: u16 = 8;
 const PODS_AT_ONCE: u16 = 32;
 
 /// Settings of an operator.
@@ -242,6 +244,8 @@ impl Operator {
         let (claims, claims_due) = Queue::new();
         let (erasers, erasers_due) = Queue::new();
         let (gated_pods, pods_due) = Queue::new();
+        let (rewrites, rewrites_due) = Queue::new();
+        let (ending_workers, workers_ending) = mpsc::unbounded();
         let queues = Queues {
             clusters,
             datasets,
@@ -249,6 +253,8 @@ impl Operator {
             claims,
             erasers,
             gated_pods,
+            rewrites,
+            ending_workers,
         };
         let client = self.client.clone();
         let events = Events::new(client.clone(), self.settings.identity.clone());
@@ -265,7 +271,12 @@ impl Operator {
             metrics: &self.metrics,
             unreadable: &Arc::new(unreadable),
         };
-        let informers = Arc::new(Informers::watch(&self.client, &queues, &reflector));
+        let informers = Arc::new(Informers::watch(
+            &self.client,
+            &queues,
+            &reflector,
+            &self.settings.namespace,
+        ));
         let listed = tokio::select! {
             listed = informers.is_ready() => listed,
             () = shutdown.begun() => false,
@@ -362,6 +373,15 @@ impl Operator {
             events: events.clone(),
             emitted: Mutex::default(),
         });
+        shutdown.spawn(controller::namespace::run(
+            self.client.clone(),
+            Arc::clone(&informers),
+            workers_ending,
+        ));
+        let rewrite = Arc::new(RewriteController {
+            informers: Arc::clone(&informers),
+            applier: Arc::clone(&applier),
+        });
         let erasure = Arc::new(ErasureController {
             applier: Arc::clone(&applier),
             system: namespace.clone(),
@@ -386,6 +406,7 @@ impl Operator {
             receiver: Receiver::default(),
         };
         let dataset = Arc::new(DatasetController {
+            client: self.client.clone(),
             webhook: self.receive_events(authority, handler, shutdown),
             informers: Arc::clone(&informers),
             applier,
@@ -470,6 +491,20 @@ impl Operator {
                 async move { gate.reconcile(object).await }
             },
         );
-        futures::join!(clusters, datasets, policies, claims, erasures, pods);
+        let rewrites = controller::run(
+            "PersistentVolume",
+            REWRITES_AT_ONCE,
+            informers.volumes.rewrites.clone(),
+            rewrites_due,
+            Arc::clone(&self.metrics),
+            shutdown.clone(),
+            move |object| {
+                let rewrite = Arc::clone(&rewrite);
+                async move { rewrite.reconcile(object).await }
+            },
+        );
+        futures::join!(
+            clusters, datasets, policies, claims, erasures, pods, rewrites
+        );
     }
 }

@@ -5,6 +5,7 @@ use crate::{
     metrics::Metrics,
     plan::name::{FINALIZER, Key, MANAGER, uid},
 };
+use forebay_crds::CacheCluster;
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{Patch, PatchParams},
@@ -35,6 +36,26 @@ impl StatusWriter {
         // The uid: the object may have been replaced by another one of the same name.
         let metadata = json!({"finalizers": finalizers, "uid": uid(object)});
         self.patch(object, "finalizer", metadata, None).await
+    }
+
+    /// Turns a deletion in the foreground into one that waits for our finalizer. The garbage collector would go on deleting the
+    /// parts that the operator creates again. An admission policy refuses most such deletions.
+    pub(crate) async fn end_foreground_deletion(&self, cluster: &CacheCluster) -> Result<()> {
+        let mut finalizers = cluster.finalizers().to_vec();
+        finalizers.retain(|name| name != "foregroundDeletion");
+        if finalizers.len() == cluster.finalizers().len() {
+            return Ok(());
+        }
+        let key = Key::of(cluster);
+        let change = json!({"metadata": {"resourceVersion": cluster.resource_version(), "finalizers": finalizers}});
+        let api: Api<CacheCluster> = Api::namespaced(self.client.clone(), &key.namespace);
+        self.metrics.write("finalizer");
+        let changed = api
+            .patch(&key.name, &PatchParams::default(), &Patch::Merge(change))
+            .await;
+        changed.map(drop).map_err(Error::api(format!(
+            "cannot keep the parts of CacheCluster {key}"
+        )))
     }
 
     /// Writes a status, if it differs from the one before.

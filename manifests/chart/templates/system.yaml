@@ -182,6 +182,12 @@ rules:
   - nodes
   verbs:
   - get
+- apiGroups:
+  - ""
+  resources:
+  - persistentvolumes
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -285,6 +291,13 @@ rules:
   - list
   - watch
   - patch
+  - delete
+- apiGroups:
+  - ""
+  resources:
+  - limitranges
+  verbs:
+  - list
 - apiGroups:
   - events.k8s.io
   resources:
@@ -322,6 +335,13 @@ rules:
   - get
   - list
   - watch
+- apiGroups:
+  - ""
+  resources:
+  - namespaces/status
+  verbs:
+  - get
+  - patch
 - apiGroups:
   - admissionregistration.k8s.io
   resourceNames:
@@ -584,6 +604,13 @@ spec:
     protocol: TCP
     targetPort: 7302
 ---
+apiVersion: scheduling.k8s.io/v1
+description: Masters, workers and gateways of Forebay, without which pods cannot write.
+kind: PriorityClass
+metadata:
+  name: forebay
+value: 1000000
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -616,6 +643,8 @@ spec:
           value: {{ toJson .Values.image }}
         - name: FOREBAY_OPERATOR_HOST_PATHS
           value: {{ join "," .Values.hostPaths | toJson }}
+        - name: FOREBAY_OPERATOR_PRIORITY_CLASS
+          value: {{ toJson .Values.cachePriorityClassName }}
         - name: FOREBAY_OPERATOR_WATCH_NAMESPACES
           value: {{ join "," .Values.watchNamespaces | toJson }}
         - name: FOREBAY_OPERATOR_IDENTITY
@@ -714,6 +743,32 @@ spec:
   - expression: oldObject != null && dyn(oldObject.spec).?masters.?backup == dyn(object.spec).?masters.?backup
       && oldObject.spec.?image.orValue('') == object.spec.?image.orValue('')
     name: isUnchanged
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-cluster-in-use
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: dyn(request.options).?propagationPolicy.orValue('') == 'Foreground'
+    name: takes-its-parts
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - forebay.io
+      apiVersions:
+      - '*'
+      operations:
+      - DELETE
+      resources:
+      - cacheclusters
+  validations:
+  - expression: dyn(oldObject).?status.?usedBy.?count.orValue(0) == 0
+    message: 'Datasets use this CacheCluster, and a deletion in the foreground would
+      stop it under them: delete those in status.usedBy first, or delete it in the
+      background, which waits for them'
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -858,11 +913,94 @@ spec:
     name: isUnchanged
 ---
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-pod-accounts
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - forebay.io
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cacheclusters
+  validations:
+  - expression: variables.accounts.size() == 0 || variables.anyAccounts || ([variables.accounts[0]]
+      + variables.accounts.filter(n, n != variables.accounts[0])).all(n, authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(n).check('create').allowed())
+    messageExpression: '''masters and workers can only use ServiceAccounts whose tokens
+      the author of the CacheCluster may create, and you may not create those of ''
+      + variables.accounts.join('', '')'
+    reason: Forbidden
+  variables:
+  - expression: 'oldObject == null ? [dyn(object.spec)] : [dyn(object.spec), dyn(oldObject.spec)]'
+    name: specs
+  - expression: 'variables.specs.map(spec, ((has(spec.masters) ? [dyn(spec.masters)]
+      : []) + spec.workers.map(w, dyn(w))).map(p, [ dyn(p.?template.?spec.?serviceAccountName.orValue('''')),
+      dyn(spec.?image.orValue('''')), dyn(p.?env.orValue([]))]))'
+    name: uses
+  - expression: variables.uses[0].filter(u, u[0] != '' && (oldObject == null || !(u
+      in variables.uses[1]))).map(u, u[0])
+    name: accounts
+  - expression: authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).check('create').allowed()
+    name: anyAccounts
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-restore-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - forebay.io
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cacheclusters
+  validations:
+  - expression: variables.secret == '' || variables.isUnchanged || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(variables.secret).check('get').allowed()
+    messageExpression: '''restoreFrom can only use a Secret that the author of the
+      CacheCluster may read, and you may not read '' + variables.secret'
+    reason: Forbidden
+  - expression: variables.account == '' || variables.isUnchanged || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(object.metadata.namespace).name(variables.account).check('create').allowed()
+    messageExpression: '''restoreFrom can only use a ServiceAccount whose tokens the
+      author of the CacheCluster may create, and you may not create those of '' +
+      variables.account'
+    reason: Forbidden
+  variables:
+  - expression: dyn(object.spec).?masters.?restoreFrom.?auth.?secretRef.?name.orValue('')
+    name: secret
+  - expression: dyn(object.spec).?masters.?restoreFrom.?auth.?serviceAccountName.orValue('')
+    name: account
+  - expression: oldObject != null && dyn(oldObject.spec).?masters.?restoreFrom ==
+      dyn(object.spec).?masters.?restoreFrom && oldObject.spec.?image.orValue('')
+      == object.spec.?image.orValue('')
+    name: isUnchanged
+---
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: forebay-backup-secret
 spec:
   policyName: forebay-backup-secret
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-cluster-in-use
+spec:
+  policyName: forebay-cluster-in-use
   validationActions:
   - Deny
 ---
@@ -890,6 +1028,24 @@ metadata:
   name: forebay-gateway-secret
 spec:
   policyName: forebay-gateway-secret
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-pod-accounts
+spec:
+  policyName: forebay-pod-accounts
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-restore-secret
+spec:
+  policyName: forebay-restore-secret
   validationActions:
   - Deny
 ---

@@ -85,7 +85,7 @@ mod tests {
     use crate::plan::dataset::placement::Target;
 
     fn placement(claims: &[&str], node: &str) -> Placement {
-        let target = |claim: &&str| Target::of_user(Key::new("ns", *claim), "U".to_owned());
+        let target = |claim: &&str| Target::of(Key::new("ns", *claim), "U".to_owned());
         Placement {
             targets: claims.iter().map(target).collect(),
             nodes: vec![(node.to_owned(), 100)],

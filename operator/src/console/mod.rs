@@ -5,6 +5,7 @@ mod relay;
 
 pub(crate) use relay::relay;
 
+use crate::plan::dataset::volume;
 use crate::{
     admission::{Admission, patiently},
     https::{self, Handler},
@@ -97,7 +98,9 @@ impl Backend for Console {
             clusters: informers.clusters.state(),
             datasets: informers.datasets.state(),
             policies: informers.policies.state(),
-            volumes: informers.volumes.state(),
+            volumes: informers
+                .volumes
+                .matching(|it| volume::is_own(it) || volume::is_of_user(it)),
             pods: informers.claim_users.state(),
         };
         let clusters = visible(&observed, &caller.grant).into_iter();

@@ -3,7 +3,10 @@
 use crate::{
     apply::Applier,
     clock,
-    controller::gateway_keys::KeyWriter,
+    controller::{
+        gateway_keys::KeyWriter,
+        related::{Related, by_group},
+    },
     error::{Error, Result, has_code},
     event::Events,
     informers::{
@@ -18,14 +21,12 @@ use crate::{
     metrics::Metrics,
     plan::{
         admission::host_path::HostPaths,
-        cluster::{
-            self, Plan, backup, footprint, master::DATA, observed::Observed,
-            observed_pod::ObservedPod, worker::WORKER,
-        },
+        adoption::is_of_another,
+        cluster::{self, Plan, backup, footprint, observed::Observed},
         condition,
-        dataset::{self, auth::Sources, mount::Fault, volume},
-        gateway::{self, GATEWAY, buckets, keys, objects::TRAFFIC_DISTRIBUTION},
-        name::{CLUSTER, COMPONENT, GROUP, Key, MANAGED_BY, MANAGER, Names, labels, owner, uid},
+        dataset::{self, auth::Sources, mount::Fault},
+        gateway::{self, buckets, keys, objects::TRAFFIC_DISTRIBUTION},
+        name::{CLUSTER, COMPONENT, Key, MANAGED_BY, MANAGER, Names, labels, owner, uid},
         object::Kind,
         reason::Reason,
         secret::{Contents, SecretState},
@@ -37,15 +38,12 @@ use forebay_crds::{CacheCluster, Dataset, ObjectRef};
 use forebay_seal::{SealError, SealKey};
 use k8s_openapi::{
     ByteString,
-    api::{
-        apps::v1::{DaemonSet, StatefulSet},
-        core::v1::{LocalObjectReference, PersistentVolumeClaim, Secret},
-    },
+    api::core::v1::{LocalObjectReference, Pod, Secret},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
     jiff::{SignedDuration, Timestamp},
 };
 use kube::{
-    Api, Client, Resource, ResourceExt,
+    Api, Client, ResourceExt,
     api::{Patch, PatchParams, PostParams},
     runtime::reflector::ObjectRef as Ref,
 };
@@ -123,7 +121,16 @@ impl ClusterController {
         let of_backups = of_backups.collect();
         let tokens = backup::tokens(&cluster).collect();
         let tokens = self.tokens.of(&names.uid, &key.namespace, tokens).await;
-        let seal = secrets.remove(&seal_key).unwrap_or(SecretState::Loading);
+        let seal = match secrets.remove(&seal_key).unwrap_or(SecretState::Loading) {
+            // Its former cluster may still run, and would share the key. The next round creates another one.
+            SecretState::Present(seal) if is_of_another(&seal.labels, &names) => {
+                self.applier
+                    .delete_other::<Secret>(&seal_key, &seal.uid)
+                    .await?;
+                SecretState::Loading
+            }
+            seal => seal,
+        };
         let masters = self.masters(&cluster, &names, &seal);
         // Read before the view, which may be replaced in between.
         let is_observed = masters.is_observed();
@@ -133,6 +140,11 @@ impl ClusterController {
             masters.tasks.lock().clone(),
         );
         let seen = Related::new(&self.informers, &names);
+        for pod in &seen.leftover_pods {
+            self.applier
+                .delete_other::<Pod>(&Key::of(&**pod), &uid(&**pod))
+                .await?;
+        }
         let not_grown = self.not_grown.lock().get(&names.uid).cloned();
         let short = seen.short_of_pods();
         let refused = self.refused(&short).await;
@@ -271,6 +283,9 @@ impl ClusterController {
         if cluster.metadata.deletion_timestamp.is_none() {
             self.status.set_finalizer(cluster, true).await?;
         }
+        if plan.finalizer {
+            self.status.end_foreground_deletion(cluster).await?;
+        }
         self.metrics
             .backup_due(Key::of(cluster).to_string(), plan.is_backup_due);
         if let Some(task) = &plan.task {
@@ -282,6 +297,12 @@ impl ClusterController {
         // Before the objects, which may end the workers that it records.
         if let Some(footprint) = &plan.footprint {
             self.applier.apply(&footprint.clone().into()).await?;
+        }
+        for claim in &plan.adopt {
+            let change = json!({"metadata": {"labels": {CLUSTER: uid(cluster)}}});
+            self.applier
+                .merge(Kind::PersistentVolumeClaim, claim, &change)
+                .await?;
         }
         if let Some(objects) = &plan.apply {
             for object in objects {
@@ -355,9 +376,12 @@ impl ClusterController {
     /// Datasets that refer to a cluster and may use it. Others must not block its deletion.
     fn users(&self, cluster: &CacheCluster) -> Vec<ObjectRef> {
         let granted = |dataset: &Arc<Dataset>| {
-            let volume = Ref::new(&volume::name(&uid(&**dataset)));
-            let volume = self.informers.volumes.get(&volume);
-            dataset::is_granted(dataset, cluster, volume.as_deref())
+            dataset::may_use(cluster, &dataset.namespace().unwrap_or_default())
+                || dataset::is_granted(
+                    dataset,
+                    cluster,
+                    self.informers.own_volume(&uid(&**dataset)).as_deref(),
+                )
         };
         let users = self.informers.users(&Key::of(cluster)).into_iter();
         let users = users.filter(granted).map(|dataset| {
@@ -469,66 +493,6 @@ impl ClusterController {
         };
         Ok(())
     }
-}
-
-/// The objects of a cluster.
-struct Related {
-    datasets: BTreeSet<Key>,
-    masters: Option<Arc<StatefulSet>>,
-    workers: BTreeMap<String, Arc<DaemonSet>>,
-    gateways: BTreeMap<String, Arc<DaemonSet>>,
-    pods: Vec<Arc<ObservedPod>>,
-    claims: Vec<Arc<PersistentVolumeClaim>>,
-}
-
-impl Related {
-    fn new(informers: &Informers, cluster: &Names) -> Related {
-        let set = Ref::new(&cluster.master()).within(&cluster.key.namespace);
-        let masters = informers.stateful_sets.get(&set);
-        let sets = (informers.daemon_sets).state_filter(|set| cluster.owns(set.meta()));
-        let of = |component: &str| {
-            let label = |set: &DaemonSet, name| set.labels().get(name).cloned().unwrap_or_default();
-            let sets = sets.iter().filter(|set| label(set, COMPONENT) == component);
-            sets.map(|set| (label(set, GROUP), Arc::clone(set)))
-                .collect()
-        };
-        // By the name that the StatefulSet gives them: it does not own all of them.
-        let prefix = format!("{DATA}-{}-", cluster.master());
-        let claims = informers.claims.state_filter(|claim| {
-            claim.metadata.namespace.as_ref() == Some(&cluster.key.namespace)
-                && claim.labels().get(CLUSTER) == Some(&cluster.uid)
-                && claim.name_any().starts_with(&prefix)
-        });
-        Related {
-            datasets: informers.dataset_keys(),
-            masters: masters.filter(|set| cluster.owns(set.meta())),
-            workers: of(WORKER),
-            gateways: of(GATEWAY),
-            pods: informers.pods_of(cluster),
-            claims,
-        }
-    }
-
-    /// The StatefulSets and DaemonSets that have fewer pods than they should.
-    fn short_of_pods(&self) -> Vec<&ObjectMeta> {
-        let masters = self.masters.iter().filter(|set| {
-            let status = set.status.as_ref();
-            let wanted = set.spec.as_ref().and_then(|spec| spec.replicas);
-            status.is_some_and(|status| status.replicas < wanted.unwrap_or(0))
-        });
-        let daemons = self.workers.values().chain(self.gateways.values());
-        let daemons = daemons.filter(|set| {
-            let status = set.status.as_ref();
-            status.is_some_and(|s| s.current_number_scheduled < s.desired_number_scheduled)
-        });
-        let masters = masters.map(|set| set.meta());
-        masters.chain(daemons.map(|set| set.meta())).collect()
-    }
-}
-
-fn by_group(sets: &BTreeMap<String, Arc<DaemonSet>>) -> BTreeMap<String, &DaemonSet> {
-    let sets = sets.iter();
-    sets.map(|(name, set)| (name.clone(), &**set)).collect()
 }
 
 fn key_in(secret: &Contents) -> std::result::Result<SealKey, SealError> {

@@ -18,9 +18,9 @@ use crate::{
     plan::{
         cluster::observed_pod::ObservedPod,
         condition,
-        dataset::{self, Masters, Observed, Plan, events::Endpoint, placement, volume},
-        name::{Key, Names, cluster_of, uid},
-        object::Kind,
+        dataset::{self, Masters, Observed, Plan, events::Endpoint, own_claim, placement, volume},
+        name::{DATASET, Key, Names, cluster_of, label, uid},
+        object::{Kind, Object},
         reason::Reason,
         view::View,
     },
@@ -30,10 +30,10 @@ use crate::{
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus};
 use futures::future::join_all;
 use k8s_openapi::{
-    api::core::v1::{PersistentVolume, PersistentVolumeClaim},
+    api::core::v1::{LimitRange, PersistentVolume, PersistentVolumeClaim},
     jiff::Timestamp,
 };
-use kube::{ResourceExt, runtime::reflector::ObjectRef as Ref};
+use kube::{Api, Client, api::ListParams, runtime::reflector::ObjectRef as Ref};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -44,6 +44,7 @@ use std::{
 const TOKEN_RETRY: Duration = Duration::from_secs(10);
 
 pub(crate) struct DatasetController {
+    pub(crate) client: Client,
     pub(crate) informers: Arc<Informers>,
     pub(crate) applier: Arc<Applier>,
     pub(crate) status: StatusWriter,
@@ -104,12 +105,21 @@ impl DatasetController {
             return Ok(grace);
         }
         let attempts = self.calls.of(&uid, dataset.metadata.generation);
-        let volume = self.informers.volumes.get(&Ref::new(&volume::name(&uid)));
+        let volume = self.informers.own_volume(&uid);
         let claim = (self.informers.claims).get(&Ref::new(&key.name).within(&key.namespace));
-        let label = |labels: &BTreeMap<String, String>| {
-            labels.get(crate::plan::name::DATASET) == Some(&uid)
+        let claim = claim.filter(|claim| {
+            label(&claim.metadata, DATASET) == Some(&uid)
+                || !deleting && own_claim::is_leftover(claim)
+        });
+        let named = claim
+            .as_ref()
+            .and_then(|claim| claim.spec.as_ref()?.volume_name.as_ref());
+        let named_volume = named.and_then(|name| self.informers.volumes.get(name));
+        let least_sizes = if claim.is_none() && cluster.is_some() && !deleting {
+            self.least_sizes(&key.namespace).await
+        } else {
+            Vec::new()
         };
-        let claim = claim.filter(|claim| label(claim.labels()));
         let user_volumes = self.informers.user_volumes(&uid);
         let mut plan = dataset::plan(&Observed {
             dataset: &dataset,
@@ -141,6 +151,9 @@ impl DatasetController {
             attempts: &attempts,
             volume: volume.as_deref(),
             claim: claim.as_deref(),
+            named_volume: named_volume.as_deref(),
+            is_used: deleting && claim.is_some() && self.informers.is_used(&key),
+            least_sizes: &least_sizes,
             user_volumes: &user_volumes,
             now: clock::now(),
         });
@@ -178,7 +191,15 @@ impl DatasetController {
             self.status.set_finalizer(dataset, true).await?;
         }
         for object in &plan.apply {
-            done = self.applier.apply(object).await;
+            match self.applier.apply(object).await {
+                // A LimitRange that is younger than the claim refuses every change of it.
+                Err(error)
+                    if error.reason() == Reason::Forbidden && self.has_claim(object, uid) =>
+                {
+                    tracing::debug!(dataset = %key, %error, "the claim stays as it is");
+                }
+                applied => done = applied,
+            }
             if done.is_err() {
                 break;
             }
@@ -232,6 +253,30 @@ impl DatasetController {
             self.events.emit_transition(dataset, finding).await;
         }
         Ok(())
+    }
+
+    /// Whether an object is the claim of the Dataset with that uid, and exists.
+    fn has_claim(&self, object: &Object, uid: &str) -> bool {
+        let there = self.informers.metadata(object.kind(), &object.key());
+        object.kind() == Kind::PersistentVolumeClaim
+            && there.is_some_and(|there| label(&there, DATASET) == Some(uid))
+    }
+
+    /// The minimum sizes that the LimitRanges of a namespace demand of claims. If they cannot be read, the API server names
+    /// the limit when it refuses the claim.
+    async fn least_sizes(&self, namespace: &str) -> Vec<String> {
+        let api = Api::<LimitRange>::namespaced(self.client.clone(), namespace);
+        let ranges = api.list(&ListParams::default()).await;
+        let ranges = ranges.inspect_err(|error| tracing::debug!(%error, "cannot list LimitRanges"));
+        let limits = ranges
+            .into_iter()
+            .flatten()
+            .filter_map(|range| range.spec)
+            .flat_map(|spec| spec.limits);
+        let limits = limits.filter(|limit| limit.type_ == "PersistentVolumeClaim");
+        limits
+            .filter_map(|limit| Some(limit.min?.remove("storage")?.0))
+            .collect()
     }
 
     /// The nodes of workers that cache files of a Dataset.

@@ -6,6 +6,9 @@ pub(crate) mod dataset;
 pub(crate) mod erasure;
 pub(crate) mod gate;
 mod gateway_keys;
+pub(crate) mod namespace;
+mod related;
+pub(crate) mod rewrite;
 pub(crate) mod user_claim;
 pub(crate) mod warmup;
 

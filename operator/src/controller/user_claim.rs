@@ -14,6 +14,7 @@ use crate::{
         dataset::{
             clone::{self, Source},
             placement,
+            rewrite::name_each_other,
             user_claim::{self, Note, Observed, Plan},
             volume,
         },
@@ -52,7 +53,25 @@ impl UserClaimController {
         let informers = &self.informers;
         let id = uid(&*claim);
         let class = informers.class_of(&claim);
-        let Some(of) = user_claim::dataset_of(&claim, class.as_deref()) else {
+        let named = claim
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.volume_name.clone());
+        let volume = informers
+            .volumes
+            .get(&named.unwrap_or_else(|| volume::name(&id)));
+        let exists = |key: &Key| {
+            informers
+                .datasets
+                .get(&Ref::new(&key.name).within(&key.namespace))
+                .is_some()
+        };
+        let bound = volume
+            .as_deref()
+            .filter(|volume| name_each_other(volume, &claim));
+        let of =
+            bound.and_then(|volume| user_claim::provisioned_in(volume, class.as_deref(), exists));
+        let Some(of) = of.or_else(|| user_claim::dataset_of(&claim, class.as_deref())) else {
             let waits = user_claim::waits(&claim);
             let wrong = class.filter(|_| waits);
             let note = wrong.and_then(|class| user_claim::wrong_class(&class));
@@ -70,7 +89,6 @@ impl UserClaimController {
                 .clusters
                 .get(&Ref::new(&key.name).within(&key.namespace))
         });
-        let volume = informers.volumes.get(&Ref::new(&volume::name(&id)));
         let unprovisioned = dataset.as_deref().filter(|_| volume.is_none());
         let user_volumes = unprovisioned.map(|dataset| informers.user_volumes(&uid(dataset)));
         let observed = Observed {
@@ -133,7 +151,7 @@ impl UserClaimController {
             .get(&Ref::new(&key.name).within(&key.namespace))?;
         let volume = informers
             .volumes
-            .get(&Ref::new(source.spec.as_ref()?.volume_name.as_ref()?))?;
+            .get(source.spec.as_ref()?.volume_name.as_ref()?)?;
         Some(Source::Claim(source, volume))
     }
 

@@ -5,25 +5,28 @@ mod namespaces;
 pub(crate) mod reflector;
 pub(crate) mod secrets;
 pub(crate) mod unreadable;
+mod volumes;
 
 use crate::{
     controller::Queue,
     informers::{
         reflector::{Reflector, without_default_status, without_managed_fields},
         unreadable::Unreadables,
+        volumes::Volumes,
     },
     plan::{
         cluster::{erase::ERASER, observed_pod::ObservedPod, worker::WORKER},
-        dataset::{UserVolume, storage_class, user_claim, volume},
+        dataset::{storage_class, user_claim, volume},
         name::{
-            CLUSTER, COMPONENT, DATASET, Key, MANAGED_BY, MANAGER, Names, cluster_of, instance_of,
-            label, labelled_dataset, uid,
+            CLUSTER, COMPONENT, Key, MANAGED_BY, MANAGER, Names, cluster_of, instance_of,
+            labelled_dataset,
         },
         object::Kind,
         succession::is_leaving,
     },
 };
 use forebay_crds::{CacheCluster, Dataset, WarmupPolicy};
+use futures::channel::mpsc;
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, StatefulSet},
@@ -61,7 +64,7 @@ pub(crate) struct Informers {
     pub(crate) claims: Store<PersistentVolumeClaim>,
     /// Those that give claims directories of Datasets.
     classes: Store<StorageClass>,
-    pub(crate) volumes: Store<PersistentVolume>,
+    pub(crate) volumes: Volumes,
     pub(crate) pods: Store<ObservedPod>,
     /// Pods of users that have a node and a claim.
     pub(crate) claim_users: Store<ObservedPod>,
@@ -90,6 +93,10 @@ pub(crate) struct Queues {
     /// Those that erase cache directories.
     pub(crate) erasers: Queue<DaemonSet>,
     pub(crate) gated_pods: Queue<ObservedPod>,
+    /// The records of volumes that are being replaced.
+    pub(crate) rewrites: Queue<ConfigMap>,
+    /// The namespaces of worker pods that are being deleted.
+    pub(crate) ending_workers: mpsc::UnboundedSender<String>,
 }
 
 /// What other objects depend on: uid, generation, and whether it is being deleted; not the status.
@@ -114,8 +121,13 @@ impl Versions {
 }
 
 impl Informers {
-    /// Starts all watches, which fill `queues`.
-    pub(crate) fn watch(client: &Client, queues: &Queues, reflector: &Reflector<'_>) -> Informers {
+    /// Starts all watches, which fill `queues`. `system` is the operator's namespace.
+    pub(crate) fn watch(
+        client: &Client,
+        queues: &Queues,
+        reflector: &Reflector<'_>,
+        system: &str,
+    ) -> Informers {
         let ours = || watcher::Config::default().labels(&format!("{MANAGED_BY}={MANAGER}"));
         let all = watcher::Config::default;
         let access = watch::Sender::new(());
@@ -199,13 +211,17 @@ impl Informers {
         let clusters = {
             let (queues, versions, datasets) =
                 (queues.clone(), Versions::default(), datasets.clone());
-            let access = access.clone();
+            let (access, claims) = (access.clone(), claims.clone());
             let changed = move |cluster: &CacheCluster| {
                 access.send_replace(());
                 let key = Key::of(cluster);
                 queues.clusters.push(&key);
                 if versions.changed(&key, &cluster.metadata) {
                     queues.users(&datasets, &key);
+                    // Their volumes follow its workers.
+                    for claim in claims.state_filter(user_claim::concerns) {
+                        queues.claims.push(&Key::of(&*claim));
+                    }
                 }
                 if cluster.metadata.deletion_timestamp.is_some() {
                     versions.forget(&key);
@@ -232,6 +248,7 @@ impl Informers {
             },
             volumes: {
                 let (queue, notify) = (queues.claims.clone(), of_dataset(queues));
+                let datasets = queues.datasets.clone();
                 let access = access.clone();
                 let (clusters, cluster_queue) = (clusters.clone(), queues.clusters.clone());
                 let changed = move |volume: &PersistentVolume| {
@@ -247,14 +264,21 @@ impl Informers {
                     notify(volume.meta());
                     if let Some(claim) = volume::holder(volume) {
                         queue.push(&claim);
+                        // A restored one is labelled with the former namespace of its Dataset.
+                        datasets.push(&claim);
                     }
                 };
-                reflector.objects(client.clone(), ours(), without_managed_fields, changed)
+                Volumes::watch(client, reflector, system, queues.rewrites.clone(), changed)
             },
             pods: {
                 let notify = of_cluster(queues);
                 let access = access.clone();
+                let ending = queues.ending_workers.clone();
                 let changed = move |pod: &ObservedPod| {
+                    if pod.component() == WORKER && pod.metadata.deletion_timestamp.is_some() {
+                        // The receiver is gone during shutdown.
+                        let _ = ending.unbounded_send(pod.namespace().unwrap_or_default());
+                    }
                     access.send_replace(());
                     notify(pod.meta());
                 };
@@ -317,7 +341,7 @@ impl Informers {
             self.stateful_sets.wait_until_ready(),
             self.daemon_sets.wait_until_ready(),
             self.claims.wait_until_ready(),
-            self.volumes.wait_until_ready(),
+            self.volumes.stored.wait_until_ready(),
             self.pods.wait_until_ready(),
             self.config_maps.wait_until_ready(),
             self.services.wait_until_ready(),
@@ -326,6 +350,7 @@ impl Informers {
             self.classes.wait_until_ready(),
             self.claim_users.wait_until_ready(),
             self.gated_pods.wait_until_ready(),
+            self.volumes.rewrites.wait_until_ready(),
         );
         ready.0.is_ok() && ready.1.is_ok() && ready.2.is_ok() && ready.7.is_ok() && ready.11.is_ok()
     }
@@ -344,7 +369,7 @@ impl Informers {
             Kind::Service => &self.services,
             Kind::PodDisruptionBudget => &self.budgets,
             Kind::NetworkPolicy => &self.network_policies,
-            Kind::PersistentVolume => &self.volumes,
+            Kind::PersistentVolume => &self.volumes.stored,
             Kind::PersistentVolumeClaim => &self.claims,
         }
     }
@@ -374,19 +399,6 @@ impl Informers {
             pod.metadata.namespace.as_ref() == Some(&cluster.key.namespace)
                 && pod.owner_references().iter().any(|o| sets.contains(&o.uid))
         })
-    }
-
-    /// The Dataset for which a volume was created or adopted.
-    pub(crate) fn dataset_of(&self, volume: &PersistentVolume) -> Option<Arc<Dataset>> {
-        let dataset = self
-            .datasets
-            .get(&reference(&labelled_dataset(&volume.metadata)?))?;
-        (dataset.metadata.uid.as_deref() == label(&volume.metadata, DATASET)).then_some(dataset)
-    }
-
-    /// The volumes that a cluster serves.
-    pub(crate) fn volumes_of(&self, cluster: &Names) -> Vec<Arc<PersistentVolume>> {
-        (self.volumes).state_filter(|volume| volume::cluster(volume) == Some(&cluster.uid))
     }
 
     /// The addresses of the workers of a cluster whose nodes are cordoned or about to be removed, by node.
@@ -426,30 +438,6 @@ impl Informers {
     /// Datasets that refer to a cluster.
     pub(crate) fn users(&self, cluster: &Key) -> Vec<Arc<Dataset>> {
         self.datasets.state_filter(|d| cluster_of(d) == *cluster)
-    }
-
-    /// The volumes of claims that users created from the Dataset with that uid.
-    pub(crate) fn user_volumes(&self, dataset: &str) -> Vec<UserVolume> {
-        let own = volume::name(dataset);
-        let of = |volume: &PersistentVolume| {
-            volume
-                .labels()
-                .get(DATASET)
-                .is_some_and(|uid| uid == dataset)
-                && volume.name_any() != own
-        };
-        let user_volumes = self.volumes.state_filter(of).into_iter();
-        let user_volumes = user_volumes.map(|volume| {
-            let claim = volume::holder(&volume).filter(|key| {
-                let claim = self.claims.get(&Ref::new(&key.name).within(&key.namespace));
-                let has_it =
-                    |claim: &PersistentVolumeClaim| volume::name(&uid(claim)) == volume.name_any();
-                claim.is_some_and(|claim| has_it(&claim))
-                    || self.unreadable.get::<PersistentVolumeClaim>(key).is_some()
-            });
-            UserVolume { volume, claim }
-        });
-        user_volumes.collect()
     }
 
     /// WarmupPolicies of Datasets that refer to a cluster.

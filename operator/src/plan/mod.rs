@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod admission;
+pub mod adoption;
 pub mod certificate;
 pub mod cluster;
 pub mod condition;

@@ -329,7 +329,7 @@ fn webhook_settings() -> Settings {
             .iter()
             .map(|(node, weight)| ((*node).to_owned(), *weight));
         let placement = Placement {
-            targets: vec![Target::of_user(claim.clone(), "uid".to_owned())],
+            targets: vec![Target::of(claim.clone(), "uid".to_owned())],
             nodes: nodes.collect(),
         };
         placements.put(&claim, &placement);

@@ -2,9 +2,10 @@
 //! or with the CacheCluster. People may stop the masters by scaling or deleting their StatefulSet.
 
 use crate::plan::{
+    adoption::is_of_another,
     cluster::{master::MEMBERS, observed::Observed},
     dataset::claim::VolumeAction,
-    name::{Key, uid},
+    name::{Key, Names, uid},
 };
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
@@ -35,6 +36,16 @@ pub fn former<'a>(observed: &Observed<'a>) -> Vec<&'a PersistentVolumeClaim> {
     claims
         .filter(|claim| master_of(claim).is_some_and(has_left))
         .collect()
+}
+
+/// The claims that a former cluster of the same name has left. The masters take their disks for backups.
+pub fn restored(observed: &Observed<'_>) -> Vec<Key> {
+    let names = Names::of(observed.cluster);
+    let restored = observed
+        .claims
+        .iter()
+        .filter(|claim| is_of_another(claim.labels(), &names));
+    restored.map(|claim| Key::of(*claim)).collect()
 }
 
 pub fn delete(claims: &[&PersistentVolumeClaim]) -> Vec<VolumeAction> {

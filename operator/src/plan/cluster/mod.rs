@@ -80,6 +80,8 @@ pub struct Plan {
     pub spent_footprint: Option<(Key, String)>,
     /// Changes of the Secrets with the keys of the gateway.
     pub keys: keys::Plan,
+    /// Restored claims of masters, which get the label of this cluster.
+    pub adopt: Vec<Key>,
     /// Volumes of masters to delete.
     pub volumes: Vec<VolumeAction>,
     /// Claims to expand, with their new size.
@@ -162,6 +164,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         footprint: Footprint::of(observed).config_map(&Names::of(cluster), observed.system),
         keys,
         volumes: master_volumes::delete(&former),
+        adopt: master_volumes::restored(observed),
         grow: grow(observed),
         step: membership.step,
         unmount: orphans(observed),

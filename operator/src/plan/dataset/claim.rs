@@ -1,7 +1,7 @@
 //! The binding of a PersistentVolume and its claim.
 
 use crate::plan::{
-    dataset::volume,
+    dataset::{rewrite::Rewrite, volume},
     name::{Key, uid},
     reason::Reason,
 };
@@ -22,6 +22,8 @@ pub enum Fit {
     /// The claim must wait until the volume is available: created earlier, it would be retried only
     /// after a while.
     Preparing,
+    /// The volume is being rewritten.
+    Rewriting,
     /// They must be deleted before new ones are created.
     Replacing,
 }
@@ -32,7 +34,7 @@ impl Fit {
         match self {
             Fit::Bound | Fit::Binding => [true, true],
             Fit::Preparing => [true, false],
-            Fit::Replacing => [false, false],
+            Fit::Rewriting | Fit::Replacing => [false, false],
         }
     }
 
@@ -40,7 +42,7 @@ impl Fit {
     pub fn fault(self) -> Option<(Reason, String)> {
         match self {
             Fit::Bound => None,
-            Fit::Binding | Fit::Preparing => Some((
+            Fit::Binding | Fit::Preparing | Fit::Rewriting => Some((
                 Reason::VolumePending,
                 "the PersistentVolumeClaim is not bound yet".to_owned(),
             )),
@@ -54,8 +56,10 @@ impl Fit {
 }
 
 /// A change of a volume or a claim besides applying it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum VolumeAction {
+    /// Make a volume serve another claim, Dataset, cluster or set of nodes.
+    Rewrite(Box<Rewrite>),
     /// Delete the claim with that uid.
     DeleteClaim(Key, String),
     /// Delete the volume with that name and uid.
@@ -75,9 +79,10 @@ pub fn plan(seen: &VolumeAndClaim<'_>, desired: &PersistentVolume) -> (Fit, Vec<
     let stale = seen
         .volume
         .is_some_and(|volume| !volume::is_same(volume, desired));
-    let lost = seen
-        .claim
-        .is_some_and(|claim| phase(claim).as_deref() == Some("Lost"));
+    // Kubernetes binds it again once it notices that its volume was only rewritten.
+    let lost = seen.claim.is_some_and(|claim| {
+        phase(claim).as_deref() == Some("Lost") && seen.volume.and_then(held_by) != Some(uid(claim))
+    });
     let astray = seen.claim.is_some_and(|claim| {
         let volume = claim.spec.as_ref().and_then(|s| s.volume_name.as_deref());
         volume.is_some_and(|volume| desired.metadata.name.as_deref() != Some(volume))
@@ -139,7 +144,6 @@ fn delete_claim(claim: &PersistentVolumeClaim) -> Option<VolumeAction> {
     claim.metadata.deletion_timestamp.is_none().then_some(act)
 }
 
-/// The uid of the claim to which a volume is bound.
 fn held_by(volume: &PersistentVolume) -> Option<String> {
-    volume.spec.as_ref()?.claim_ref.as_ref()?.uid.clone()
+    volume::holder_uid(volume).map(str::to_owned)
 }

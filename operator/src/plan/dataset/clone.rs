@@ -46,11 +46,8 @@ pub(super) fn source_path(
     match source.ok_or_else(missing)? {
         Source::Claim(claim, volume) => {
             // Anybody can write the name of a volume into a claim.
-            let holder = volume
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.claim_ref.as_ref()?.uid.clone());
-            let is_usable = holder == Some(uid(&**claim))
+            let is_usable = volume::holder_uid(volume) == claim.metadata.uid.as_deref()
+                && (volume::is_own(volume) || volume::is_of_user(volume))
                 && !volume::is_copying(volume)
                 && claim.metadata.deletion_timestamp.is_none()
                 && volume::cluster(volume) == cluster.metadata.uid.as_deref();

@@ -3,7 +3,7 @@
 use super::{
     Masters, Observed, Plan, UserVolume,
     claim::{self, VolumeAndClaim},
-    has_finalizer, mount, status, unmount_next, volume, was_served,
+    earliest, has_finalizer, mount, status, unmount_next, volume, was_served,
 };
 use crate::plan::{
     condition::{DEGRADED, DELETION_BLOCKED, Finding, PROGRESSING, READY},
@@ -19,6 +19,8 @@ use std::time::Duration;
 pub const RELEASE_AFTER: SignedDuration = SignedDuration::from_secs(60);
 /// … or have failed to unmount it this many times.
 const REFUSALS: u32 = 5;
+/// How often the pods that use its claim are counted.
+const USERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether workers may have files that the under store lacks. No timeout deletes such a Dataset.
 fn may_be_dirty(dataset: &Dataset) -> bool {
@@ -45,12 +47,14 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
         return plan;
     };
     let dirty = status::dirty(observed.dataset, usage);
-    let is_provisioned = |user: &UserVolume| volume::provisioned_directory(&user.volume).is_some();
+    let is_needed = |user: &UserVolume| {
+        user.claim.is_some() || volume::provisioned_directory(&user.volume).is_some()
+    };
     if let Some(cluster) = observed.cluster
         && plan.finalizer
-        && (dirty.is_some() || observed.user_volumes.iter().any(is_provisioned))
+        && (dirty.is_some() || observed.is_used || observed.user_volumes.iter().any(is_needed))
     {
-        // Uploads, and deleting the files of claims, may need renewed credentials.
+        // Pods, uploads, and deleting the files of claims, may need renewed credentials.
         let mut serving = Plan::default();
         super::mounts(
             observed,
@@ -60,11 +64,16 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
             faults,
             claim::Fit::Bound,
         );
-        (plan.calls, plan.requeue_after) = (serving.calls, serving.requeue_after);
-        plan.findings
-            .extend(dirty.map(|dirty| {
-                Finding::yes(DELETION_BLOCKED, Reason::DirtyFiles, dirty.to_string())
-            }));
+        plan.calls = serving.calls;
+        plan.requeue_after = earliest(plan.requeue_after, serving.requeue_after);
+        if let Some(dirty) = dirty {
+            plan.findings.retain(|it| it.kind != DELETION_BLOCKED);
+            plan.findings.push(Finding::yes(
+                DELETION_BLOCKED,
+                Reason::DirtyFiles,
+                dirty.to_string(),
+            ));
+        }
     }
     plan
 }
@@ -94,10 +103,16 @@ fn next_step(observed: &Observed<'_>) -> Plan {
             "waiting until no pod uses PersistentVolumeClaim {}",
             dataset.name_any()
         );
-        return Plan {
-            volume: acts,
-            ..stays(what)
-        };
+        let mut plan = stays(what.clone());
+        // A claim that is being deleted would keep restarted pods from starting.
+        if observed.is_used {
+            plan.findings
+                .push(Finding::yes(DELETION_BLOCKED, Reason::InUse, what));
+            plan.requeue_after = Some(USERS_INTERVAL);
+        } else {
+            plan.volume = acts;
+        }
+        return plan;
     }
     if !observed.user_volumes.is_empty() {
         let claims = observed

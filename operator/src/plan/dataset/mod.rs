@@ -8,11 +8,13 @@ mod deletion;
 pub mod events;
 pub mod mount;
 mod moving;
+pub mod own_claim;
 pub mod placement;
 mod quota;
 mod reach;
 mod reclaim;
 mod revision;
+pub mod rewrite;
 pub mod status;
 pub mod storage_class;
 #[cfg(test)]
@@ -25,10 +27,8 @@ pub use deletion::RELEASE_AFTER;
 use crate::plan::{
     condition::{DEGRADED, Finding, PROGRESSING, READY},
     dataset::{
-        claim::VolumeAndClaim,
         mount::{Attempt, Call, Effect, Fault, Outcome, Standing, Table, Verdict, Wanted},
         placement::Placement,
-        volume::Claimant,
     },
     name::{FINALIZER, Key, Names, cluster_of, root, uid},
     object::Object,
@@ -62,8 +62,16 @@ pub struct Observed<'a> {
     pub is_upgrading: bool,
     /// The last call for each path.
     pub attempts: &'a BTreeMap<String, Attempt>,
+    /// The volume that was created or adopted for the claim with its name.
     pub volume: Option<&'a PersistentVolume>,
+    /// That claim, or a restored one.
     pub claim: Option<&'a PersistentVolumeClaim>,
+    /// The volume that the claim names, whoever that belongs to.
+    pub named_volume: Option<&'a PersistentVolume>,
+    /// Whether pods use the claim. Known only while the Dataset is being deleted.
+    pub is_used: bool,
+    /// The minimum sizes of claims in its namespace. Known only while it has no claim.
+    pub least_sizes: &'a [String],
     /// The volumes of claims that users created from the Dataset.
     pub user_volumes: &'a [UserVolume],
     pub now: Timestamp,
@@ -189,11 +197,13 @@ pub fn may_serve(dataset: &Dataset, table: &Table, usage: &BTreeMap<String, Moun
 /// The claims whose pods prefer nodes that cache the data.
 fn claims(observed: &Observed<'_>) -> Vec<placement::Target> {
     let user_volumes = observed.user_volumes.iter().filter_map(|other| {
-        let uid = volume::handle(&other.volume)?.to_owned();
-        Some(placement::Target::of_user(other.claim.clone()?, uid))
+        let uid = volume::owner(&other.volume)?.to_owned();
+        Some(placement::Target::of(other.claim.clone()?, uid))
     });
-    let own = placement::Target::own(observed.dataset);
-    std::iter::once(own).chain(user_volumes).collect()
+    let own = observed
+        .claim
+        .map(|claim| placement::Target::of(Key::of(claim), uid(claim)));
+    own.into_iter().chain(user_volumes).collect()
 }
 
 fn decide(observed: &Observed<'_>) -> Plan {
@@ -275,27 +285,12 @@ pub fn is_granted(
 
 fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
     let dataset = observed.dataset;
-    let (key, uid, names) = (Key::of(dataset), uid(dataset), Names::of(cluster));
-    let claimant = Claimant {
-        is_isolated: dataset.spec.isolated,
-        ..Claimant::own(&key, &uid, volume::own_mode(dataset), cluster)
-    };
-    let desired = volume::volume(&key, &uid, &names, &claimant);
-    let seen = VolumeAndClaim {
-        volume: observed.volume,
-        claim: observed.claim,
-    };
-    let (fit, acts) = claim::plan(&seen, &desired);
+    let names = Names::of(cluster);
     let mut plan = Plan {
         finalizer: true,
-        volume: acts,
         ..Plan::default()
     };
-    let desired = volume::settled(desired, observed.volume);
-    let claim = volume::claim(&key, &uid, volume::own_mode(dataset));
-    let objects: [Object; 2] = [desired.into(), claim.into()];
-    let objects = objects.into_iter().zip(fit.may_apply());
-    plan.apply = objects.filter_map(|(o, may)| may.then_some(o)).collect();
+    let fit = own_claim::plan(observed, cluster, &mut plan);
     match observed.masters {
         Masters::NoLeader { .. } => {
             let message = format!("the masters of CacheCluster {} have no leader", names.key);

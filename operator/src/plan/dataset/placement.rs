@@ -4,8 +4,7 @@
 use crate::plan::{
     dataset::mount,
     name::{
-        DATASET, DATASET_NAME, DATASET_NAMESPACE, Key, MANAGED_BY, MANAGER, hash, labels, owner,
-        root, uid,
+        DATASET, DATASET_NAME, DATASET_NAMESPACE, Key, MANAGED_BY, MANAGER, hash, labels, root, uid,
     },
 };
 use forebay_crds::Dataset;
@@ -109,15 +108,8 @@ pub fn weights(
 }
 
 impl Target {
-    /// The claim with the Dataset's name.
-    pub fn own(dataset: &Dataset) -> Target {
-        let claim = Key::of(dataset);
-        let owner = owner("Dataset", &claim.name, &uid(dataset));
-        Target { claim, owner }
-    }
-
-    /// A claim that a user created, with its uid.
-    pub fn of_user(claim: Key, uid: String) -> Target {
+    /// A claim with its uid.
+    pub fn of(claim: Key, uid: String) -> Target {
         let owner = OwnerReference {
             api_version: "v1".to_owned(),
             kind: "PersistentVolumeClaim".to_owned(),
@@ -207,7 +199,7 @@ mod tests {
         let usage = [("/ns/d".to_owned(), usage(holders, cached))].into();
         let nodes = (0..100).map(|id| (id, format!("n{id:02}"))).collect();
         let placement = Placement {
-            targets: vec![Target::own(&dataset())],
+            targets: vec![Target::of(Key::new("ns", "d"), "P".to_owned())],
             nodes: weights(&held(&dataset(), &usage).unwrap(), &nodes, count),
         };
         let objects = objects(&dataset(), &placement);
@@ -280,10 +272,8 @@ mod tests {
     #[test]
     fn each_claim_has_its_own_config_map() {
         let long = "x".repeat(200) + "." + &"y".repeat(52);
-        let claims = ["d", "mine", &long].map(|name| Target {
-            claim: Key::new("ns", name),
-            owner: owner("Dataset", "d", "D"),
-        });
+        let claims =
+            ["d", "mine", &long].map(|name| Target::of(Key::new("ns", name), "P".to_owned()));
         let placement = Placement {
             targets: claims.into(),
             nodes: vec![("n1".to_owned(), 100)],

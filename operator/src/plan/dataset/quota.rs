@@ -42,7 +42,7 @@ pub(super) fn expand(
     claim: &PersistentVolumeClaim,
     volume: &PersistentVolume,
 ) -> Option<VolumeAction> {
-    let requested = storage(claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?)?;
+    let requested = requested(claim)?;
     let shown = storage(claim.status.as_ref()?.capacity.as_ref()?)?;
     let size = capacity(volume)?;
     if bytes(size) < bytes(requested) {
@@ -54,6 +54,10 @@ pub(super) fn expand(
     (bytes(shown) < bytes(size)).then(|| VolumeAction::ExpandClaim(Key::of(claim), size.to_owned()))
 }
 
+pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
+    storage(claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?)
+}
+
 fn capacity(volume: &PersistentVolume) -> Option<&str> {
     storage(volume.spec.as_ref()?.capacity.as_ref()?)
 }
@@ -63,7 +67,7 @@ fn storage(resources: &BTreeMap<String, Quantity>) -> Option<&str> {
 }
 
 /// A size as the API server returns it, which may be `5e9`, or `1181116006400m` for `1.1Gi`.
-fn bytes(size: &str) -> u64 {
+pub(super) fn bytes(size: &str) -> u64 {
     if let Ok(size) = size
         .trim_start_matches(['+', '0'])
         .parse::<forebay_crds::Quantity>()

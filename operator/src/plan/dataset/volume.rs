@@ -1,10 +1,13 @@
 //! PersistentVolumes of a Dataset, and the claim with its name.
 
 use crate::plan::{
-    cluster::pod::quantities,
+    cluster::{
+        pod::quantities,
+        scheduling::{Nodes, with_labels},
+    },
     name::{
-        DATASET, DATASET_NAME, DATASET_NAMESPACE, DRIVER, Key, MANAGED_BY, MANAGER, Names, labels,
-        owner, root,
+        DATASET, DATASET_NAME, DATASET_NAMESPACE, DRIVER, Key, Labels, MANAGED_BY, MANAGER, Names,
+        label, labelled_dataset, labels, root,
     },
 };
 use forebay_crds::{CacheCluster, Dataset};
@@ -12,24 +15,28 @@ use forebay_proto::v1::{VolumeJob, volume_job::Kind};
 use forebay_types::Ticket;
 use k8s_openapi::{
     api::core::v1::{
-        CSIPersistentVolumeSource, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm,
-        ObjectReference, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec,
-        PersistentVolumeSpec, TopologySelectorLabelRequirement, TopologySelectorTerm,
-        VolumeNodeAffinity, VolumeResourceRequirements,
+        CSIPersistentVolumeSource, NodeSelector, ObjectReference, PersistentVolume,
+        PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeSpec,
+        TopologySelectorTerm, VolumeNodeAffinity, VolumeResourceRequirements,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
-use std::collections::BTreeMap;
 
 /// Volumes must have a size, which means nothing here. It is small because it counts towards
 /// quotas.
-const SIZE: &str = "1Mi";
+pub const SIZE: &str = "1Mi";
 
 /// Annotation of volumes that were created for a StorageClass.
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 
 /// Annotation of a volume whose directory is being filled. It identifies the source.
 pub(super) const COPYING: &str = "forebay.io/copying";
+
+/// Annotation of a restored volume, with the uid that takes the place of its handle: see [`owner`].
+pub(super) const ADOPTED_BY: &str = "forebay.io/adopted-by";
+
+/// The start of the names of our volumes.
+pub const PREFIX: &str = "forebay-";
 
 /// The reclaim policy that deletes files.
 pub const DELETE: &str = "Delete";
@@ -52,8 +59,8 @@ pub struct Claimant {
     pub class: String,
     pub size: String,
     pub modes: Vec<String>,
-    /// Labels of the nodes from which files can be changed: one of these sets. Empty: all nodes.
-    pub writers: Vec<BTreeMap<String, String>>,
+    /// The nodes from which files can be changed.
+    pub writers: Nodes,
     /// Whether readers need one of these nodes, too.
     pub is_isolated: bool,
     /// What its StorageClass says: flags of the mount, and the nodes that may use it.
@@ -83,57 +90,27 @@ impl Claimant {
 }
 
 /// The nodes with workers, through which files are written.
-fn writers(cluster: &CacheCluster) -> Vec<BTreeMap<String, String>> {
-    let groups = cluster.spec.workers.iter();
-    let labels: Vec<_> = groups
-        .map(|group| group.pods.node_selector.clone())
-        .collect();
-    let anywhere = labels.iter().any(BTreeMap::is_empty);
-    if anywhere { Vec::new() } else { labels }
+pub(super) fn writers(cluster: &CacheCluster) -> Nodes {
+    Nodes::union(
+        cluster
+            .spec
+            .workers
+            .iter()
+            .map(|group| Nodes::of(&group.pods)),
+    )
 }
 
-/// Pods need a node with one of these sets of labels, in one of these topologies. An empty list restricts nothing.
-fn affinity(
-    writers: &[BTreeMap<String, String>],
+/// Pods need one of these nodes, in one of these topologies if there are any.
+pub(super) fn affinity(
+    nodes: &Nodes,
     topologies: &[TopologySelectorTerm],
 ) -> Option<VolumeNodeAffinity> {
-    let one_of = |key: &String, values: &[String]| NodeSelectorRequirement {
-        key: key.clone(),
-        operator: "In".to_owned(),
-        values: Some(values.to_vec()),
-    };
-    let label = |(key, value)| one_of(key, std::slice::from_ref(value));
-    let place = |it: &TopologySelectorLabelRequirement| one_of(&it.key, &it.values);
-    let writers = writers
-        .iter()
-        .map(|labels| labels.iter().map(label).collect());
     let places = topologies.iter().map(|term| {
-        term.match_label_expressions
-            .iter()
-            .flatten()
-            .map(place)
-            .collect()
+        let labels = term.match_label_expressions.iter().flatten();
+        with_labels(labels.map(|it| (it.key.clone(), it.values.clone())))
     });
-    let [writers, places] = [writers.collect(), places.collect()].map(|terms: Vec<Vec<_>>| {
-        if terms.is_empty() {
-            vec![Vec::new()]
-        } else {
-            terms
-        }
-    });
-    let both = writers.iter().flat_map(|writer| {
-        places
-            .iter()
-            .map(move |place| [&writer[..], place].concat())
-    });
-    let terms = both
-        .filter(|all| !all.is_empty())
-        .map(|all| NodeSelectorTerm {
-            match_expressions: Some(all),
-            match_fields: None,
-        });
-    let node_selector_terms: Vec<_> = terms.collect();
-    (!node_selector_terms.is_empty()).then_some(VolumeNodeAffinity {
+    let node_selector_terms = nodes.and(&Nodes::matching(places.collect())).terms()?;
+    Some(VolumeNodeAffinity {
         required: Some(NodeSelector {
             node_selector_terms,
         }),
@@ -153,13 +130,50 @@ pub fn own_mode(dataset: &Dataset) -> &'static str {
 
 /// Name of the PersistentVolume with a handle.
 pub fn name(handle: &str) -> String {
-    format!("forebay-{handle}")
+    format!("{PREFIX}{handle}")
 }
 
 /// The handle of a PersistentVolume.
 pub fn handle(volume: &PersistentVolume) -> Option<&str> {
     let csi = volume.spec.as_ref()?.csi.as_ref()?;
     Some(&csi.volume_handle)
+}
+
+/// The uid of the user's claim, or of the Dataset, for which a volume was created or adopted.
+pub fn owner(volume: &PersistentVolume) -> Option<&str> {
+    let adopter = volume
+        .metadata
+        .annotations
+        .as_ref()
+        .and_then(|all| all.get(ADOPTED_BY));
+    adopter.map(String::as_str).or_else(|| handle(volume))
+}
+
+/// Whether a volume has the name that we give it. A copy has another name, and the handle of its original.
+pub fn has_our_name(volume: &PersistentVolume) -> bool {
+    volume.metadata.name == handle(volume).map(name)
+}
+
+/// Whether it is the volume of the claim with the name of its Dataset.
+pub fn is_own(volume: &PersistentVolume) -> bool {
+    has_our_name(volume)
+        && owner(volume) == label(&volume.metadata, DATASET)
+        && holder(volume) == labelled_dataset(&volume.metadata)
+}
+
+/// Whether it is the volume of a user's claim, and was not restored since. A restored one names another claim, or none.
+pub fn is_of_user(volume: &PersistentVolume) -> bool {
+    has_our_name(volume) && holder_uid(volume) == owner(volume)
+}
+
+/// The uid of the claim to which a volume is or was bound.
+pub fn holder_uid(volume: &PersistentVolume) -> Option<&str> {
+    volume.spec.as_ref()?.claim_ref.as_ref()?.uid.as_deref()
+}
+
+/// Whether pods can change its files.
+pub fn is_writable(volume: &PersistentVolume) -> bool {
+    attribute(volume, "writable") == Some("true")
 }
 
 /// The uid of the CacheCluster that serves a PersistentVolume.
@@ -186,7 +200,7 @@ pub fn ticket(volume: &PersistentVolume) -> Option<(Key, Ticket)> {
     let ticket = Ticket {
         volume: handle(volume)?.to_owned(),
         path: path(volume)?,
-        writable: attribute(volume, "writable") == Some("true"),
+        writable: is_writable(volume),
     };
     Some((holder(volume)?, ticket))
 }
@@ -225,20 +239,18 @@ pub fn provisioned_directory(volume: &PersistentVolume) -> Option<&str> {
     attribute(volume, "subPath")
 }
 
-/// Whether a PersistentVolume shows what another would: the same part of the same cluster's tree, writable or not.
-/// Other fields may be written differently by another version of the operator, and cannot be
-/// changed.
+/// Whether a PersistentVolume shows the same part of its Dataset as another would, writable or not.
 pub fn is_same(volume: &PersistentVolume, desired: &PersistentVolume) -> bool {
     let same = |name: &&str| attribute(volume, name) == attribute(desired, name);
-    ["cluster", "path", "subPath", "writable"].iter().all(same)
+    ["subPath", "writable"].iter().all(same)
 }
 
-/// The desired volume, with the immutable fields of the one that exists.
+/// The desired volume, with the immutable fields of the one that exists. Another version of the operator may have written
+/// them differently.
 pub fn settled(
     mut desired: PersistentVolume,
     there: Option<&PersistentVolume>,
 ) -> PersistentVolume {
-    let there = there.filter(|volume| is_same(volume, &desired));
     let there = there.and_then(|volume| volume.spec.as_ref());
     if let (Some(there), Some(spec)) = (there, &mut desired.spec) {
         spec.csi.clone_from(&there.csi);
@@ -249,20 +261,33 @@ pub fn settled(
     desired
 }
 
-fn attribute<'a>(volume: &'a PersistentVolume, name: &str) -> Option<&'a str> {
+pub(super) fn attribute<'a>(volume: &'a PersistentVolume, name: &str) -> Option<&'a str> {
     let csi = volume.spec.as_ref()?.csi.as_ref()?;
     let value = csi.volume_attributes.as_ref()?.get(name);
     value.map(String::as_str).filter(|value| !value.is_empty())
 }
 
-/// The PersistentVolume of a Dataset (of that uid) for a claim.
-pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) -> PersistentVolume {
-    let labels = labels([
+/// The labels of the volumes of a Dataset (of that uid).
+pub(super) fn labels_of(dataset: &Key, uid: &str) -> Labels {
+    labels([
         (MANAGED_BY, MANAGER),
         (DATASET, uid),
         (DATASET_NAMESPACE, &dataset.namespace),
         (DATASET_NAME, &dataset.name),
-    ]);
+    ])
+}
+
+/// The attributes by which a node finds a Dataset.
+pub(super) fn location(dataset: &Key, cluster: &Names) -> Labels {
+    labels([
+        ("cluster", &cluster.uid),
+        ("masters", &cluster.addresses().to_string()),
+        ("path", &root(dataset)),
+    ])
+}
+
+/// The PersistentVolume of a Dataset (of that uid) for a claim.
+pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) -> PersistentVolume {
     let claim = ObjectReference {
         api_version: Some("v1".to_owned()),
         kind: Some("PersistentVolumeClaim".to_owned()),
@@ -274,17 +299,14 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
     let is_writable = claimant.modes.iter().any(|mode| mode != READ_ONLY);
     let needs_worker = is_writable || claimant.is_isolated;
     let writers = if needs_worker {
-        &claimant.writers[..]
+        &claimant.writers
     } else {
-        &[]
+        &Nodes::all()
     };
     // The kubelet mounts with the first one.
     let mut modes = claimant.modes.clone();
     modes.sort_by_key(|mode| mode == READ_ONLY);
     let attributes = [
-        ("cluster", Some(cluster.uid.clone())),
-        ("masters", Some(cluster.addresses().to_string())),
-        ("path", Some(root(dataset))),
         ("subPath", claimant.sub_path.clone()),
         ("writable", is_writable.then(|| true.to_string())),
     ];
@@ -295,7 +317,7 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
             name: Some(name(&claimant.handle)),
             annotations: (claimant.is_provisioned)
                 .then(|| [(PROVISIONED_BY.to_owned(), DRIVER.to_owned())].into()),
-            labels: Some(labels),
+            labels: Some(labels_of(dataset, uid)),
             ..ObjectMeta::default()
         },
         spec: Some(PersistentVolumeSpec {
@@ -318,7 +340,7 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
                 driver: DRIVER.to_owned(),
                 volume_handle: claimant.handle.clone(),
                 read_only: Some(!is_writable),
-                volume_attributes: Some(attributes.collect()),
+                volume_attributes: Some(attributes.chain(location(dataset, cluster)).collect()),
                 ..CSIPersistentVolumeSource::default()
             }),
             ..PersistentVolumeSpec::default()
@@ -332,7 +354,9 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
 /// It does not name the volume, which names it. If both named each other, two workers of the
 /// controller manager would bind them at the same time, one of them would fail, and retry only
 /// after 15 seconds.
-pub fn claim(dataset: &Key, uid: &str, mode: &str) -> PersistentVolumeClaim {
+///
+/// It has no owner, because a deletion in the foreground would delete it while it is in use. The operator deletes it.
+pub fn claim(dataset: &Key, uid: &str, mode: &str, size: &str) -> PersistentVolumeClaim {
     let labels = labels([
         (MANAGED_BY, MANAGER),
         (DATASET, uid),
@@ -343,7 +367,6 @@ pub fn claim(dataset: &Key, uid: &str, mode: &str) -> PersistentVolumeClaim {
             name: Some(dataset.name.clone()),
             namespace: Some(dataset.namespace.clone()),
             labels: Some(labels),
-            owner_references: Some(vec![owner("Dataset", &dataset.name, uid)]),
             ..ObjectMeta::default()
         },
         spec: Some(PersistentVolumeClaimSpec {
@@ -351,7 +374,7 @@ pub fn claim(dataset: &Key, uid: &str, mode: &str) -> PersistentVolumeClaim {
             volume_mode: Some("Filesystem".to_owned()),
             storage_class_name: Some(String::new()),
             resources: Some(VolumeResourceRequirements {
-                requests: Some(quantities([("storage", SIZE)])),
+                requests: Some(quantities([("storage", size)])),
                 ..VolumeResourceRequirements::default()
             }),
             ..PersistentVolumeClaimSpec::default()

@@ -207,6 +207,14 @@ fn conditions_say_what_is_the_matter() {
                 claim: Some(claim("Lost")),
                 ..Case::default()
             },
+            "!VolumePending Binding !NotReady",
+        ),
+        (
+            Case {
+                claim: Some(claim("Lost")),
+                volume: None,
+                ..Case::default()
+            },
             "!VolumeReplaced Binding !NotReady",
         ),
     ];

@@ -3,7 +3,11 @@ mod objects;
 mod stores;
 
 use super::*;
-use crate::plan::{condition, dataset::mount::Row, object::Kind};
+use crate::plan::{
+    condition,
+    dataset::{mount::Row, volume::Claimant},
+    object::Kind,
+};
 use forebay_client::Error as CallError;
 use forebay_crds::{CacheClusterStatus, LockScope, UnderStoreStatus, Write, WriteMode};
 use forebay_proto::v1::Holder;
@@ -129,6 +133,9 @@ struct Case {
     attempts: BTreeMap<String, Attempt>,
     volume: Option<PersistentVolume>,
     claim: Option<PersistentVolumeClaim>,
+    named_volume: Option<PersistentVolume>,
+    is_used: bool,
+    least_sizes: Vec<String>,
     user_volumes: Vec<UserVolume>,
     now: i64,
 }
@@ -147,6 +154,9 @@ impl Default for Case {
             attempts: BTreeMap::new(),
             volume: Some(volume("P")),
             claim: Some(claim("Bound")),
+            named_volume: None,
+            is_used: false,
+            least_sizes: Vec::new(),
             user_volumes: Vec::new(),
             now: 1000,
         }
@@ -182,6 +192,9 @@ impl Case {
             attempts: &self.attempts,
             volume: self.volume.as_ref(),
             claim: self.claim.as_ref(),
+            named_volume: self.named_volume.as_ref(),
+            is_used: self.is_used,
+            least_sizes: &self.least_sizes,
             user_volumes: &self.user_volumes,
             now: at(self.now),
         })

@@ -106,22 +106,32 @@ fn a_claim_bound_to_another_volume_is_recreated() {
 }
 
 #[test]
-fn a_volume_of_another_cluster_is_replaced() {
-    let mut other = cluster("ns", &[]);
-    other.metadata.uid = Some("C2".to_owned());
+fn the_claim_has_the_minimum_size_of_its_namespace() {
+    let mut case = Case::default().without_volume();
+    case.least_sizes = ["500Mi", "1Gi", "1k"].map(str::to_owned).into();
+    let mut volume = case.plan().apply[0].to_json();
+    assert_eq!(volume["spec"]["capacity"]["storage"], "1Gi");
+    volume["status"] = json!({"phase": "Available"});
+    case.volume = serde_json::from_value(volume).unwrap();
+    let claim = case.plan().apply[1].to_json();
+    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "1Gi");
+    case.claim = serde_json::from_value(claim.clone()).unwrap();
+    case.least_sizes.clear();
+    assert_eq!(case.plan().apply[1].to_json(), claim);
+}
+
+#[test]
+fn a_deleted_dataset_keeps_its_claim_and_its_credentials_while_pods_use_it() {
     let mut case = Case {
-        cluster: Some(other),
-        ..Case::default()
+        is_used: true,
+        ..Case::default().deleted()
     };
     let plan = case.plan();
-    assert!(plan.apply.is_empty());
-    let delete = claim::VolumeAction::DeleteClaim(Key::new("ns", "d"), "P".into());
-    assert_eq!(plan.volume, [delete]);
-    case.claim = None;
-    let delete = claim::VolumeAction::DeleteVolume("forebay-D".into(), String::new());
-    assert_eq!(case.plan().volume, [delete]);
-    case.volume = None;
-    assert_eq!(case.plan().apply.len(), 1);
+    assert!(plan.finalizer && plan.volume.is_empty() && plan.requeue_after.is_some());
+    assert_eq!(plan.findings[3].reason, Reason::InUse);
+    case.secrets
+        .insert("s".to_owned(), Secret::Present(credentials("renewed")));
+    assert!(matches!(case.plan().calls[..], [Call::Mount(_)]));
 }
 
 #[test]
@@ -250,7 +260,8 @@ fn nothing_changes_while_an_object_cannot_be_read() {
         key: Key::new("ns", "c"),
         why: "missing field".to_owned(),
     };
-    for case in [Case::default(), Case::default().deleted()] {
+    for change in [std::convert::identity, Case::deleted] {
+        let case = change(Case::default());
         let plan = wait_for(&case.dataset, &unreadable);
         assert!(plan.finalizer && plan.volume.is_empty() && plan.calls.is_empty());
         assert_eq!(said(&plan), "!Unreadable !Waiting !NotReady");

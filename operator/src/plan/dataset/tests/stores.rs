@@ -504,12 +504,13 @@ fn a_new_dataset_serves_neither_the_store_of_its_predecessor_nor_another_list() 
             ..Case::default()
         }
     };
-    for (case, expected) in [
-        (case("s3://b", "v1", &digest), true),
-        (case("s3://former", "v1", &digest), false),
-        (case("s3://b", "v0", &digest), false),
-        (case("s3://b", "v1", "other"), false),
+    for (uri, version, list, expected) in [
+        ("s3://b", "v1", digest.as_str(), true),
+        ("s3://former", "v1", &digest, false),
+        ("s3://b", "v0", &digest, false),
+        ("s3://b", "v1", "other", false),
     ] {
+        let case = case(uri, version, list);
         assert_eq!(
             may_serve(&case.dataset, case.table.as_ref().unwrap(), &case.usage),
             expected

@@ -6,10 +6,12 @@ use crate::plan::{
         UserVolume,
         claim::VolumeAction,
         clone::{self, Source},
-        quota, storage_class,
+        quota,
+        rewrite::{self, Target, name_each_other},
+        storage_class,
         volume::{self, Claimant, READ_ONLY},
     },
-    name::{self, DATASET, DATASET_NAMESPACE, FINALIZER, Key, Names, uid},
+    name::{self, DATASET, DATASET_NAMESPACE, FINALIZER, Key, Names, label, labelled_dataset, uid},
     reason::Reason,
 };
 use forebay_crds::{CacheCluster, Dataset};
@@ -31,7 +33,7 @@ pub struct Observed<'a> {
     pub dataset: Option<&'a Dataset>,
     /// Of the Dataset.
     pub cluster: Option<&'a CacheCluster>,
-    /// Of the claim.
+    /// The one that the claim names, or else the one that was created for it.
     pub volume: Option<&'a PersistentVolume>,
     /// All volumes that users have of the Dataset.
     pub user_volumes: &'a [UserVolume],
@@ -88,6 +90,21 @@ pub fn dataset_of(claim: &PersistentVolumeClaim, class: Option<&StorageClass>) -
     }
 }
 
+/// The Dataset in which the volume of a claim has its directory, even if the StorageClass was replaced. A restored volume follows
+/// its StorageClass if the Dataset now is in another namespace.
+pub fn provisioned_in(
+    volume: &PersistentVolume,
+    class: Option<&StorageClass>,
+    exists: impl Fn(&Key) -> bool,
+) -> Option<Key> {
+    volume::provisioned_directory(volume)?;
+    let labelled = labelled_dataset(&volume.metadata)?;
+    let renamed = class.and_then(|class| storage_class::dataset(class).ok());
+    let renamed = renamed
+        .filter(|it| it.name == labelled.name && !volume::is_of_user(volume) && !exists(&labelled));
+    Some(renamed.unwrap_or(labelled))
+}
+
 /// Whether a claim shows the Dataset that it names. One that writes and has a StorageClass of ours gets a copy instead.
 fn is_view(claim: &PersistentVolumeClaim, class: Option<&StorageClass>) -> bool {
     let mut modes = claim
@@ -121,7 +138,8 @@ pub fn concerns(claim: &PersistentVolumeClaim) -> bool {
     let spec = claim.spec.as_ref();
     let volume = spec.and_then(|spec| spec.volume_name.as_ref());
     // The annotation may be gone by the time that the claim has its volume.
-    let has_ours = volume.is_some_and(|name| *name == volume::name(&uid(claim)));
+    let has_ours = volume.is_some_and(|name| name.starts_with(volume::PREFIX))
+        && !claim.labels().contains_key(DATASET);
     named_by(claim).is_some() || storage_class::is_expected(claim) || has_ours
 }
 
@@ -146,25 +164,29 @@ pub fn wrong_class(class: &StorageClass) -> Option<Note> {
 /// Plans a claim of the Dataset `of`.
 pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     let claim = observed.claim;
-    let provisions = !is_view(claim, observed.class);
     let (key, uid) = (Key::of(claim), uid(claim));
     let spec = claim.spec.clone().unwrap_or_default();
-    let ours = volume::name(&uid);
-    let elsewhere = spec.volume_name.as_ref().is_some_and(|name| *name != ours);
-    if claim.metadata.deletion_timestamp.is_some() || elsewhere {
+    if claim.metadata.deletion_timestamp.is_some() {
         return Plan::default();
     }
-    if provisions
-        && spec.volume_name.is_some()
-        && let Some(volume) = observed.volume
-        && !volume::is_copying(volume)
+    let is_mine = observed
+        .volume
+        .is_some_and(|volume| volume::owner(volume) == Some(&uid));
+    if let Some(name) = spec
+        .volume_name
+        .as_ref()
+        .filter(|name| !is_mine && **name != volume::name(&uid))
+        && !observed
+            .volume
+            .is_some_and(|volume| name_each_other(volume, claim))
     {
-        // Only its size changes, even if the StorageClass is replaced.
-        return Plan {
-            act: quota::expand(claim, volume),
-            ..Plan::default()
-        };
+        return not_adopted(name, observed.volume);
     }
+    let bound = observed
+        .volume
+        .filter(|volume| spec.volume_name.is_some() && !volume::is_copying(volume));
+    let provisioned = bound.filter(|volume| volume::provisioned_directory(volume).is_some());
+    let provisions = provisioned.is_some() || !is_view(claim, observed.class);
     let Some(dataset) = observed.dataset else {
         return Plan::wait(
             Reason::DatasetNotFound,
@@ -178,7 +200,10 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
         (dataset.spec.access.as_ref(), "access")
     };
     let granted = of.namespace == key.namespace || access.is_some_and(|a| a.grants(&key.namespace));
-    if !granted && observed.volume.is_none() {
+    let is_current = is_mine
+        && observed.volume.and_then(|it| label(&it.metadata, DATASET))
+            == dataset.metadata.uid.as_deref();
+    if !granted && !is_current {
         let message = format!(
             "Dataset {of} does not allow PersistentVolumeClaims of namespace {}: add the namespace to its spec.{field}.namespaces",
             key.namespace
@@ -187,7 +212,10 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     }
     let served = dataset.finalizers().iter().any(|name| name == FINALIZER);
     let leaves = dataset.metadata.deletion_timestamp.is_some();
-    let Some(cluster) = observed.cluster.filter(|_| served && !leaves) else {
+    let Some(cluster) = observed
+        .cluster
+        .filter(|_| served && (is_current || !leaves))
+    else {
         let Key { namespace, name } = of;
         let message = format!(
             "Dataset {of} cannot be used yet: kubectl describe dataset -n {namespace} {name}"
@@ -195,12 +223,32 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
         return Plan::wait(Reason::DatasetNotServed, message);
     };
     let class = observed.class.filter(|_| provisions);
-    let claimant = match claimant(claim, &spec, dataset, cluster, class) {
+    let rewritten = |volume| {
+        let topologies = class.map(|class| class.allowed_topologies.as_deref().unwrap_or_default());
+        let target = Target {
+            dataset,
+            cluster,
+            owner: &uid,
+            claim: Some(uid.clone()),
+            topologies: if provisions { topologies } else { Some(&[]) },
+        };
+        rewrite::plan(volume, &target).map(|it| VolumeAction::Rewrite(Box::new(it)))
+    };
+    if let Some(volume) = provisioned {
+        // It keeps its directory, even if the StorageClass is replaced.
+        return Plan {
+            act: rewritten(volume).or_else(|| quota::expand(claim, volume)),
+            ..Plan::default()
+        };
+    }
+    let mut claimant = match claimant(claim, &spec, dataset, cluster, class) {
         Ok(claimant) => claimant,
         Err((reason, message)) => return Plan::refused(reason, message),
     };
-    let dataset = name::uid(dataset);
-    let desired = volume::volume(of, &dataset, &Names::of(cluster), &claimant);
+    if let Some(handle) = observed.volume.and_then(volume::handle) {
+        handle.clone_into(&mut claimant.handle);
+    }
+    let desired = volume::volume(of, &name::uid(dataset), &Names::of(cluster), &claimant);
     let is_predecessor = |other: &&UserVolume| {
         other.claim.is_none() && volume::path(&other.volume) == volume::path(&desired)
     };
@@ -211,30 +259,56 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
         );
         return Plan::wait(Reason::Waiting, message);
     }
-    match observed
-        .volume
-        .filter(|volume| !volume::is_same(volume, &desired))
-    {
-        Some(volume) if spec.volume_name.is_none() => Plan {
-            act: Some(VolumeAction::DeleteVolume(
-                volume.name_any(),
-                name::uid(volume),
-            )),
-            ..Plan::default()
-        },
-        Some(_) => Plan::refused(
-            Reason::VolumeOutdated,
-            "a bound volume cannot show another Dataset or directory: delete the PersistentVolumeClaim and create it again"
-                .to_owned(),
-        ),
-None if provisions && spec.data_source_ref.is_some() && observed.volume.is_none_or(volume::is_copying) => {
-copy(observed, cluster, volume::settled(desired, observed.volume)).unwrap_or_else(|(reason, message)| Plan::refused(reason, message))
-}
-        None => Plan {
-            apply: Some(volume::settled(desired, observed.volume)),
-            ..Plan::default()
-        },
+    if let Some(volume) = observed.volume {
+        let is_redirected = is_mine && labelled_dataset(&volume.metadata).as_ref() != Some(of);
+        if is_redirected || !volume::is_same(volume, &desired) {
+            return outdated(volume, &spec);
+        }
+        if let Some(act) = rewritten(volume) {
+            return Plan {
+                act: Some(act),
+                ..Plan::default()
+            };
+        }
     }
+    let desired = volume::settled(desired, observed.volume);
+    if provisions
+        && spec.data_source_ref.is_some()
+        && observed.volume.is_none_or(volume::is_copying)
+    {
+        return copy(observed, cluster, desired)
+            .unwrap_or_else(|(reason, message)| Plan::refused(reason, message));
+    }
+    Plan {
+        apply: Some(desired),
+        ..Plan::default()
+    }
+}
+
+/// For a claim that names a volume which does not name it.
+fn not_adopted(name: &str, volume: Option<&PersistentVolume>) -> Plan {
+    let why = match volume {
+        None if !name.starts_with(volume::PREFIX) => return Plan::default(),
+        None => "does not exist",
+        Some(volume) if volume::has_our_name(volume) => "belongs to another claim",
+        Some(_) => "is a copy of another volume",
+    };
+    let message = format!(
+        "PersistentVolume {name} {why}: create the PersistentVolumeClaim again without volumeName"
+    );
+    Plan::refused(Reason::VolumeNotAdopted, message)
+}
+
+/// For a claim whose volume shows something else than it asks for.
+fn outdated(volume: &PersistentVolume, claim: &PersistentVolumeClaimSpec) -> Plan {
+    if claim.volume_name.is_none() {
+        return Plan {
+            act: Some(VolumeAction::DeleteVolume(volume.name_any(), uid(volume))),
+            ..Plan::default()
+        };
+    }
+    let message = "a bound volume cannot show another Dataset or directory: delete the PersistentVolumeClaim and create it again";
+    Plan::refused(Reason::VolumeOutdated, message.to_owned())
 }
 
 /// The next step for a claim that starts as a copy.

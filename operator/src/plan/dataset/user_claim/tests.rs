@@ -138,7 +138,8 @@ fn a_volume_has_the_options_and_topologies_of_its_class_and_writes_if_any_mode_d
         .unwrap();
     let spec = claim.spec.as_ref().unwrap();
     let mut claimant = claimant(&claim, spec, &dataset, &cluster(), Some(&class)).unwrap();
-    claimant.writers = vec![[("gpu".to_owned(), "yes".to_owned())].into()];
+    let workers = serde_json::from_value(json!({"nodeSelector": {"gpu": "yes"}})).unwrap();
+    claimant.writers = crate::plan::cluster::scheduling::Nodes::of(&workers);
     let names = crate::plan::name::Names::of(&cluster());
     let volume = volume::volume(&Key::of(&dataset), "D", &names, &claimant);
     let spec = serde_json::to_value(volume.spec).unwrap();
@@ -263,4 +264,75 @@ fn claims_of_other_sources_are_ignored() {
     assert_eq!(dataset_of(&source(json!({"kind": "Other"})), None), None);
     let made = claim(&json!({"metadata": {"labels": {DATASET: "D"}}}));
     assert_eq!(dataset_of(&made, None), None);
+}
+
+#[test]
+fn a_restored_claim_gets_its_volume_only_if_that_names_it_and_the_dataset_grants_it() {
+    let class: StorageClass = serde_json::from_value(json!({
+        "metadata": {"name": "own"}, "provisioner": name::DRIVER, "parameters": {"dataset": "data/d"},
+    }))
+    .unwrap();
+    let mut granting = dataset("data", &[]);
+    granting.spec.write = serde_json::from_value(json!({"mode": "through"})).unwrap();
+    let revoked = granting.clone();
+    granting.spec.provision = serde_json::from_value(json!({"namespaces": ["*"]})).unwrap();
+    let decide =
+        |claim: &PersistentVolumeClaim, dataset: &Dataset, volume: Option<&PersistentVolume>| {
+            let observed = Observed {
+                user_volumes: &[],
+                source: None,
+                claim,
+                class: Some(&class),
+                dataset: Some(dataset),
+                cluster: Some(&cluster()),
+                volume,
+            };
+            plan(&observed, &Key::of(dataset))
+        };
+    let spec = json!({"accessModes": ["ReadWriteMany"], "dataSourceRef": null});
+    let mut volume = decide(&claim(&json!({"spec": spec})), &granting, None)
+        .apply
+        .unwrap();
+    let mut restored =
+        claim(&json!({"metadata": {"uid": "P2", "namespace": "renamed"}, "spec": spec}));
+    restored.spec.as_mut().unwrap().volume_name = volume.metadata.name.clone();
+    for there in [None, Some(&volume)] {
+        assert_eq!(
+            reason(&decide(&restored, &granting, there)),
+            Some(Reason::VolumeNotAdopted)
+        );
+    }
+
+    let holder = volume.spec.as_mut().unwrap().claim_ref.as_mut().unwrap();
+    holder.uid = None;
+    holder.namespace = Some("renamed".to_owned());
+    assert!(
+        !volume::is_of_user(&volume),
+        "it gets no ticket, and is not deleted"
+    );
+    assert_eq!(
+        reason(&decide(&restored, &revoked, Some(&volume))),
+        Some(Reason::NotGranted)
+    );
+    let Some(VolumeAction::Rewrite(rewrite)) = decide(&restored, &granting, Some(&volume)).act
+    else {
+        panic!("not adopted");
+    };
+    assert!(!rewrite.replaces() && volume::is_of_user(&rewrite.next));
+    assert_eq!(
+        volume::provisioned_directory(&rewrite.next),
+        Some("team/mine")
+    );
+    assert_eq!(
+        decide(&restored, &revoked, Some(&rewrite.next)),
+        Plan::default()
+    );
+
+    // A Dataset of the same name has not granted anything yet.
+    let mut successor = revoked.clone();
+    successor.metadata.uid = Some("D2".to_owned());
+    assert_eq!(
+        reason(&decide(&restored, &successor, Some(&rewrite.next))),
+        Some(Reason::NotGranted)
+    );
 }

@@ -71,9 +71,9 @@ fn a_pod_that_comes_after_the_run_has_it_repeated() {
         newest_pod: Some(NOW),
         ..nightly()
     };
-    assert_eq!(scheduled.starts(), None, "the first run keeps its time");
     let scheduled =
         scheduled.status(json!({"observedGeneration": 3, "nextRunTime": "2026-01-11T02:30:00Z"}));
+    assert_eq!(scheduled.starts(), None, "the first run keeps its time");
     let scheduled = scheduled.knows(warmup("g3-t5", Some(ENDED), 10, 0));
     assert_eq!(scheduled.starts().as_deref(), Some("g3-t5-r1"));
 }
