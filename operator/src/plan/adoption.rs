@@ -67,3 +67,63 @@ pub fn is_leftover_pod(pod: &ObservedPod, cluster: &Names) -> bool {
     let is_named = |set: &String| name.starts_with(&format!("{:.58}", format!("{set}-")));
     is_left_by_predecessor(&pod.metadata, cluster) && sets.iter().any(is_named)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::name::Key;
+    use serde_json::{Value, from_value, json};
+
+    fn meta(cluster: &str, owner: Option<&str>) -> Value {
+        let owner =
+            owner.map(|uid| json!([{"apiVersion": "v1", "kind": "K", "name": "n", "uid": uid}]));
+        let labels = json!({
+            MANAGED_BY: MANAGER, CLUSTER: cluster, "app.kubernetes.io/instance": "demo", "app.kubernetes.io/component": "master",
+        });
+        json!({"name": "demo-master-1", "namespace": "ns", "labels": labels, "ownerReferences": owner})
+    }
+
+    #[test]
+    fn only_an_object_with_our_labels_and_no_other_owner_is_taken() {
+        let wanted = from_value(meta("U", Some("U"))).unwrap();
+        let mut global = meta("former", None);
+        global["namespace"] = Value::Null;
+        for (there, expected) in [
+            (meta("U", Some("U")), Standing::Ours),
+            (meta("former", Some("U")), Standing::Ours),
+            (meta("former", None), Standing::Leftover),
+            (meta("other", Some("other")), Standing::Foreign),
+            (global, Standing::Foreign),
+            (json!({"namespace": "ns"}), Standing::Foreign),
+        ] {
+            assert_eq!(
+                standing(&from_value(there.clone()).unwrap(), &wanted),
+                expected,
+                "{there}"
+            );
+        }
+    }
+
+    #[test]
+    fn labels_alone_do_not_have_a_pod_deleted() {
+        let cluster = Names {
+            key: Key::new("ns", "demo"),
+            uid: "U".to_owned(),
+        };
+        let restored = |field: &str, value: &str| {
+            let mut meta = meta("former", None);
+            meta[field] = json!(value);
+            meta
+        };
+        for (meta, expected) in [
+            (meta("former", None), true),
+            (meta("U", None), false),
+            (meta("former", Some("set")), false),
+            (restored("name", "database-0"), false),
+            (restored("namespace", "other"), false),
+        ] {
+            let pod = from_value(json!({"metadata": meta})).unwrap();
+            assert_eq!(is_leftover_pod(&pod, &cluster), expected, "{meta}");
+        }
+    }
+}

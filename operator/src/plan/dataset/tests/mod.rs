@@ -1,5 +1,6 @@
 mod conditions;
 mod objects;
+mod restores;
 mod stores;
 
 use super::*;
