@@ -58,14 +58,53 @@ async fn argo_cd_and_flux_find_nothing_to_change() {
 
     // Nobody but the operator would say that it is ready.
     shutdown.finish().await;
-    let ready = json!({"status": {"conditions": [{
-        "type": "Ready", "status": "True", "reason": "Serving", "message": "", "observedGeneration": 1,
-        "lastTransitionTime": "2026-01-01T00:00:00Z",
-    }]}});
-    for object in OBJECTS {
-        let patch = ["patch", "-n", "team-a", object, "--subresource=status"];
-        server.kubectl(&[&patch[..], &["--type=merge", "-p", &ready.to_string()]].concat());
+    let report = |conditions: &[(&str, &str)]| {
+        let conditions = conditions.iter().map(|(kind, reason)| {
+            json!({
+                "type": kind, "status": "True", "reason": reason, "message": "", "observedGeneration": 1,
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })
+        });
+        let status = json!({"status": {"conditions": conditions.collect::<Vec<_>>()}}).to_string();
+        for object in OBJECTS {
+            server.kubectl(&[
+                "patch",
+                "-n",
+                "team-a",
+                object,
+                "--subresource=status",
+                "--type=merge",
+                "-p",
+                &status,
+            ]);
+        }
+    };
+    let ready = ("Ready", "Serving");
+    for (conditions, flux, argo) in [
+        (vec![ready], "Current", "Healthy"),
+        (
+            vec![ready, ("Reconciling", "Mounting")],
+            "InProgress",
+            "Progressing",
+        ),
+        (
+            vec![("Stalled", "StoreNotFound"), ready],
+            "Failed",
+            "Degraded",
+        ),
+        (
+            vec![ready, ("Degraded", "UploadsFailing")],
+            "Current",
+            "Degraded",
+        ),
+        (
+            vec![ready, ("Degraded", "MetadataLost")],
+            "Current",
+            "Healthy",
+        ),
+    ] {
+        report(&conditions);
+        all_are(&server, "flux", &format!(" unchanged {flux} "));
+        all_are(&server, "argo", &format!(" Synced {argo} "));
     }
-    all_are(&server, "flux", " unchanged Current ");
-    all_are(&server, "argo", " Synced Healthy ");
 }
