@@ -26,6 +26,8 @@ use std::{
     sync::Arc,
 };
 
+const RESTORED_GRACE_SECONDS: u32 = 10;
+
 /// Annotation of kinds that are compared, with the hash of what was applied: so a field that is no
 /// longer wanted is a difference, too.
 const APPLIED: &str = "forebay.io/applied";
@@ -152,8 +154,9 @@ impl Applier {
         Ok(())
     }
 
-    /// Deletes the object of that uid, of a kind that the operator does not apply.
-    pub(crate) async fn delete_other<K: Resource<DynamicType = ()>>(
+    /// Deletes a restored object of that uid, of a kind that the operator does not apply. A pod that is just starting can miss
+    /// its SIGTERM, and a worker would then stay for a month.
+    pub(crate) async fn delete_restored<K: Resource<DynamicType = ()>>(
         &self,
         key: &Key,
         uid: &str,
@@ -162,7 +165,7 @@ impl Applier {
             &ApiResource::erase::<K>(&()),
             key,
             uid,
-            DeleteParams::background(),
+            DeleteParams::background().grace_period(RESTORED_GRACE_SECONDS),
         )
         .await
     }

@@ -5,7 +5,6 @@ use crate::{
     metrics::Metrics,
     plan::name::{FINALIZER, Key, MANAGER, uid},
 };
-use forebay_crds::CacheCluster;
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{Patch, PatchParams},
@@ -28,34 +27,48 @@ impl StatusWriter {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + DeserializeOwned,
     {
-        let has = object.finalizers().iter().any(|f| f == FINALIZER);
-        if has == wanted {
+        if !wanted {
+            return self.remove_finalizer(object, FINALIZER).await;
+        }
+        if object.finalizers().iter().any(|name| name == FINALIZER) {
             return Ok(());
         }
-        let finalizers: &[&str] = if wanted { &[FINALIZER] } else { &[] };
         // The uid: the object may have been replaced by another one of the same name.
-        let metadata = json!({"finalizers": finalizers, "uid": uid(object)});
+        let metadata = json!({"finalizers": [FINALIZER], "uid": uid(object)});
         self.patch(object, "finalizer", metadata, None).await
     }
 
-    /// Turns a deletion in the foreground into one that waits for our finalizer. The garbage collector would go on deleting the
-    /// parts that the operator creates again. An admission policy refuses most such deletions.
-    pub(crate) async fn end_foreground_deletion(&self, cluster: &CacheCluster) -> Result<()> {
-        let mut finalizers = cluster.finalizers().to_vec();
-        finalizers.retain(|name| name != "foregroundDeletion");
-        if finalizers.len() == cluster.finalizers().len() {
+    /// Removes a finalizer, whoever has written it. Applying would leave ours on a restored object.
+    pub(crate) async fn remove_finalizer<K>(&self, object: &K, finalizer: &str) -> Result<()>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+        K: Clone + Debug + DeserializeOwned,
+    {
+        if !object.finalizers().iter().any(|name| name == finalizer) {
             return Ok(());
         }
-        let key = Key::of(cluster);
-        let change = json!({"metadata": {"resourceVersion": cluster.resource_version(), "finalizers": finalizers}});
-        let api: Api<CacheCluster> = Api::namespaced(self.client.clone(), &key.namespace);
-        self.metrics.write("finalizer");
-        let changed = api
-            .patch(&key.name, &PatchParams::default(), &Patch::Merge(change))
-            .await;
-        changed.map(drop).map_err(Error::api(format!(
-            "cannot keep the parts of CacheCluster {key}"
-        )))
+        let key = Key::of(object);
+        let api: Api<K> = Api::namespaced(self.client.clone(), &key.namespace);
+        let removed = async {
+            // The watch may not have the status that was just written.
+            let mut present = api.get_metadata(&key.name).await?;
+            if present.uid() != object.uid() {
+                return Ok(());
+            }
+            present.finalizers_mut().retain(|name| name != finalizer);
+            let change = json!({"metadata": {"resourceVersion": present.resource_version(), "finalizers": present.finalizers()}});
+            self.metrics.write("finalizer");
+            api.patch_metadata(&key.name, &PatchParams::default(), &Patch::Merge(change))
+                .await
+                .map(drop)
+        };
+        match removed.await {
+            Err(error) if is_missing(&error) => Ok(()),
+            removed => removed.map_err(Error::api(format!(
+                "cannot remove the finalizer {finalizer} of {} {key}",
+                K::kind(&())
+            ))),
+        }
     }
 
     /// Writes a status, if it differs from the one before.

@@ -125,7 +125,7 @@ impl ClusterController {
             // Its former cluster may still run, and would share the key. The next round creates another one.
             SecretState::Present(seal) if is_of_another(&seal.labels, &names) => {
                 self.applier
-                    .delete_other::<Secret>(&seal_key, &seal.uid)
+                    .delete_restored::<Secret>(&seal_key, &seal.uid)
                     .await?;
                 SecretState::Loading
             }
@@ -142,7 +142,7 @@ impl ClusterController {
         let seen = Related::new(&self.informers, &names);
         for pod in &seen.leftover_pods {
             self.applier
-                .delete_other::<Pod>(&Key::of(&**pod), &uid(&**pod))
+                .delete_restored::<Pod>(&Key::of(&**pod), &uid(&**pod))
                 .await?;
         }
         let not_grown = self.not_grown.lock().get(&names.uid).cloned();
@@ -284,7 +284,11 @@ impl ClusterController {
             self.status.set_finalizer(cluster, true).await?;
         }
         if plan.finalizer {
-            self.status.end_foreground_deletion(cluster).await?;
+            // The garbage collector would go on deleting the parts that are created again. An admission policy refuses most
+            // such deletions.
+            self.status
+                .remove_finalizer(cluster, "foregroundDeletion")
+                .await?;
         }
         self.metrics
             .backup_due(Key::of(cluster).to_string(), plan.is_backup_due);
