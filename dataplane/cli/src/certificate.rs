@@ -1,6 +1,7 @@
 //! The certificate of this process: read from files, or requested from the operator and renewed every day.
 
 use crate::failure::Failure;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use forebay_client::call::{error_of, jittered, share};
 use forebay_config::{IssuerConfig, TlsConfig};
 use forebay_proto::v1::{IssueRequest, certificates_client::CertificatesClient};
@@ -100,7 +101,10 @@ async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed 
     let Some(issuer) = tls.issuer else {
         match follow(&files, &identity).await {}
     };
-    let mut last = files.read().ok();
+    let mut last = files
+        .read()
+        .ok()
+        .filter(|_| files.is_of(account(&issuer.token).as_deref()));
     let mut retry = RETRY[0];
     loop {
         let before = identity.principal();
@@ -200,10 +204,24 @@ async fn renew(
     let certificate = request(issuer, host).await?;
     identity.show(&certificate)?;
     told(identity);
-    if let Err(error) = files.write(&certificate) {
+    if let Err(error) = files.write(&certificate, &account(&issuer.token).unwrap_or_default()) {
         tracing::warn!(dir = %files.0.display(), %error, "cannot keep the certificate: the next start needs the operator");
     }
     Ok(certificate.clear_text)
+}
+
+/// The uid of the ServiceAccount of this pod. A namespace that is restored from a backup has other ones.
+fn account(token: &Path) -> Option<String> {
+    let token = read(token).ok()?;
+    let claims = BASE64_URL_SAFE_NO_PAD
+        .decode(token.split('.').nth(1)?)
+        .ok()?;
+    let claims: serde_json::Value = serde_json::from_slice(&claims).ok()?;
+    Some(
+        claims["kubernetes.io"]["serviceaccount"]["uid"]
+            .as_str()?
+            .to_owned(),
+    )
 }
 
 /// A client of the operator, and the token that it wants to see.
@@ -260,6 +278,15 @@ impl Files {
     const CHAIN: &str = "tls.crt";
     const KEY: &str = "tls.key";
     const AUTHORITIES: &str = "ca.crt";
+    const ACCOUNT: &str = "account";
+
+    /// Whether the certificate was issued to a pod with this ServiceAccount. Version 0.4 has not recorded that.
+    fn is_of(&self, account: Option<&str>) -> bool {
+        read(&self.0.join(Self::ACCOUNT))
+            .ok()
+            .zip(account)
+            .is_none_or(|(recorded, own)| recorded == own)
+    }
 
     fn read(&self) -> anyhow::Result<Certificate> {
         let read = |name| read(&self.0.join(name));
@@ -272,13 +299,14 @@ impl Files {
     }
 
     /// For the owner alone. What a crash leaves half written is no valid certificate, and requested again.
-    fn write(&self, certificate: &Certificate) -> io::Result<()> {
+    fn write(&self, certificate: &Certificate, account: &str) -> io::Result<()> {
         let mut dir = DirBuilder::new();
         dir.recursive(true).mode(0o700).create(&self.0)?;
         for (name, text) in [
-            (Self::CHAIN, &certificate.chain),
+            (Self::CHAIN, certificate.chain.as_str()),
             (Self::KEY, &certificate.key),
             (Self::AUTHORITIES, &certificate.authorities),
+            (Self::ACCOUNT, account),
         ] {
             let draft = self.0.join(format!(".{name}"));
             let mut options = OpenOptions::new();
@@ -287,5 +315,42 @@ impl Files {
             fs::rename(&draft, self.0.join(name))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_on_a_restored_disk_is_of_another_service_account() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files(dir.path().join("tls"));
+        let token = dir.path().join("token");
+        let account_of = |uid: &str| {
+            let claims = serde_json::json!({"kubernetes.io": {"serviceaccount": {"uid": uid}}});
+            fs::write(
+                &token,
+                format!(
+                    "e30.{}.c2ln\n",
+                    BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())
+                ),
+            )
+            .unwrap();
+            account(&token)
+        };
+        assert!(
+            files.is_of(account_of("first").as_deref()),
+            "none is recorded"
+        );
+        let certificate = Certificate {
+            chain: String::new(),
+            key: String::new(),
+            authorities: String::new(),
+            clear_text: false,
+        };
+        files.write(&certificate, "first").unwrap();
+        assert!(files.is_of(account_of("first").as_deref()));
+        assert!(!files.is_of(account_of("restored").as_deref()));
     }
 }
