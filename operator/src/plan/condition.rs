@@ -99,7 +99,7 @@ pub fn with_progress(findings: &[Finding], is_rolling: bool) -> Vec<Finding> {
         .find(|it| it.reason.needs_person());
     let waiting = unready
         .filter(|it| !it.holds)
-        .or(degraded)
+        .or(degraded.filter(|_| !is_rolling))
         .or(holding(PROGRESSING))
         .or(unready);
     let progress = match stalled {
@@ -270,6 +270,15 @@ mod tests {
             ),
             (
                 vec![ready(), progressing(Reason::RollingOut)],
+                true,
+                "Reconciling RollingOut",
+            ),
+            (
+                vec![
+                    ready(),
+                    degraded(Reason::MetadataLost),
+                    progressing(Reason::RollingOut),
+                ],
                 true,
                 "Reconciling RollingOut",
             ),

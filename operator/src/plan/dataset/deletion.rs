@@ -93,6 +93,12 @@ fn next_step(observed: &Observed<'_>) -> Plan {
         ],
         ..Plan::default()
     };
+    let blocked = |what: String| {
+        let mut plan = stays(what.clone());
+        plan.findings
+            .push(Finding::yes(DELETION_BLOCKED, Reason::InUse, what));
+        plan
+    };
     let seen = VolumeAndClaim {
         volume: observed.volume,
         claim: observed.claim,
@@ -103,16 +109,18 @@ fn next_step(observed: &Observed<'_>) -> Plan {
             "waiting until no pod uses PersistentVolumeClaim {}",
             dataset.name_any()
         );
-        let mut plan = stays(what.clone());
         // A claim that is being deleted would keep restarted pods from starting.
-        if observed.is_used {
-            plan.findings
-                .push(Finding::yes(DELETION_BLOCKED, Reason::InUse, what));
-            plan.requeue_after = Some(USERS_INTERVAL);
+        return if observed.is_used {
+            Plan {
+                requeue_after: Some(USERS_INTERVAL),
+                ..blocked(what)
+            }
         } else {
-            plan.volume = acts;
-        }
-        return plan;
+            Plan {
+                volume: acts,
+                ..stays(what)
+            }
+        };
     }
     if !observed.user_volumes.is_empty() {
         let claims = observed
@@ -121,14 +129,13 @@ fn next_step(observed: &Observed<'_>) -> Plan {
             .filter_map(|o| o.claim.as_ref());
         let mut claims: Vec<String> = claims.map(Key::to_string).collect();
         claims.sort();
-        let what = match claims.as_slice() {
-            [] => "deleting the volumes of deleted PersistentVolumeClaims".to_owned(),
-            claims => format!(
+        return match claims.as_slice() {
+            [] => stays("deleting the volumes of deleted PersistentVolumeClaims".to_owned()),
+            claims => blocked(format!(
                 "delete the PersistentVolumeClaims that use this Dataset first: {}",
                 claims.join(", ")
-            ),
+            )),
         };
-        return stays(what);
     }
     let gone = |note| Plan {
         finalizer: false,

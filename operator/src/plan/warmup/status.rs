@@ -77,6 +77,9 @@ pub(super) fn findings(
     let waits = blocked.as_ref().map(|(_, message)| message.clone());
     let waits = waits.or(when).unwrap_or_default();
     let counts = |run: &RunStatus| {
+        if !run.listed && run.files.total == 0 {
+            return "listing the files".to_owned();
+        }
         let more = if run.listed { "" } else { "more than " };
         format!(
             "{} of {more}{} files are loaded",
@@ -87,8 +90,13 @@ pub(super) fn findings(
         let first = run.failed().first();
         let first = first.map(|file| format!(": {}: {}", file.path, file.reason));
         format!(
-            "{} files could not be loaded{}; see status.run.failed",
+            "{} {} could not be loaded{}; see status.run.failed",
             run.files.failed,
+            if run.files.failed == 1 {
+                "file"
+            } else {
+                "files"
+            },
             first.unwrap_or_default()
         )
     };

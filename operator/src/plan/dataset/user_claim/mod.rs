@@ -217,9 +217,13 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
         .filter(|_| served && (is_current || !leaves))
     else {
         let Key { namespace, name } = of;
-        let message = format!(
-            "Dataset {of} cannot be used yet: kubectl describe dataset -n {namespace} {name}"
-        );
+        let state = if leaves {
+            "is being deleted"
+        } else {
+            "cannot be used yet"
+        };
+        let message =
+            format!("Dataset {of} {state}: kubectl describe dataset -n {namespace} {name}");
         return Plan::wait(Reason::DatasetNotServed, message);
     };
     let class = observed.class.filter(|_| provisions);
