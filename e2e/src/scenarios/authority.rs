@@ -133,23 +133,18 @@ spec:
         "secretRef: {name: minio-credentials}",
         "serviceAccountName: default",
     ] {
-        let patch = format!(
-            "spec: {{masters: {{backup: {{uri: 's3://elsewhere', schedule: {{cron: '0 3 * * *'}}, auth: {{{auth}}}}}}}}}"
-        );
-        let patched = kubectl.run(&[
-            "patch",
-            "cachecluster/authority",
-            "--type=merge",
-            "-p",
-            &patch,
-            "--as",
-            EDITOR,
-        ]);
-        ensure!(
-            format!("{patched:?}").contains("backups can only use"),
-            "with {auth}: {patched:?}"
-        );
+        let store = format!("uri: 's3://elsewhere', auth: {{{auth}}}");
+        let backup = format!("backup: {{{store}, schedule: {{cron: '0 3 * * *'}}}}");
+        is_refused(trial, &backup, "backups can only use")?;
+        let restore =
+            format!("restoreFrom: {{{store}, cluster: 0b9c3c1e-6f0a-4c1b-9d53-2a7e5f8d4c10}}");
+        is_refused(trial, &restore, "restoreFrom can only use")?;
     }
+    is_refused(
+        trial,
+        "template: {spec: {serviceAccountName: admin}}",
+        "you may not create those of admin",
+    )?;
 
     // Whoever may edit in a namespace may use Datasets there, and run nothing on nodes.
     let bound = format!("--user={EDITOR}-of-all");
@@ -201,4 +196,23 @@ spec:
     trial.delete("default", &["rolebinding", EDITOR])?;
     trial.delete("default", &["namespace", OTHERS])?;
     Ok("a claim, a pod, an edit and a reference by strangers had no effect".to_owned())
+}
+
+/// Fails unless the editor is told `why` when setting a field of the masters.
+fn is_refused(trial: &Trial, field: &str, why: &str) -> anyhow::Result<()> {
+    let patch = format!("spec: {{masters: {{{field}}}}}");
+    let patched = trial.kubectl.run(&[
+        "patch",
+        "cachecluster/authority",
+        "--type=merge",
+        "-p",
+        &patch,
+        "--as",
+        EDITOR,
+    ]);
+    ensure!(
+        format!("{patched:?}").contains(why),
+        "with {field}: {patched:?}"
+    );
+    Ok(())
 }

@@ -30,6 +30,7 @@ mod privileges;
 mod provisioning;
 mod recovery;
 mod reinstall;
+mod replaced;
 mod rollback;
 mod secrets;
 mod sources;
@@ -293,6 +294,42 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         run: recovery::of_three,
     },
     Scenario {
+        name: "rebuilt",
+        claim: "a new CacheCluster starts from the backups of a deleted one, without its key",
+        shares: true,
+        run: recovery::rebuilt::run,
+    },
+    Scenario {
+        name: "prune",
+        claim: "deleting what is in use touches nothing, in the foreground or not; the whole application goes by itself",
+        shares: true,
+        run: replaced::prune::run,
+    },
+    Scenario {
+        name: "restore",
+        claim: "a namespace comes back from old snapshots of three masters: pods see the bucket as it is",
+        shares: true,
+        run: replaced::restore::of_everything,
+    },
+    Scenario {
+        name: "restore-beside",
+        claim: "a namespace is restored under another name while the original runs: neither touches the other",
+        shares: true,
+        run: replaced::restore::beside_the_original,
+    },
+    Scenario {
+        name: "restore-claims",
+        claim: "a restored claim gets its volume back, but only with a grant",
+        shares: true,
+        run: replaced::restore::of_claims,
+    },
+    Scenario {
+        name: "platform",
+        claim: "a LimitRange, a ServiceAccount and an affinity; a worker keeps its room, and outlives its token",
+        shares: false,
+        run: replaced::platform::run,
+    },
+    Scenario {
         name: "warmup",
         claim: "20,000 files, operator and master killed on the way: complete and verified",
         shares: false,
@@ -387,5 +424,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "deleting in any order leaves nothing",
         shares: false,
         run: deletion::run,
+    },
+    // The last one, because the bucket of the others goes with its node.
+    Scenario {
+        name: "pools",
+        claim: "all nodes are replaced by another pool under a reader and a writer: no error, no lost file",
+        shares: false,
+        run: replaced::pools::run,
     },
 ];

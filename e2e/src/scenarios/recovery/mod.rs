@@ -1,6 +1,7 @@
 //! Masters lose their volumes while pods read and write. The commands are those of `docs/operate/backup.md`.
 
 mod load;
+pub(super) mod rebuilt;
 
 use anyhow::{Context as _, ensure};
 use forebay_testkit::kubernetes::{PATIENCE, Trial, bucket, secret};
@@ -97,25 +98,40 @@ impl Cluster<'_> {
 
     /// Sets `spec.masters.backup` as the manual shows it, with the bucket of the test.
     fn back_up(&self) -> anyhow::Result<()> {
-        let (page, Cluster { trial, name }) = (fs::read_to_string(PAGE)?, self);
-        let patch = page
+        let patch = self.example("backup:")?;
+        self.trial
+            .kubectl
+            .run(&[
+                "patch",
+                "cachecluster",
+                self.name,
+                "--type=merge",
+                "-p",
+                &patch,
+            ])
+            .map(drop)
+    }
+
+    /// The first example of the manual that contains `words`, with the bucket of the test.
+    fn example(&self, words: &str) -> anyhow::Result<String> {
+        let page = fs::read_to_string(PAGE)?;
+        let mut examples = page
             .split("```yaml")
-            .nth(1)
-            .and_then(|rest| rest.split("```").next())
-            .context("no example")?;
-        let patch = patch
-            .replace("s3://backups", &format!("s3://{name}"))
+            .skip(1)
+            .filter_map(|rest| rest.split("```").next());
+        let example = examples
+            .find(|it| it.contains(words))
+            .with_context(|| format!("{PAGE} has no example with '{words}'"))?;
+        Ok(example
+            .replace("name: demo", &format!("name: {}", self.name))
+            .replace("s3://backups", &format!("s3://{}", self.name))
             // Only the first backup is taken.
             .replace("0 * * * *", "0 0 29 2 *")
-            .replace("backup-credentials", name)
+            .replace("backup-credentials", self.name)
             .replace(
                 "region: eu-central-1",
                 "endpoint: 'http://minio.default:9000', pathStyle: true",
-            );
-        trial
-            .kubectl
-            .run(&["patch", "cachecluster", name, "--type=merge", "-p", &patch])
-            .map(drop)
+            ))
     }
 
     fn set_password(&self, password: &str) -> anyhow::Result<()> {

@@ -46,6 +46,7 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         read.trim() == BYTES.to_string() && fetched == BYTES,
         "read {read}, fetched {fetched}"
     );
+    on_new_workers(trial)?;
     trial.delete(
         "default",
         &[
@@ -56,8 +57,62 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         ],
     )?;
     Ok(format!(
-        "no node until {BYTES} bytes were loaded, and nothing fetched after that"
+        "no node until {BYTES} bytes were loaded, and nothing fetched after that; the same on new workers"
     ))
+}
+
+/// The workers are replaced by ones with empty caches, and the Job runs again.
+fn on_new_workers(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    let empty = "spec: {workers: [{name: new, tiers: [{medium: SSD, quota: 1Gi, emptyDir: {}, minFreePercent: 0}]}]}";
+    let manifest = example("gated-job", NAME)?;
+    let pinned = manifest.replace("  gateTimeout:", "  pin: true\n  gateTimeout:");
+    kubectl.apply(&pinned)?;
+    await_status(trial, "warmup/gated", "run.generation", "2")?;
+    kubectl.wait(&["warmup/gated"], "condition=Complete", PATIENCE)?;
+    kubectl.run(&["patch", "cachecluster/gated", "--type=merge", "-p", empty])?;
+    await_status(trial, "cachecluster/gated", "workers[0].name", "new")?;
+    await_workers(trial, NAME)?;
+    let cached = ["get", "dataset/gated", "-o=jsonpath={.status.cache.bytes}"];
+    let is_loaded = |_: &str| trial.fetched(NAME).is_ok_and(|fetched| fetched >= BYTES);
+    kubectl.until(
+        "pinned files are loaded again",
+        2 * PATIENCE,
+        &cached,
+        is_loaded,
+    )?;
+
+    // Without `pin`, nothing is loaded until a pod waits.
+    kubectl.apply(&manifest)?;
+    await_status(trial, "warmup/gated", "run.generation", "3")?;
+    kubectl.wait(&["warmup/gated"], "condition=Complete", PATIENCE)?;
+    trial.delete("default", &["job/gated", "--cascade=foreground"])?;
+    trial.delete(
+        "default",
+        &[
+            "pods",
+            "-l=app.kubernetes.io/instance=gated,app.kubernetes.io/component=worker",
+        ],
+    )?;
+    kubectl.apply(&manifest)?;
+    kubectl.wait(&["job/gated"], "condition=Complete", 2 * PATIENCE)?;
+    let started = kubectl.run(&[
+        "get",
+        "pod",
+        "-l=job-name=gated",
+        "-o=jsonpath={.items[0].status.startTime}",
+    ])?;
+    let created = kubectl.run(&[
+        "get",
+        "job/gated",
+        "-o=jsonpath={.metadata.creationTimestamp}",
+    ])?;
+    let loaded = await_status(trial, "warmup/gated", "lastSuccessTime", "Z")?;
+    ensure!(
+        created <= loaded && loaded <= started,
+        "created at {created}, loaded at {loaded}, started at {started}"
+    );
+    Ok(())
 }
 
 fn await_event(trial: &Trial, reason: &str, text: &str) -> anyhow::Result<String> {

@@ -1,14 +1,15 @@
-//! The bucket: MinIO in a pod.
+//! The bucket: MinIO in a pod, or beside the cluster.
 
 use crate::{
     http,
-    kubernetes::Kubectl,
+    kubernetes::{Kubectl, ThrowAway},
     s3::{Content, synthetic},
 };
 use anyhow::{Context, bail, ensure};
 use std::{
     fs,
     io::{self, BufRead, BufReader},
+    net::TcpListener,
     path::Path,
     process::{Child, Command, Stdio},
     thread,
@@ -50,7 +51,8 @@ spec: {selector: {app: minio}, ports: [{port: 9000}]}
 
 /// MinIO, and the way to it.
 pub struct Bucket {
-    forward: Child,
+    /// The way to the pod, or MinIO itself.
+    process: Child,
     endpoint: String,
 }
 
@@ -79,8 +81,28 @@ impl Bucket {
             .context("port-forward says where")?;
         Ok(Bucket {
             endpoint: format!("http://{address}"),
-            forward,
+            process: forward,
         })
+    }
+
+    /// Starts one outside of the nodes, with its data in `dir`.
+    pub fn start_outside(cluster: &ThrowAway, dir: &Path) -> anyhow::Result<Bucket> {
+        let address = TcpListener::bind((cluster.setting("HOST_IP")?, 0))?.local_addr()?;
+        let line = format!(
+            "env MINIO_ROOT_USER={USER} MINIO_ROOT_PASSWORD={PASSWORD} MINIO_UPDATE=off MINIO_BROWSER=off minio server --address {address} {}",
+            dir.display()
+        );
+        let bucket = Bucket {
+            process: cluster.start_beside(&line, "minio.log")?,
+            endpoint: format!("http://{address}"),
+        };
+        bucket.put(&["--retry-all-errors", "--retry", "6"], "/")?;
+        Ok(bucket)
+    }
+
+    /// Its URL on this machine.
+    pub fn endpoint(&self) -> &str {
+        &self.endpoint
     }
 
     /// Makes a bucket.
@@ -175,8 +197,8 @@ impl Bucket {
 
 impl Drop for Bucket {
     fn drop(&mut self) {
-        let _ = self.forward.kill();
-        let _ = self.forward.wait();
+        let _ = self.process.kill();
+        let _ = self.process.wait();
     }
 }
 

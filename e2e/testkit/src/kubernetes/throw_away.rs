@@ -188,6 +188,13 @@ impl ThrowAway {
         self.node_script("node-start.sh", node)
     }
 
+    /// Removes what Forebay has stored on a node that is off.
+    pub fn erase_caches(&self, node: &str) -> anyhow::Result<()> {
+        Ok(fs::remove_dir_all(
+            self.dir.join("nodes").join(node).join("var/lib/forebay"),
+        )?)
+    }
+
     fn node_script(&self, script: &str, node: &str) -> anyhow::Result<()> {
         let line = format!(". ./env.sh; n={node}; ./{script} ${{n#$PFX}}");
         run(&self.dir, self.nodes, &line).map(drop)
