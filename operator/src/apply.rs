@@ -60,7 +60,8 @@ impl Applier {
     /// Applies an object, unless it is unchanged. An object of somebody else with its name is left
     /// alone.
     pub(crate) async fn apply(&self, object: &Object) -> Result<()> {
-        let (kind, key) = (object.kind(), object.key());
+        let kind = object.kind();
+        let key = object.key();
         let mut body = object.to_json();
         let hash = hash(&body.to_string());
         let compared = kind.management().compared;
@@ -192,7 +193,8 @@ impl Applier {
 
     /// Creates an object, unless one of its name exists.
     pub(crate) async fn create(&self, object: &Object) -> Result<()> {
-        let (kind, key) = (object.kind(), object.key());
+        let kind = object.kind();
+        let key = object.key();
         let body = serde_json::from_value(object.to_json()).expect("it is an object of the API");
         let params = PostParams {
             field_manager: Some(MANAGER.to_owned()),

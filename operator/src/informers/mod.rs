@@ -211,7 +211,8 @@ impl Informers {
         let clusters = {
             let (queues, versions, datasets) =
                 (queues.clone(), Versions::default(), datasets.clone());
-            let (access, claims) = (access.clone(), claims.clone());
+            let access = access.clone();
+            let claims = claims.clone();
             let changed = move |cluster: &CacheCluster| {
                 access.send_replace(());
                 let key = Key::of(cluster);

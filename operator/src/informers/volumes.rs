@@ -45,7 +45,8 @@ impl Volumes {
     ) -> Volumes {
         let ours = format!("{MANAGED_BY}={MANAGER}");
         let labelled = |labels: &str| watcher::Config::default().labels(labels);
-        let (namespace, notify) = (system.to_owned(), changed.clone());
+        let namespace = system.to_owned();
+        let notify = changed.clone();
         let recorded = move |record: &ConfigMap| {
             if let Some(rewrite) = Rewrite::recorded(record, &namespace) {
                 queue.push(&Key::of(record));

@@ -98,10 +98,15 @@ pub(super) async fn publish(
                 .duration_since(clock::now())
                 .try_into()
                 .unwrap_or_default();
+            let matters = |next: &View| {
+                gateway.is_outdated(next)
+                    || awaits(next, resend_at)
+                    || are_withheld && next.seen > view.seen
+            };
             tokio::select! {
                 () = sleep(wait) => {}
                 _ = changes.changed() => {}
-                () = masters.wait_for(|next| gateway.is_outdated(next) || awaits(next, resend_at) || are_withheld && next.seen > view.seen) => {}
+                () = masters.wait_for(matters) => {}
             }
         }
     }

@@ -12,7 +12,8 @@ const FROZEN: &str = "rebuilt-frozen";
 const EXAMPLE_ID: &str = "0b9c3c1e-6f0a-4c1b-9d53-2a7e5f8d4c10";
 
 pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
-    let (cluster, kubectl) = (Cluster { trial, name: NAME }, &trial.kubectl);
+    let cluster = Cluster { trial, name: NAME };
+    let kubectl = &trial.kubectl;
     let node = &trial.nodes[0];
     trial.data(NAME, 1 << 20, 2)?;
     trial.cluster(NAME)?;

@@ -30,7 +30,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         fs::create_dir(&path)?;
         fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).map(|()| path)
     };
-    let (logs, disk) = (directory("logs")?, directory("disk")?);
+    let logs = directory("logs")?;
+    let disk = directory("disk")?;
     let bucket = Bucket::start_outside(nodes, &directory("store")?)?;
     bucket.make("pools")?;
     let mut sums = String::new();
@@ -68,10 +69,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
     team.says("dataset/data", "Degraded", "Healthy")?;
     team.remove()?;
 
-    let (read, closed) = (
-        fs::read_to_string(logs.join("reader"))?,
-        fs::read_to_string(logs.join("writer"))?,
-    );
+    let read = fs::read_to_string(logs.join("reader"))?;
+    let closed = fs::read_to_string(logs.join("writer"))?;
     for number in closed.lines() {
         let stored = bucket.get(&format!("/pools/out/{number}"))?;
         ensure!(stored.trim() == number, "file {number} has {stored:?}");

@@ -20,7 +20,8 @@ impl Backup {
             let mut list: Value = serde_json::from_str(&team.run(&["get", kinds, "-o=json"])?)?;
             Ok(serde_json::from_value(list["items"].take())?)
         };
-        let (mut volumes, mut objects) = (list("pv")?, list(KINDS)?);
+        let mut volumes = list("pv")?;
+        let mut objects = list(KINDS)?;
         objects.retain(|object| object["metadata"]["name"] != "kube-root-ca.crt");
         volumes.retain(|volume| {
             objects

@@ -31,7 +31,8 @@ pub fn is_leftover(claim: &PersistentVolumeClaim) -> bool {
 /// Adds what claim and volume need to a plan.
 pub(super) fn plan(observed: &Observed<'_>, cluster: &CacheCluster, plan: &mut Plan) -> Fit {
     let dataset = observed.dataset;
-    let (key, id) = (Key::of(dataset), uid(dataset));
+    let key = Key::of(dataset);
+    let id = uid(dataset);
     let mode = volume::own_mode(dataset);
     let requested = observed.claim.and_then(quota::requested);
     let allowed = observed

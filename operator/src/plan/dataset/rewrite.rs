@@ -50,7 +50,8 @@ pub(super) struct Target<'a> {
 
 /// `None`: the volume is up to date.
 pub(super) fn plan(former: &PersistentVolume, target: &Target<'_>) -> Option<Rewrite> {
-    let (key, dataset) = (Key::of(target.dataset), uid(target.dataset));
+    let key = Key::of(target.dataset);
+    let dataset = uid(target.dataset);
     let mut spec = former.spec.clone()?;
     let needs_worker = volume::is_writable(former) || target.dataset.spec.isolated;
     let nodes = if needs_worker {
