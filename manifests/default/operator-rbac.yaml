@@ -16,10 +16,6 @@ rules:
   # Whether a worker that is told to stop will get a successor, and which workers to drain.
   resources: [nodes]
   verbs: [get, list, watch]
-- apiGroups: [""]
-  # A condition tells Kubernetes that the workers of a deleted namespace have stopped.
-  resources: [namespaces/status]
-  verbs: [get, patch]
 - apiGroups: [admissionregistration.k8s.io]
   # By it pods prefer nodes that hold what they mount. This one, and no other.
   resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings]
@@ -52,6 +48,10 @@ rules:
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
+- apiGroups: [""]
+  # A condition tells Kubernetes that the workers of a deleted namespace have stopped.
+  resources: [namespaces/status]
+  verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -104,16 +104,16 @@ rules:
   resources: [pods]
   # patch: the scheduling gate forebay.io/warmup. delete: restored pods of masters and workers.
   verbs: [list, watch, patch, delete]
-- apiGroups: [""]
-  # The minimum size of the claim of a Dataset.
-  resources: [limitranges]
-  verbs: [list]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]
 - apiGroups: [""]
   # Why pods of masters and workers are refused: only events say it.
   resources: [events]
+  verbs: [list]
+- apiGroups: [""]
+  # The minimum size of the claim of a Dataset.
+  resources: [limitranges]
   verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -29,8 +29,6 @@ spec:
         - {name: FOREBAY_OPERATOR_IMAGE, value: "set by kustomization.yaml"}
         # Directories of nodes that tiers of CacheClusters may use, separated by commas; not those below them.
         - {name: FOREBAY_OPERATOR_HOST_PATHS, value: /var/lib/forebay}
-        # Of masters, workers and gateways whose CacheCluster names none. Empty: the default of Kubernetes.
-        - {name: FOREBAY_OPERATOR_PRIORITY_CLASS, value: forebay}
         # Namespaces to serve, separated by commas. Empty: all.
         - {name: FOREBAY_OPERATOR_WATCH_NAMESPACES, value: ""}
         - name: FOREBAY_OPERATOR_IDENTITY
@@ -39,6 +37,8 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
         - name: FOREBAY_OPERATOR_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        # Of masters, workers and gateways whose CacheCluster names none. Empty: the default of Kubernetes.
+        - {name: FOREBAY_OPERATOR_PRIORITY_CLASS, value: forebay}
         ports:
         - {name: http, containerPort: 7301}
         - {name: webhook, containerPort: 7302}

@@ -293,12 +293,6 @@ rules:
   - patch
   - delete
 - apiGroups:
-  - ""
-  resources:
-  - limitranges
-  verbs:
-  - list
-- apiGroups:
   - events.k8s.io
   resources:
   - events
@@ -308,6 +302,12 @@ rules:
   - ""
   resources:
   - events
+  verbs:
+  - list
+- apiGroups:
+  - ""
+  resources:
+  - limitranges
   verbs:
   - list
 ---
@@ -335,13 +335,6 @@ rules:
   - get
   - list
   - watch
-- apiGroups:
-  - ""
-  resources:
-  - namespaces/status
-  verbs:
-  - get
-  - patch
 - apiGroups:
   - admissionregistration.k8s.io
   resourceNames:
@@ -403,6 +396,13 @@ rules:
   - subjectaccessreviews
   verbs:
   - create
+- apiGroups:
+  - ""
+  resources:
+  - namespaces/status
+  verbs:
+  - get
+  - patch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -643,8 +643,6 @@ spec:
           value: {{ toJson .Values.image }}
         - name: FOREBAY_OPERATOR_HOST_PATHS
           value: {{ join "," .Values.hostPaths | toJson }}
-        - name: FOREBAY_OPERATOR_PRIORITY_CLASS
-          value: {{ toJson .Values.cachePriorityClassName }}
         - name: FOREBAY_OPERATOR_WATCH_NAMESPACES
           value: {{ join "," .Values.watchNamespaces | toJson }}
         - name: FOREBAY_OPERATOR_IDENTITY
@@ -659,6 +657,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
+        - name: FOREBAY_OPERATOR_PRIORITY_CLASS
+          value: {{ toJson .Values.cachePriorityClassName }}
         image: {{ toJson .Values.image }}
         livenessProbe:
           httpGet:
