@@ -193,10 +193,13 @@ test-cargo-install: test-build
 
 UNLIMITED = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) test $(TEST_PROFILE) $(TESTED)
 
-# Random calls on a mount and on a local directory, which must agree: make model RUNS=1000.
+# Random programs on one node and on two, from a new seed on: make model RUNS=1000. SECONDS=600 ends each test earlier,
+# SEED=7 repeats a run, and TEST=two_nodes selects tests.
 RUNS ?= 200
+model: SEED = $(shell date +%s)000
+model: SECONDS =
 model: test-build
-	PROPTEST_CASES=$(RUNS) $(UNLIMITED) --test scenarios -- model::
+	SEED=$(SEED) RUNS=$(RUNS) SECONDS=$(SECONDS) $(UNLIMITED) --test scenarios -- --nocapture model::$(TEST)
 
 # Files move between two stores under a reader and a writer, with kills: make test-moves FILES=100000.
 test-moves: FILES = 100000

@@ -61,15 +61,24 @@ impl Store {
     }
 
     pub(crate) fn both(options: [&'static str; 4]) -> [Store; 2] {
-        [false, true].map(|is_directory| {
-            let world = World::new();
-            fs::create_dir(world.dir.path().join("store")).unwrap();
-            Store {
-                world,
-                is_directory,
-                options,
-            }
-        })
+        [Store::bucket(options), Store::directory(options)]
+    }
+
+    pub(crate) fn bucket(options: [&'static str; 4]) -> Store {
+        let world = World::new();
+        fs::create_dir(world.dir.path().join("store")).unwrap();
+        Store {
+            world,
+            is_directory: false,
+            options,
+        }
+    }
+
+    pub(crate) fn directory(options: [&'static str; 4]) -> Store {
+        Store {
+            is_directory: true,
+            ..Store::bucket(options)
+        }
     }
 
     pub(crate) fn path(&self, key: &str) -> PathBuf {

@@ -12,6 +12,7 @@ mod leases;
 mod long_outage;
 pub(crate) mod mappings;
 mod mixed_versions;
+mod model;
 mod mounter;
 mod old_kernel;
 mod one_winner;

@@ -73,6 +73,11 @@ impl Program {
         answer.ok()
     }
 
+    /// The same, but `None` also if the program takes longer.
+    pub(crate) fn answer_within(&self, patience: Duration) -> Option<String> {
+        self.output.recv_timeout(patience).ok()
+    }
+
     /// The result of a line, if it has arrived.
     pub(crate) fn try_answer(&self) -> Option<String> {
         self.output.try_recv().ok()
