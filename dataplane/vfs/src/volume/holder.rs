@@ -5,11 +5,19 @@ use forebay_proto::v1::LeaseRequest;
 use forebay_types::Ino;
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, RandomState},
     sync::atomic::AtomicBool,
+    time::Duration,
 };
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+
+/// How long a lease outlasts the last new file of its directory. More files will probably follow, and the news of a new lease
+/// may reach another node after the `close`.
+const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Holder {
     pub(super) id: u64,
@@ -26,8 +34,8 @@ pub(super) struct Holder {
 struct Requests {
     last: u64,
     open: BTreeSet<u64>,
-    /// The directories of those that have ended since the last report. More files will probably follow.
-    recent: BTreeSet<Ino>,
+    /// When the last one has ended in each directory, for [`LINGER`].
+    recent: BTreeMap<Ino, Instant>,
 }
 
 /// A request for a lease. It lasts until the draft is in its directory.
@@ -79,11 +87,12 @@ impl Holder {
     pub(super) fn settled(&self) -> (u64, bool, BTreeSet<Ino>) {
         let mut settled = (0, false, BTreeSet::new());
         self.requests.send_modify(|requests| {
+            requests.recent.retain(|_, ended| ended.elapsed() < LINGER);
             let first = requests.open.first();
             settled = (
                 first.map_or(requests.last, |first| first - 1),
                 first.is_some(),
-                std::mem::take(&mut requests.recent),
+                requests.recent.keys().copied().collect(),
             );
         });
         settled
@@ -116,7 +125,7 @@ impl Asking<'_> {
 
     pub(super) fn end_in(self, dir: Ino) {
         self.holder.requests.send_modify(|requests| {
-            requests.recent.insert(dir);
+            requests.recent.insert(dir, Instant::now());
         });
     }
 }
@@ -132,5 +141,22 @@ impl Drop for Asking<'_> {
 impl Drop for Parked<'_> {
     fn drop(&mut self) {
         self.0.parked.lock().retain(|id| !self.1.contains(id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each lookup of another node causes two reports.
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_lingers_however_often_it_is_reported() {
+        let holder = Holder::new(None);
+        holder.ask().end_in(Ino(7));
+        for _ in 0..3 {
+            assert_eq!(holder.settled().2, [Ino(7)].into());
+        }
+        tokio::time::advance(LINGER).await;
+        assert!(holder.settled().2.is_empty());
     }
 }
