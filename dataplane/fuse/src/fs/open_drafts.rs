@@ -36,22 +36,78 @@ pub(super) struct OpenDrafts<B> {
 struct Entry<B> {
     /// Set while the node is open in any way.
     reader: Option<Arc<Reader>>,
-    /// One for each open in their order, with the process that made it; 0 if that is not known.
-    writers: Vec<(u32, Arc<Writer>)>,
-    counts: Counts,
+    /// The opens for writing, in their order …
+    openers: Vec<Opener>,
+    /// … and how many others there are.
+    readers: u64,
+    /// The writer of a draft that a predecessor was about to close.
+    spare: Option<Writer>,
+    /// As in [`Counts`].
+    last: u64,
+    renamed: u64,
     shared: Option<SharedContent<B>>,
     is_dirty: bool,
+}
+
+struct Opener {
+    /// 0 if it is not known.
+    process: u32,
+    writer: Arc<Writer>,
+    /// The kernel has released it. A successor of this process would get that request again.
+    is_closing: bool,
+}
+
+impl Opener {
+    fn new(process: u32, writer: Writer) -> Opener {
+        Opener {
+            process,
+            writer: Arc::new(writer),
+            is_closing: false,
+        }
+    }
 }
 
 impl<B> Default for Entry<B> {
     fn default() -> Entry<B> {
         Entry {
             reader: None,
-            writers: Vec::new(),
-            counts: Counts::default(),
+            openers: Vec::new(),
+            readers: 0,
+            spare: None,
+            last: 0,
+            renamed: 0,
             shared: None,
             is_dirty: false,
         }
+    }
+}
+
+impl<B> Entry<B> {
+    fn counts(&self) -> Counts {
+        let writers = self.openers.len() as u64;
+        Counts {
+            opens: self.readers + writers,
+            writers,
+            last: self.last,
+            renamed: self.renamed,
+        }
+    }
+
+    fn writing(&self) -> impl DoubleEndedIterator<Item = &Opener> {
+        self.openers.iter().filter(|opener| !opener.is_closing)
+    }
+
+    /// Marks an open of a process as released, or else the last one.
+    fn start_closing(&mut self, process: u32) -> Option<Arc<Writer>> {
+        let mut openers: Vec<_> = self
+            .openers
+            .iter_mut()
+            .filter(|it| !it.is_closing)
+            .collect();
+        let own = openers.iter().position(|opener| opener.process == process);
+        let opener = openers.swap_remove(own.or(openers.len().checked_sub(1))?);
+        opener.is_closing = true;
+        Some(opener.writer.clone())
     }
 }
 
@@ -93,11 +149,14 @@ impl<B: Backing> OpenDrafts<B> {
         // The predecessor was about to close it.
         let is_left_open = snapshot.is_changed && (snapshot.dirty.is_none() || snapshot.is_shared);
         let writers = counts.writers.max(is_left_open.into());
-        let writers = self.volume.resume(id(node), snapshot, writers)?.into_iter();
+        let mut writers = self.volume.resume(id(node), snapshot, writers)?;
         let entry = Entry {
             reader: self.volume.open_draft(id(node)).map(Arc::new),
-            writers: writers.map(|writer| (0, Arc::new(writer))).collect(),
-            counts,
+            spare: writers.pop_if(|_| counts.writers == 0),
+            openers: writers.into_iter().map(|it| Opener::new(0, it)).collect(),
+            readers: counts.opens.saturating_sub(counts.writers),
+            last: counts.last,
+            renamed: counts.renamed,
             shared: noted.backing.map(|(number, is_mappable)| SharedContent {
                 backing: adopt(number),
                 is_mappable,
@@ -111,10 +170,10 @@ impl<B: Backing> OpenDrafts<B> {
     /// Closes the drafts of a predecessor that no program has open. To be called once its readers are known.
     pub(super) fn start(self: &Arc<Self>) {
         for (node, entry) in self.table.lock().iter_mut() {
-            let spare = (entry.counts.writers == 0).then(|| entry.writers.pop());
+            let spare = entry.spare.take();
             let (this, node) = (self.clone(), *node);
             tokio::spawn(async move {
-                if let Some((_, writer)) = spare.flatten() {
+                if let Some(writer) = spare {
                     this.close(node, &writer).await;
                 }
                 this.settle(node).await;
@@ -128,14 +187,14 @@ impl<B: Backing> OpenDrafts<B> {
             return None;
         }
         let table = self.table.lock();
-        let is_done = |counts: Counts| [counts.last, counts.renamed].contains(&request.number());
-        let done = table.iter().find(|(_, entry)| is_done(entry.counts));
+        let is_done = |entry: &Entry<B>| [entry.last, entry.renamed].contains(&request.number());
+        let done = table.iter().find(|(_, entry)| is_done(entry));
         done.map(|(node, _)| *node)
     }
 
     pub(super) fn set_renamed(&self, node: Ino, request: RequestId) {
         if let Some(entry) = self.table.lock().get_mut(&node) {
-            entry.counts.renamed = request.number();
+            entry.renamed = request.number();
         }
     }
 
@@ -153,11 +212,11 @@ impl<B: Backing> OpenDrafts<B> {
             };
             let entry = table.entry(node).or_default();
             entry.reader.get_or_insert_with(|| Arc::new(reader));
-            entry.counts.opens += 1;
-            entry.counts.writers += u64::from(writer.is_some());
-            entry.counts.last = request.number();
-            let writer = writer.map(|(process, writer)| (process, Arc::new(writer)));
-            entry.writers.extend(writer);
+            entry.last = request.number();
+            match writer {
+                Some((process, writer)) => entry.openers.push(Opener::new(process, writer)),
+                None => entry.readers += 1,
+            }
         }
         self.changed(id(node)).await;
         true
@@ -184,27 +243,21 @@ impl<B: Backing> OpenDrafts<B> {
         if self.done(request).is_some() {
             return true;
         }
-        let writer = process.and_then(|process| {
-            let mut table = self.table.lock();
-            let writers = &mut table.get_mut(&node)?.writers;
-            let own = writers.iter().position(|(opener, _)| *opener == process);
-            let at = own.or(writers.len().checked_sub(1))?;
-            Some(writers.remove(at).1)
-        });
+        let writer = process.and_then(|it| self.table.lock().get_mut(&node)?.start_closing(it));
         if let Some(writer) = &writer {
             self.close(node, writer).await;
         }
         {
             let mut table = self.table.lock();
-            let counts = table.get_mut(&node).map(|entry| &mut entry.counts);
-            let is_counted =
-                |counts: &&mut Counts| writer.is_some() || counts.opens > counts.writers;
-            let Some(counts) = counts.filter(is_counted) else {
+            let entry = table.get_mut(&node);
+            let Some(entry) = entry.filter(|entry| writer.is_some() || entry.readers > 0) else {
                 return process.is_some();
             };
-            counts.opens = counts.opens.saturating_sub(1);
-            counts.writers = counts.writers.saturating_sub(writer.is_some().into());
-            counts.last = request.number();
+            match &writer {
+                Some(writer) => entry.openers.retain(|it| !Arc::ptr_eq(&it.writer, writer)),
+                None => entry.readers -= 1,
+            }
+            entry.last = request.number();
         }
         self.settle(node).await;
         true
@@ -223,7 +276,7 @@ impl<B: Backing> OpenDrafts<B> {
             let Some(entry) = table.get_mut(&node) else {
                 return;
             };
-            let is_closed = entry.counts.opens == 0 && !self.reading.inodes.is_open(node);
+            let is_closed = entry.counts().opens == 0 && !self.reading.inodes.is_open(node);
             entry.reader.take_if(|_| is_closed)
         };
         drop(reader);
@@ -236,33 +289,31 @@ impl<B: Backing> OpenDrafts<B> {
 
     /// Any of the writers of a node.
     pub(super) fn writer(&self, node: Ino) -> Option<Arc<Writer>> {
-        Some(self.table.lock().get(&node)?.writers.last()?.1.clone())
+        let table = self.table.lock();
+        Some(table.get(&node)?.writing().next_back()?.writer.clone())
     }
 
     /// The writers of a node that a process has opened, or all.
     pub(super) fn writers(&self, node: Ino, process: Option<u32>) -> Vec<Arc<Writer>> {
         let table = self.table.lock();
-        let all = table
-            .get(&node)
-            .into_iter()
-            .flat_map(|entry| &entry.writers);
-        all.filter(|(opener, _)| process.is_none_or(|process| *opener == process))
-            .map(|(_, writer)| writer.clone())
+        let all = table.get(&node).into_iter().flat_map(Entry::writing);
+        all.filter(|opener| process.is_none_or(|process| opener.process == process))
+            .map(|opener| opener.writer.clone())
             .collect()
     }
 
     /// The drafts that a process may be writing.
     pub(super) fn written_by(&self, process: u32) -> Vec<DraftId> {
         let table = self.table.lock();
-        let is_own = |(opener, _): &(u32, _)| *opener == process || *opener == 0;
-        let written = table.iter().filter(|(_, it)| it.writers.iter().any(is_own));
+        let is_own = |opener: &Opener| [process, 0].contains(&opener.process);
+        let written = table.iter().filter(|(_, it)| it.writing().any(is_own));
         written.map(|(node, _)| id(*node)).collect()
     }
 
     /// How often a node is open, other than by readers of the published version.
     pub(super) fn opens(&self, node: Ino) -> u64 {
         let table = self.table.lock();
-        table.get(&node).map_or(0, |entry| entry.counts.opens)
+        table.get(&node).map_or(0, |entry| entry.counts().opens)
     }
 
     /// What the kernel writes to by itself. `can_map`: an open for reading and writing joins it.
@@ -296,7 +347,7 @@ impl<B: Backing> OpenDrafts<B> {
         let shared = entry.shared.as_ref();
         Some(Noted {
             snapshot: snapshot?,
-            counts: entry.counts,
+            counts: entry.counts(),
             backing: shared.map(|shared| (shared.backing.number(), shared.is_mappable)),
             is_locked: self.volume.is_locked(id(node)),
         })

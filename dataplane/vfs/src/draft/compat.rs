@@ -90,7 +90,7 @@ impl Draft {
     pub(super) async fn renew_shared(&self) -> bool {
         let (file, keep) = {
             let state = &mut *self.state.lock();
-            let is_open = state.writers > 0 && state.record.place.is_some() && state.is_safe();
+            let is_open = self.writers() > 0 && state.record.place.is_some() && state.is_safe();
             let is_shared = is_open && state.progress.custody == Custody::Shared;
             let Some(dirty) = state.dirty.as_mut().filter(|_| is_shared) else {
                 return false;

@@ -31,7 +31,7 @@ impl Draft {
     /// Whether it is dirty, and no program is in the middle of changing it.
     pub(super) fn is_at_rest(&self) -> bool {
         let state = self.state.lock();
-        let is_whole = state.writers == 0 || state.progress.stage == Stage::Dirty;
+        let is_whole = self.writers() == 0 || state.progress.stage == Stage::Dirty;
         is_whole && state.dirty.is_some()
     }
 
@@ -196,7 +196,7 @@ impl Draft {
     /// Leaves a closed file to the worker, which persists it once this process has dropped the content.
     pub(crate) fn disown(&self) -> bool {
         let mut state = self.state.lock();
-        let is_left = state.writers == 0 && state.is_safe();
+        let is_left = self.writers() == 0 && state.is_safe();
         if is_left {
             (state.dirty, state.record.place) = (None, None);
         }

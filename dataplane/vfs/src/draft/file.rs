@@ -8,6 +8,7 @@ use super::{
     progress::{Custody, Event, Progress, Revision, Stage},
     room::Room,
     streaming::Streaming,
+    users::Users,
 };
 use crate::vfs::OpenFile;
 use bytes::Bytes;
@@ -29,6 +30,8 @@ pub(crate) struct Draft {
     /// Held while the worker learns of its dirty copy.
     pub(super) reporting: Mutex<()>,
     pub(super) state: Indexed<State>,
+    /// No other lock is taken while this one is held.
+    pub(super) users: parking_lot::Mutex<Users>,
 }
 
 pub(super) struct State {
@@ -46,8 +49,6 @@ pub(super) struct State {
     pub(super) placed_in: Option<Ino>,
     /// It was last saved by a `close`.
     pub(super) is_flushed: bool,
-    /// How many have it open for writing.
-    pub(super) writers: u32,
 }
 
 /// The local file of a draft, with everything that ends when another one takes its place.
@@ -226,6 +227,7 @@ impl Draft {
             turn: Mutex::default(),
             is_stuck: AtomicBool::new(false),
             reporting: Mutex::default(),
+            users: parking_lot::Mutex::default(),
             state: Indexed::new(
                 context.names.clone(),
                 id,
@@ -238,7 +240,6 @@ impl Draft {
                     is_claimed: false,
                     may_have_moved: false,
                     placed_in: Some(context.vfs.namespace().lost_below()),
-                    writers: 0,
                     is_flushed: false,
                 },
             ),
@@ -430,18 +431,21 @@ impl Draft {
         let state = self.state.lock();
         state.progress.stage == Stage::Dirty
             && state.dirty.as_ref().is_some_and(|dirty| dirty.is_durable)
-            && (state.writers == 0 || state.is_flushed)
+            && (self.writers() == 0 || state.is_flushed)
     }
 
+    pub(super) fn users(&self) -> Users {
+        *self.users.lock()
+    }
+
+    /// How many have it open for writing.
     pub(crate) fn writers(&self) -> u32 {
-        self.state.lock().writers
+        self.users().writers
     }
 
-    /// Counts a writer more or less; returns how many there are now.
-    pub(crate) fn count_writer(&self, change: i32) -> u32 {
-        let mut state = self.state.lock();
-        state.writers = state.writers.saturating_add_signed(change);
-        state.writers
+    /// Counts a writer as one that writes no more. It has to [leave](super::Drafts::leave) yet.
+    pub(crate) fn start_closing(&self) {
+        self.users.lock().start_closing();
     }
 
     /// Records that a program has learned why the file cannot be saved.

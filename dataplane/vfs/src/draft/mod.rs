@@ -23,6 +23,8 @@ mod space;
 mod spool;
 mod stray;
 mod streaming;
+mod table;
+mod users;
 
 pub(crate) use batch::Batches;
 pub(crate) use commit::Steps;
@@ -34,7 +36,8 @@ pub use disk::now_ns;
 pub(crate) use file::Draft;
 pub use file::{DirtySnapshot, Snapshot};
 pub(crate) use held::{ANYBODY, Held, LOCAL, lost_lock};
-pub(crate) use name_index::NameIndex;
 pub(crate) use names::turns;
 pub(crate) use persist::publication;
 pub(crate) use spool::Spool;
+pub(crate) use table::Drafts;
+pub(crate) use users::Role;

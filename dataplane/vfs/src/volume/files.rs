@@ -1,7 +1,7 @@
 //! Opens files for writing.
 
-use super::{drafts::Role, holder::Asking, shared::Volume, whole::Whole, writer::Writer};
-use crate::draft::{Draft, DraftId, Place, now_ns};
+use super::{holder::Asking, shared::Volume, whole::Whole, writer::Writer};
+use crate::draft::{Draft, DraftId, Place, Role, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
 use futures::future::{OptionFuture, maybe_done};
@@ -112,7 +112,7 @@ impl Volume {
         is_meant: impl FnOnce(&DraftRecord) -> bool,
     ) -> Result<Writer> {
         let gone = || Error::new(Code::Stale, "the file was replaced, renamed or removed");
-        let alone = self.drafts.openings.take(id).await;
+        let alone = self.openings.take(id).await;
         let moves = self.moves.load(Ordering::Relaxed);
         let (draft, writer) = if let Some(draft) = self.drafts.join(id, Role::Writer) {
             let writer = Writer::local(self, draft.clone());

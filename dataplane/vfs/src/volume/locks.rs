@@ -3,8 +3,8 @@
 //! A lock is on a draft, which may be unfetched. Taking it moves the draft on to the latest published version, and giving up
 //! an exclusive one commits first. Files of other mounts, and those without a name, are locked on this node only.
 
-use super::{drafts::Role, reader::Reader, shared::Volume};
-use crate::draft::{ANYBODY, Draft, DraftId, Held, LOCAL, Snapshot, lost_lock};
+use super::{reader::Reader, shared::Volume};
+use crate::draft::{ANYBODY, Draft, DraftId, Held, LOCAL, Role, Snapshot, lost_lock};
 use forebay_client::{Error, Result, has_cluster_locks};
 use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange, LockedFile, Name};
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl Volume {
 
     /// Opens the draft `id`. If there is none, the published file `ino` becomes that draft without being fetched.
     pub async fn follow(&self, id: DraftId, ino: Ino) -> Result<Reader> {
-        let _alone = self.drafts.openings.take(id).await;
+        let _alone = self.openings.take(id).await;
         if let Some(reader) = self.open_draft(id) {
             return Ok(reader);
         }

@@ -52,7 +52,6 @@
 
 mod attributes;
 mod compat;
-mod drafts;
 mod files;
 mod holder;
 mod live;

@@ -1,7 +1,7 @@
 //! Commits the dirty files of a volume when the worker's queue gives them their turn.
 
-use super::{compat::MissingQueue, drafts::Drafts};
-use crate::draft::{Context, Draft, DraftId};
+use super::compat::MissingQueue;
+use crate::draft::{Context, Draft, DraftId, Drafts};
 use forebay_client::{Due, OwnedFile, Result};
 use forebay_types::{Code, ContentId, Ino};
 use std::{

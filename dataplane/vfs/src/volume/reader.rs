@@ -1,9 +1,9 @@
 //! A file that is open for reading.
 
-use super::{drafts::Role, shared::Volume};
+use super::shared::Volume;
 use crate::{
     data::Data,
-    draft::{Draft, DraftId, Durability},
+    draft::{Draft, DraftId, Durability, Role},
     vfs::OpenFile,
 };
 use forebay_client::Result;
@@ -102,7 +102,7 @@ impl Reader {
 impl Drop for Reader {
     fn drop(&mut self) {
         if let Source::Draft(volume, draft) = &self.0 {
-            volume.drafts.leave(draft.id, Role::Reader, true);
+            volume.drafts.leave(draft, Role::Reader, true);
         }
     }
 }

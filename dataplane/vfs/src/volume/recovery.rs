@@ -1,8 +1,8 @@
 //! Carries drafts from one process to the next.
 
-use super::{drafts::Role, shared::Volume, writer::Writer};
+use super::{shared::Volume, writer::Writer};
 use crate::draft::{
-    DirtySnapshot, Draft, DraftId, Durability, Place, Snapshot, compat::recover_scratch,
+    DirtySnapshot, Draft, DraftId, Durability, Place, Role, Snapshot, compat::recover_scratch,
 };
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
@@ -112,7 +112,7 @@ impl Volume {
                 continue;
             };
             // Its last writer may be setting it aside.
-            let _alone = self.drafts.openings.take(draft.id).await;
+            let _alone = self.openings.take(draft.id).await;
             if draft.is_changed() && !draft.is_safe() && draft.set_aside(&failure).await {
                 draft.give_up().await;
             }

@@ -1,8 +1,8 @@
 //! What the parts of a volume share.
 
-use super::{drafts::Drafts, holder::Holder, queue::Queue, quota::Quotas, turns::Turns};
+use super::{holder::Holder, queue::Queue, quota::Quotas, turns::Turns};
 use crate::{
-    draft::{Batches, Context, DirectoryTimes, Held, Observer},
+    draft::{Batches, Context, DirectoryTimes, DraftId, Drafts, Held, Observer},
     namespace::Namespace,
     vfs::Vfs,
 };
@@ -21,6 +21,8 @@ const MOUNTS: usize = 256;
 pub struct Volume {
     pub(super) context: Arc<Context>,
     pub(super) drafts: Arc<Drafts>,
+    /// Held while a writer opens a file, or saves it at its end.
+    pub(super) openings: Arc<Turns<DraftId>>,
     pub(super) quotas: Quotas,
     pub(super) queue: Arc<Queue>,
     pub(super) holder: Arc<Holder>,
@@ -56,6 +58,7 @@ impl Volume {
             queue: Arc::new(Queue::new(context.clone(), drafts.clone())),
             context,
             drafts,
+            openings: Arc::default(),
             quotas,
             moves: Arc::default(),
             last_created: Arc::default(),

@@ -1,11 +1,10 @@
 //! A file that is open for writing.
 
 use super::{
-    drafts::Role,
     shared::Volume,
     whole::{Whole, in_order},
 };
-use crate::draft::{Draft, Durability};
+use crate::draft::{Draft, Durability, Role};
 use forebay_client::{Error, Result};
 use forebay_proto::v1::KeyEntry;
 use forebay_types::Code;
@@ -183,7 +182,7 @@ impl Writer {
             Sink::Whole(_) => return self.commit().await,
         };
         let (volume, draft) = (self.volume.clone(), draft.clone());
-        draft.count_writer(-1);
+        draft.start_closing();
         let is_finished = self.is_finished.load(Ordering::Relaxed);
         // It continues when the caller gives up.
         let closed = tokio::spawn(async move { volume.close(&draft, is_finished).await }).await;
@@ -218,7 +217,7 @@ impl Drop for Writer {
 impl Volume {
     async fn close(&self, draft: &Arc<Draft>, is_finished: bool) -> Result<()> {
         // The kernel reports a `close` after it has returned, when the program may be opening the file again.
-        let no_opening = self.drafts.openings.take(draft.id).await;
+        let no_opening = self.openings.take(draft.id).await;
         let others = draft.writers();
         // Half of what another program is writing must not replace a whole file.
         let is_left = others > 0
@@ -239,14 +238,14 @@ impl Volume {
         if !is_left && draft.writers() == 0 && !draft.is_changed() {
             draft.hand_over().await;
         }
-        let _no_opening = self.drafts.openings.take(draft.id).await;
-        if !self.drafts.leave(draft.id, Role::Writer, false) {
+        let _no_opening = self.openings.take(draft.id).await;
+        if !self.drafts.leave(draft, Role::Writer, false) {
             // Other writers may have ended meanwhile, and left the file to this one.
             saved = self.save_once(draft).await;
             if let Err(failure) = &saved
                 && draft.is_changed()
             {
-                let is_abandoned = self.drafts.abandon(draft.id);
+                let is_abandoned = self.drafts.abandon(draft);
                 if is_abandoned || draft.is_dirty() {
                     draft.set_aside(failure).await;
                 }
@@ -254,7 +253,7 @@ impl Volume {
                     draft.give_up().await;
                 }
             }
-            self.drafts.leave(draft.id, Role::Writer, true);
+            self.drafts.leave(draft, Role::Writer, true);
         }
         self.context.changed(draft.id).await;
         saved
@@ -269,11 +268,11 @@ impl Volume {
     }
 
     async fn abort(&self, draft: &Arc<Draft>) {
-        draft.count_writer(-1);
-        if self.drafts.abandon(draft.id) {
+        draft.start_closing();
+        if self.drafts.abandon(draft) {
             draft.give_up().await;
         }
-        self.drafts.leave(draft.id, Role::Writer, true);
+        self.drafts.leave(draft, Role::Writer, true);
         self.context.changed(draft.id).await;
     }
 }

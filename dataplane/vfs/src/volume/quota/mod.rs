@@ -5,7 +5,7 @@
 
 mod ledger;
 
-use super::drafts::Drafts;
+use crate::draft::Drafts;
 use crate::{draft::Draft, namespace::Namespace};
 use bytes::Bytes;
 use forebay_client::{Error, Result};
