@@ -1,9 +1,6 @@
 //! Changes the attributes of drafts. The masters get them with the content, unless they have that already.
 
-use super::{
-    disk::now_ns,
-    file::{Draft, State},
-};
+use super::{disk::now_ns, file::State, guard::Changing};
 use forebay_client::{DraftRecord, Error, Result};
 use forebay_types::{Attr, Ino, Op, SetAttr, XattrChange};
 use futures::future::OptionFuture;
@@ -16,10 +13,10 @@ fn apply(attr: &mut Attr, set: SetAttr) {
     attr.atime_ns = set.atime_ns.unwrap_or(attr.atime_ns);
 }
 
-impl Draft {
+impl Changing<'_> {
     /// Takes over a change of attributes that the masters have made, so that the next content does not undo it.
-    pub(crate) fn follow_attributes(&self, op: &Op) {
-        let record = &mut self.state.lock().record;
+    pub(crate) fn follow_attributes(self, op: &Op) {
+        let record = &mut self.edit().record;
         match op {
             Op::SetAttr { set, .. } => apply(&mut record.attr, *set),
             Op::SetXattr { change, .. } => {
@@ -36,7 +33,7 @@ impl Draft {
         record.attr.ctime_ns = now_ns();
     }
 
-    pub(crate) async fn set_attr(&self, set: SetAttr) -> Result<()> {
+    pub(crate) async fn set_attr(self, set: SetAttr) -> Result<()> {
         let change = |DraftRecord { attr, .. }: &mut DraftRecord| {
             apply(attr, set);
             Ok(Op::SetAttr { ino: attr.ino, set })
@@ -45,7 +42,7 @@ impl Draft {
     }
 
     /// Sets or removes an extended attribute. Fails as [`forebay_types::Xattrs::change`] does.
-    pub(crate) async fn set_xattr(&self, change: XattrChange) -> Result<()> {
+    pub(crate) async fn set_xattr(self, change: XattrChange) -> Result<()> {
         let change = |record: &mut DraftRecord| {
             let changed = record.xattrs.change(&change);
             changed.map_err(|error| Error::new(error.code(), error.to_string()))?;
@@ -61,17 +58,17 @@ impl Draft {
     }
 
     /// `change` returns the operation that makes the same change at the masters. If they refuse it, the draft stays as it is.
-    async fn change_record(&self, change: impl Fn(&mut DraftRecord) -> Result<Op>) -> Result<()> {
+    async fn change_record(self, change: impl Fn(&mut DraftRecord) -> Result<Op>) -> Result<()> {
         let change_now = |state: &mut State| {
             change(&mut state.record)?;
             state.record.attr.ctime_ns = now_ns();
             Ok::<_, Error>(())
         };
         // A rename gives the file another inode. There is no upload to wait for unless the file has changed.
-        let _alone = OptionFuture::from((!self.is_changed()).then(|| self.turn.lock())).await;
+        let _alone = OptionFuture::from((!self.is_changed()).then(|| self.turn())).await;
         // Decided under the lock under which an upload ends, so that exactly one of the two reports the change.
         let op = {
-            let mut state = self.state.lock();
+            let mut state = self.edit();
             if !state.progress.is_changed() && state.record.place.is_some() {
                 Some(change(&mut state.record.clone())?)
             } else {
@@ -81,7 +78,7 @@ impl Draft {
         };
         if let Some(op) = op {
             self.context.vfs.namespace().apply(op).await?;
-            change_now(&mut self.state.lock())?;
+            change_now(&mut self.edit())?;
         }
         if self.is_at_rest() {
             self.report_record().await;

@@ -8,9 +8,9 @@
 use super::{
     disk::{FOLIO, failed, write_at},
     file::Draft,
+    guard::{Changing, Turn},
     now_ns,
     progress::{Custody, Event},
-    turns,
 };
 use forebay_client::{Error, Keep, Result};
 use forebay_types::{Code, ContentId, Ino, Name};
@@ -67,7 +67,7 @@ pub(crate) async fn apply_queued(queue: &File, drafts: &[Arc<Draft>]) -> Result<
 }
 
 /// Publishes a scratch file that a program of version 0.2 had mapped. The worker keeps it until that is on the disk.
-pub(crate) async fn recover_scratch(draft: &Arc<Draft>) -> Result<()> {
+pub(crate) async fn recover_scratch(draft: Changing<'_>) -> Result<()> {
     if let Err(failure) = draft.persist_dirty().await
         // After a conflict, it is published under another name.
         && draft.is_changed()
@@ -75,8 +75,7 @@ pub(crate) async fn recover_scratch(draft: &Arc<Draft>) -> Result<()> {
         if failure.code.is_transient() || !draft.set_aside(&failure).await {
             return Err(failure);
         }
-        let _alone = turns([draft]).await;
-        draft.set_removed().await;
+        draft.turn().await.set_removed().await;
         return Ok(());
     }
     draft.sync_published().await?;
@@ -85,11 +84,18 @@ pub(crate) async fn recover_scratch(draft: &Arc<Draft>) -> Result<()> {
 }
 
 impl Draft {
+    /// Whether the kernel may have changed it by itself.
+    pub(crate) fn may_have_unseen_writes(&self) -> bool {
+        self.state.lock().progress.custody == Custody::Shared
+    }
+}
+
+impl Changing<'_> {
     /// The worker keeps its link to a content that the kernel writes until that is closed, because `msync` reaches only the
     /// disk. Tells it what the under store has now; `false` for all other drafts.
-    pub(super) async fn renew_shared(&self) -> bool {
+    pub(super) async fn renew_shared(self) -> bool {
         let (file, keep) = {
-            let state = &mut *self.state.lock();
+            let state = &mut *self.edit();
             let is_open = self.writers() > 0 && state.record.place.is_some() && state.is_safe();
             let is_shared = is_open && state.progress.custody == Custody::Shared;
             let Some(dirty) = state.dirty.as_mut().filter(|_| is_shared) else {
@@ -112,6 +118,16 @@ impl Draft {
         true
     }
 
+    /// Counts what the kernel may have written by itself as a change.
+    pub(crate) fn expect_unseen_writes(self) {
+        let mut state = self.edit();
+        if state.progress.custody == Custody::Shared {
+            state.change(Event::Wrote);
+        }
+    }
+}
+
+impl Turn<'_> {
     /// Takes its new key after a rename that gave the directory the new inode `dir`, as clusters at the level of version 0.2 do.
     /// `start`: the length of the old key prefix.
     pub(crate) async fn follow_into(&self, dir: Ino, start: usize) -> Result<()> {
@@ -130,13 +146,5 @@ impl Draft {
         }
         let attr = vfs.lookup(parent, &name).await?.value.ok_or_else(gone)?;
         self.settle((parent, name), attr).await
-    }
-
-    /// Counts what the kernel may have written by itself as a change.
-    pub(crate) fn expect_unseen_writes(&self) {
-        let mut state = self.state.lock();
-        if state.progress.custody == Custody::Shared {
-            state.change(Event::Wrote);
-        }
     }
 }

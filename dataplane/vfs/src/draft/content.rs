@@ -5,6 +5,7 @@ use super::{
     context::{Claim, Context, DraftId, Place},
     disk::{self, EDITED_FOLIO, FOLIO, failed, now_ns, write_at},
     file::{Content, Draft, State},
+    guard::{Changing, Turn},
     progress::{Custody, Event, Progress},
     room::Room,
 };
@@ -34,15 +35,15 @@ const PIECE: u64 = 1 << 20;
 const PIECES: usize = 8;
 
 /// A change of content under way.
-struct Change {
+pub(crate) struct Writing {
     _others: OwnedRwLockReadGuard<()>,
     file: Arc<File>,
     room: Arc<parking_lot::Mutex<Room>>,
 }
 
-impl Change {
-    fn of(state: &State, others: OwnedRwLockReadGuard<()>) -> Change {
-        Change {
+impl Writing {
+    fn of(state: &State, others: OwnedRwLockReadGuard<()>) -> Writing {
+        Writing {
             _others: others,
             file: state.content.file.clone(),
             room: state.content.room.clone(),
@@ -70,16 +71,15 @@ impl Draft {
         };
         let record = DraftRecord::new(file, attr, Xattrs::default(), place);
         let progress = Progress::unchanged(Custody::Own).after(Event::Wrote);
-        let draft = Draft::new(context, id, record, Arc::new(content), progress);
-        if let Some(claim) = claim {
-            claim.keep();
-            draft.state.lock().is_claimed = true;
-        }
-        draft
+        let state = State {
+            is_claimed: claim.map(Claim::keep).is_some(),
+            ..State::new(context, record, Arc::new(content), progress)
+        };
+        Draft::new(context, id, state)
     }
 
     /// The draft of a published file, whose content is not fetched yet.
-    pub(crate) async fn edit(
+    pub(crate) async fn of_published(
         context: &Arc<Context>,
         id: DraftId,
         record: DraftRecord,
@@ -92,38 +92,8 @@ impl Draft {
             Custody::Unfetched
         };
         let progress = Progress::unchanged(custody);
-        Ok(Draft::new(context, id, record, Arc::new(content), progress))
-    }
-
-    /// Takes over what the masters know of the file now, unless the draft has changes and the caller does not want to
-    /// `discard` them. Returns whether that is another content.
-    pub(crate) async fn refresh(&self, record: DraftRecord, discard: bool) -> bool {
-        let _alone = self.turn.lock().await;
-        let _rest = self.rest().await;
-        let mut state = self.state.lock();
-        let (is_changed, is_shared) = (
-            state.progress.is_changed(),
-            state.progress.custody == Custody::Shared,
-        );
-        if (is_changed && !discard) || state.dirty.is_some() || is_shared {
-            return false;
-        }
-        let ino = record.attr.ino;
-        let is_another = is_changed || ino != state.record.attr.ino;
-        let adopted = state.record.adopted;
-        state.record = DraftRecord { adopted, ..record };
-        if is_another {
-            state.content = Content::new(state.content.file.clone());
-            state.unanswered = None;
-            state.apply(if discard {
-                Event::Discarded
-            } else {
-                Event::Outdated
-            });
-            drop(state);
-            self.announce(ino);
-        }
-        is_another
+        let state = State::new(context, record, Arc::new(content), progress);
+        Ok(Draft::new(context, id, state))
     }
 
     /// Reads; cut at the end of the file.
@@ -180,135 +150,12 @@ impl Draft {
         original.get_or_try_init(open).await
     }
 
-    /// Writes at an offset if nothing has to be waited for.
-    pub(crate) fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
-        let range = offset..offset.saturating_add(bytes.len() as u64);
-        let change = {
-            let state = self.state.lock();
-            let others = state.content.changing.clone().try_read_owned().ok()?;
-            let may_write = state.progress.is_writable() && state.content.room.lock().take(&range);
-            may_write.then(|| Change::of(&state, others))?
-        };
-        match self.write_now(&change, offset, bytes) {
-            Err(error) if error.code == Code::NoSpace => None,
-            written => Some(written),
-        }
-    }
-
-    pub(crate) async fn write(&self, offset: u64, bytes: &[u8]) -> Result<()> {
-        let change = self.begin_change().await?;
-        let range = offset..offset.saturating_add(bytes.len() as u64);
-        let context = &self.context;
-        context.reserve(&change.file, &change.room, range).await?;
-        let write = || ready(self.write_now(&change, offset, bytes));
-        context
-            .with_room(&change.file, bytes.len() as u64, write)
-            .await
-    }
-
-    fn write_now(&self, change: &Change, offset: u64, bytes: &[u8]) -> Result<()> {
-        let is_append = self.is_live()
-            && change
-                .file
-                .metadata()
-                .is_ok_and(|file| file.len() <= offset);
-        let written = write_at(&change.file, offset, bytes, FOLIO);
-        let end = offset.saturating_add(bytes.len() as u64);
-        let mut state = self.state.lock();
-        state.content.streaming.wrote(offset..end);
-        state.content.tracker.wrote(offset..end);
-        state.change(if is_append {
-            Event::Appended
-        } else {
-            Event::Wrote
-        });
-        written.map_err(|error| failed("write", &error))
-    }
-
-    /// Cuts the content, or extends it with zeros.
-    pub(crate) async fn resize(&self, size: u64) -> Result<()> {
-        let must_stay = {
-            let state = self.state.lock();
-            let is_needed = state.dirty.is_some() || !state.progress.is_writable();
-            is_needed && state.progress.custody != Custody::Shared
-        };
-        if size == 0 && must_stay {
-            return self.empty().await;
-        }
-        let change = self.begin_change().await?;
-        let before = change.file.metadata().map_or(u64::MAX, |file| file.len());
-        let resized = change.file.set_len(size);
-        let event = if size == 0 {
-            Event::Emptied
-        } else {
-            Event::Wrote
-        };
-        let mut state = self.state.lock();
-        state.content.streaming.discarded(size);
-        state.content.tracker.wrote(size..before);
-        change.room.lock().discarded(size);
-        state.change(event);
-        resized.map_err(|error| failed("resize", &error))
-    }
-
-    /// Starts again in another file. What the cache has, and the under store may be getting, stays as it is.
-    async fn empty(&self) -> Result<()> {
-        let file = self.new_content().await?;
-        // The content may have been copied for an upload meanwhile. The copy is replaced, too.
-        let mut state = self.state.lock();
-        state.replace_content(file);
-        state.change(Event::Emptied);
-        Ok(())
-    }
-
-    /// Allocates or zeroes a range, as `fallocate(2)` does. With `KEEP_SIZE`, space beyond the end of the file is checked for
-    /// but not taken, because neither quotas nor the cache would count it. `Unsupported`: the mode moves bytes.
-    pub(crate) async fn allocate(&self, mode: FallocateFlags, mut range: Range<u64>) -> Result<()> {
-        let (keeps_size, what) = (
-            mode.contains(FallocateFlags::KEEP_SIZE),
-            mode - FallocateFlags::KEEP_SIZE,
-        );
-        let punches = what == FallocateFlags::PUNCH_HOLE && keeps_size;
-        if !(punches || what.is_empty() || what == FallocateFlags::ZERO_RANGE) {
-            let text = format!("fallocate does not support {mode:?}");
-            return Err(Error::new(Code::Unsupported, text));
-        }
-        let change = self.begin_change().await?;
-        let (context, size) = (&self.context, self.attr().size);
-        if punches {
-            change.room.lock().discarded(range.start);
-        } else {
-            context
-                .reserve(&change.file, &change.room, range.clone())
-                .await?;
-        }
-        if keeps_size {
-            range.end = range.end.min(size);
-        }
-        if range.is_empty() {
-            return Ok(());
-        }
-        let length = range.end - range.start;
-        let allocate = || {
-            let allocated = fallocate(&change.file, mode, range.start, length);
-            if allocated.is_err() && range.end > size {
-                // ext4 keeps what it could allocate, which may be all the free space of the disk.
-                let _ = change.file.set_len(size);
-                change.room.lock().discarded(size);
-            }
-            ready(allocated.map_err(|errno| failed("allocate space for", &errno.into())))
-        };
-        let allocated = context.with_room(&change.file, length, allocate).await;
-        let has_grown = self.attr().size != size;
-        let mut state = self.state.lock();
-        if !what.is_empty() {
-            state.content.streaming.discarded(range.start);
-            state.content.tracker.wrote(range);
-        }
-        if !what.is_empty() || has_grown {
-            state.change(Event::Wrote);
-        }
-        allocated
+    /// Begins to write a range if nothing has to be waited for.
+    pub(crate) fn try_begin_writing(&self, range: &Range<u64>) -> Option<Writing> {
+        let state = self.state.lock();
+        let others = state.content.changing.clone().try_read_owned().ok()?;
+        let may_write = state.progress.is_writable() && state.content.room.lock().take(range);
+        may_write.then(|| Writing::of(&state, others))
     }
 
     /// Frees the memory that was allocated beyond the end, unless somebody is writing.
@@ -323,68 +170,6 @@ impl Draft {
         {
             // If it fails, the pages go with the file.
             let _ = content.file.set_len(size);
-        }
-    }
-
-    /// Waits until the content may change.
-    async fn begin_change(&self) -> Result<Change> {
-        loop {
-            let changing = self.state.lock().content.changing.clone();
-            let others = changing.clone().read_owned().await;
-            {
-                let state = self.state.lock();
-                if !Arc::ptr_eq(&changing, &state.content.changing) {
-                    continue;
-                }
-                if state.progress.is_writable() {
-                    return Ok(Change::of(&state, others));
-                }
-            }
-            drop(others);
-            // Boxed, because it would enlarge the future of every write.
-            Box::pin(self.own_content()).await?;
-        }
-    }
-
-    /// Copies the published version, unless the draft has a local file.
-    pub(crate) async fn fetch(&self) -> Result<()> {
-        if self.unfetched().is_some() {
-            self.own_content().await?;
-        }
-        Ok(())
-    }
-
-    /// Gives the draft a local file that it may change.
-    async fn own_content(&self) -> Result<()> {
-        let _alone = self.turn.lock().await;
-        let (_rest, from) = self.rest().await;
-        match self.unfetched() {
-            Some((ino, original)) => {
-                let original = self.open_original(ino, &original).await?;
-                let edits = Edits::of(original.handle().file().fingerprint.clone());
-                self.continue_with(&from, self.download(original).await?, |copy| {
-                    copy.tracker.edits = edits;
-                });
-            }
-            None if self.state.lock().progress.is_writable() => {}
-            None => self.continue_with(&from, self.copy_of(&from).await?, |_| {}),
-        }
-        Ok(())
-    }
-
-    /// Continues with a copy of `from`, unless the file was emptied while that was copied.
-    pub(super) fn continue_with(
-        &self,
-        from: &Arc<File>,
-        copy: Arc<File>,
-        prepare: impl FnOnce(&mut Content),
-    ) {
-        let mut state = self.state.lock();
-        if state.has(from) {
-            let tracker = std::mem::take(&mut state.content.tracker);
-            state.replace_content(copy);
-            state.content.tracker = tracker;
-            prepare(&mut state.content);
         }
     }
 
@@ -409,13 +194,226 @@ impl Draft {
         Ok(to.clone())
     }
 
-    /// Copies a content of the draft to a new file. To be called while nobody writes to it.
+    /// Copies a content of the draft to a new file.
     pub(super) async fn copy_of(&self, from: &Arc<File>) -> Result<Arc<File>> {
+        debug_assert!(self.stands_still(from));
         let (to, size) = (self.new_content().await?, self.attr().size);
         self.context.reserve_copy(&to, size).await?;
         let copy = || disk::copy(from.clone(), to.clone());
         self.context.with_room(&to, size, copy).await?;
         Ok(to)
+    }
+}
+
+impl Changing<'_> {
+    pub(crate) async fn write(self, offset: u64, bytes: &[u8]) -> Result<()> {
+        let writing = self.begin_writing().await?;
+        let range = offset..offset.saturating_add(bytes.len() as u64);
+        let context = &self.context;
+        context.reserve(&writing.file, &writing.room, range).await?;
+        let write = || ready(self.write_now(&writing, offset, bytes));
+        context
+            .with_room(&writing.file, bytes.len() as u64, write)
+            .await
+    }
+
+    pub(crate) fn write_now(self, writing: &Writing, offset: u64, bytes: &[u8]) -> Result<()> {
+        let is_append = self.is_live()
+            && writing
+                .file
+                .metadata()
+                .is_ok_and(|file| file.len() <= offset);
+        let written = write_at(&writing.file, offset, bytes, FOLIO);
+        let end = offset.saturating_add(bytes.len() as u64);
+        let mut state = self.edit();
+        state.content.streaming.wrote(offset..end);
+        state.content.tracker.wrote(offset..end);
+        state.change(if is_append {
+            Event::Appended
+        } else {
+            Event::Wrote
+        });
+        written.map_err(|error| failed("write", &error))
+    }
+
+    /// Cuts the content, or extends it with zeros.
+    pub(crate) async fn resize(self, size: u64) -> Result<()> {
+        let must_stay = {
+            let state = self.state.lock();
+            let is_needed = state.dirty.is_some() || !state.progress.is_writable();
+            is_needed && state.progress.custody != Custody::Shared
+        };
+        if size == 0 && must_stay {
+            return self.empty().await;
+        }
+        let writing = self.begin_writing().await?;
+        let before = writing.file.metadata().map_or(u64::MAX, |file| file.len());
+        let resized = writing.file.set_len(size);
+        let event = if size == 0 {
+            Event::Emptied
+        } else {
+            Event::Wrote
+        };
+        let mut state = self.edit();
+        state.content.streaming.discarded(size);
+        state.content.tracker.wrote(size..before);
+        writing.room.lock().discarded(size);
+        state.change(event);
+        resized.map_err(|error| failed("resize", &error))
+    }
+
+    /// Starts again in another file. What the cache has, and the under store may be getting, stays as it is.
+    async fn empty(self) -> Result<()> {
+        let file = self.new_content().await?;
+        // The content may have been copied for an upload meanwhile. The copy is replaced, too.
+        let mut state = self.edit();
+        state.replace_content(file);
+        state.change(Event::Emptied);
+        Ok(())
+    }
+
+    /// Allocates or zeroes a range, as `fallocate(2)` does. With `KEEP_SIZE`, space beyond the end of the file is checked for
+    /// but not taken, because neither quotas nor the cache would count it. `Unsupported`: the mode moves bytes.
+    pub(crate) async fn allocate(self, mode: FallocateFlags, mut range: Range<u64>) -> Result<()> {
+        let (keeps_size, what) = (
+            mode.contains(FallocateFlags::KEEP_SIZE),
+            mode - FallocateFlags::KEEP_SIZE,
+        );
+        let punches = what == FallocateFlags::PUNCH_HOLE && keeps_size;
+        if !(punches || what.is_empty() || what == FallocateFlags::ZERO_RANGE) {
+            let text = format!("fallocate does not support {mode:?}");
+            return Err(Error::new(Code::Unsupported, text));
+        }
+        let writing = self.begin_writing().await?;
+        let context = &self.context;
+        let size = self.attr().size;
+        if punches {
+            writing.room.lock().discarded(range.start);
+        } else {
+            context
+                .reserve(&writing.file, &writing.room, range.clone())
+                .await?;
+        }
+        if keeps_size {
+            range.end = range.end.min(size);
+        }
+        if range.is_empty() {
+            return Ok(());
+        }
+        let length = range.end - range.start;
+        let allocate = || {
+            let allocated = fallocate(&writing.file, mode, range.start, length);
+            if allocated.is_err() && range.end > size {
+                // ext4 keeps what it could allocate, which may be all the free space of the disk.
+                let _ = writing.file.set_len(size);
+                writing.room.lock().discarded(size);
+            }
+            ready(allocated.map_err(|errno| failed("allocate space for", &errno.into())))
+        };
+        let allocated = context.with_room(&writing.file, length, allocate).await;
+        let has_grown = self.attr().size != size;
+        let mut state = self.edit();
+        if !what.is_empty() {
+            state.content.streaming.discarded(range.start);
+            state.content.tracker.wrote(range);
+        }
+        if !what.is_empty() || has_grown {
+            state.change(Event::Wrote);
+        }
+        allocated
+    }
+
+    /// Waits until the content may writing.
+    async fn begin_writing(self) -> Result<Writing> {
+        loop {
+            let changing = self.state.lock().content.changing.clone();
+            let others = changing.clone().read_owned().await;
+            {
+                let state = self.state.lock();
+                if !Arc::ptr_eq(&changing, &state.content.changing) {
+                    continue;
+                }
+                if state.progress.is_writable() {
+                    return Ok(Writing::of(&state, others));
+                }
+            }
+            drop(others);
+            // Boxed, because it would enlarge the future of every write.
+            Box::pin(async { self.turn().await.own_content().await }).await?;
+        }
+    }
+
+    /// Copies the published version, unless the draft has a local file.
+    pub(crate) async fn fetch(self) -> Result<()> {
+        if self.unfetched().is_some() {
+            self.turn().await.own_content().await?;
+        }
+        Ok(())
+    }
+}
+
+impl Turn<'_> {
+    /// Takes over what the masters know of the file now, unless the draft has changes and the caller does not want to
+    /// `discard` them. Returns whether that is another content.
+    pub(crate) async fn refresh(&self, record: DraftRecord, discard: bool) -> bool {
+        let _rest = self.rest().await;
+        let mut state = self.edit();
+        let (is_changed, is_shared) = (
+            state.progress.is_changed(),
+            state.progress.custody == Custody::Shared,
+        );
+        if (is_changed && !discard) || state.dirty.is_some() || is_shared {
+            return false;
+        }
+        let ino = record.attr.ino;
+        let is_another = is_changed || ino != state.record.attr.ino;
+        let adopted = state.record.adopted;
+        state.record = DraftRecord { adopted, ..record };
+        if is_another {
+            state.content = Content::new(state.content.file.clone());
+            state.unanswered = None;
+            state.apply(if discard {
+                Event::Discarded
+            } else {
+                Event::Outdated
+            });
+            drop(state);
+            self.announce(ino);
+        }
+        is_another
+    }
+
+    /// Gives the draft a local file that it may writing.
+    async fn own_content(&self) -> Result<()> {
+        let (_rest, from) = self.rest().await;
+        match self.unfetched() {
+            Some((ino, original)) => {
+                let original = self.open_original(ino, &original).await?;
+                let edits = Edits::of(original.handle().file().fingerprint.clone());
+                self.continue_with(&from, self.download(original).await?, |copy| {
+                    copy.tracker.edits = edits;
+                });
+            }
+            None if self.state.lock().progress.is_writable() => {}
+            None => self.continue_with(&from, self.copy_of(&from).await?, |_| {}),
+        }
+        Ok(())
+    }
+
+    /// Continues with a copy of `from`, unless the file was emptied while that was copied.
+    pub(super) fn continue_with(
+        &self,
+        from: &Arc<File>,
+        copy: Arc<File>,
+        prepare: impl FnOnce(&mut Content),
+    ) {
+        let mut state = self.edit();
+        if state.has(from) {
+            let tracker = std::mem::take(&mut state.content.tracker);
+            state.replace_content(copy);
+            state.content.tracker = tracker;
+            prepare(&mut state.content);
+        }
     }
 }
 

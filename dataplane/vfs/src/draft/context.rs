@@ -1,6 +1,9 @@
 //! What all drafts of a volume share.
 
-use super::{batch::Batches, directory_times::DirectoryTimes, held::Held, name_index::NameIndex};
+use super::{
+    batch::Batches, directory_times::DirectoryTimes, held::Held, name_index::NameIndex,
+    table::Drafts,
+};
 use crate::vfs::Vfs;
 use async_trait::async_trait;
 use forebay_client::{Error, LocalWorker, Result};
@@ -37,6 +40,7 @@ pub(crate) struct Context {
     pub(crate) observer: Option<Weak<dyn Observer>>,
     /// Without one, other nodes can create the same name until it is published.
     pub(crate) locks: Option<Held>,
+    pub(crate) drafts: Weak<Drafts>,
     pub(crate) names: Arc<NameIndex>,
     pub(crate) batches: Batches,
     pub(crate) times: DirectoryTimes,
@@ -56,12 +60,6 @@ impl Context {
     /// Whether the front end has ended, and may have left its drafts to a successor.
     pub(crate) fn is_detached(&self) -> bool {
         self.observer.is_some() && self.observer().is_none()
-    }
-
-    pub(crate) async fn changed(&self, id: DraftId) {
-        if let Some(observer) = self.observer() {
-            observer.changed(id).await;
-        }
     }
 
     pub(crate) async fn before_replacing(&self, ino: Ino) {

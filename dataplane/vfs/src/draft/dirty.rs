@@ -3,11 +3,17 @@
 use super::{
     disk::{failed, now_ns},
     file::{DirtyCopy, Draft},
+    guard::Changing,
     progress::{Custody, Event, Stage},
 };
 use forebay_client::{Changes, DraftRecord, Error, Keep, Result};
 use forebay_types::ContentId;
 use std::{fs::File, sync::Arc};
+use tokio::sync::MutexGuard;
+
+/// The right to tell the worker of a dirty copy.
+#[derive(Default)]
+pub(super) struct Reporting;
 
 /// What a saved draft has to survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,15 +25,6 @@ pub enum Durability {
 }
 
 impl Draft {
-    /// Makes the changes dirty, if the mount has `write=back`. `false`: they have to be persisted now.
-    pub(crate) async fn save_dirty(&self, durability: Durability) -> Result<bool> {
-        self.state.lock().is_flushed = durability == Durability::Crash;
-        if self.is_changed() && self.report(durability).await {
-            return self.check().map(|()| true);
-        }
-        Ok(false)
-    }
-
     /// Whether it is dirty, and no program is in the middle of changing it.
     pub(super) fn is_at_rest(&self) -> bool {
         let state = self.state.lock();
@@ -35,18 +32,71 @@ impl Draft {
         is_whole && state.dirty.is_some()
     }
 
+    pub(super) async fn send_to_worker(
+        &self,
+        file: &Arc<File>,
+        keep: Keep,
+    ) -> Result<Option<ContentId>> {
+        let id = ContentId::of(file).map_err(|error| failed("identify", &error))?;
+        let is_taken = self.context.worker()?.keep_draft(file.clone(), keep);
+        Ok(is_taken.await?.then_some(id))
+    }
+
+    async fn withdraw(&self, file: Arc<File>) {
+        let withdrawn = async { self.context.worker()?.forget_draft(file).await };
+        if let Err(error) = withdrawn.await {
+            tracing::warn!(%error, "the worker still has a dirty file that is no longer needed, and will upload it again");
+        }
+    }
+
+    /// Makes an unsent file of the content, because nobody will persist it. Logs where it is, and returns whether it is safe.
+    pub(crate) async fn set_aside(&self, failure: &Error) -> bool {
+        let (record, content) = (self.record(), self.content());
+        if record.place.is_none() {
+            return true;
+        }
+        let file = record.key.escape_ascii();
+        let unsent = async {
+            let worker = self.context.worker()?;
+            let reason = failure.to_string();
+            worker.rescue(content, record.clone(), reason).await
+        };
+        match unsent.await {
+            Ok(kept) => {
+                let kept = kept.display();
+                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week, see 'forebay fs problems'");
+                true
+            }
+            Err(error) => {
+                tracing::error!(%failure, %file, %error, "what was written to a file is lost: it could neither be stored nor be kept on this node");
+                false
+            }
+        }
+    }
+}
+
+impl Changing<'_> {
+    /// Makes the changes dirty, if the mount has `write=back`. `false`: they have to be persisted now.
+    pub(crate) async fn save_dirty(self, durability: Durability) -> Result<bool> {
+        self.edit().is_flushed = durability == Durability::Crash;
+        if self.is_changed() && self.make_dirty(durability).await {
+            return self.check().map(|()| true);
+        }
+        Ok(false)
+    }
+
     /// Gives the worker the file as it is now. Returns `false` if the under store has to have it instead.
-    pub(crate) async fn report(&self, durability: Durability) -> bool {
+    pub(crate) async fn make_dirty(self, durability: Durability) -> bool {
         self.report_content(durability, false).await
     }
 
     /// Gives the worker the present name and attributes of the dirty copy. That stays, also if a program has emptied the file since.
-    pub(super) async fn report_record(&self) {
+    pub(super) async fn report_record(self) {
         self.report_content(Durability::Crash, true).await;
     }
 
-    async fn report_content(&self, durability: Durability, keeps_copy: bool) -> bool {
-        let _alone = self.reporting.lock().await;
+    async fn report_content(self, durability: Durability, keeps_copy: bool) -> bool {
+        let reporting = self.reporting.lock().await;
         let (file, record, revision, before) = {
             let state = self.state.lock();
             if !state.is_changed() {
@@ -92,7 +142,10 @@ impl Draft {
         }
         let since_ns = before.as_ref().map_or_else(now_ns, |it| it.since_ns);
         let keep = Keep {
-            changes: unmodified.is_none().then(|| self.changes(&file)).flatten(),
+            changes: unmodified
+                .is_none()
+                .then(|| self.changes(&file, &reporting))
+                .flatten(),
             since_ns,
             record: record.clone(),
             is_durable,
@@ -108,7 +161,7 @@ impl Draft {
             }
         };
         {
-            let mut state = self.state.lock();
+            let mut state = self.edit();
             // An upload may have ended meanwhile.
             let now = state.dirty.as_ref();
             let since_ns = now.map_or(since_ns, |now| now.since_ns.max(since_ns));
@@ -128,20 +181,24 @@ impl Draft {
         true
     }
 
-    /// What the worker has yet to learn of a content. To be called while [`Draft::reporting`] is held.
-    pub(super) fn changes(&self, file: &Arc<File>) -> Option<Changes> {
+    /// What the worker has yet to learn of a content.
+    pub(super) fn changes(
+        self,
+        file: &Arc<File>,
+        _: &MutexGuard<'_, Reporting>,
+    ) -> Option<Changes> {
         let worker = self.context.worker().ok().filter(|_| {
             file.metadata()
                 .is_ok_and(|file| file.len() > Changes::SMALL_FILE)
         })?;
-        let mut state = self.state.lock();
+        let mut state = self.edit();
         state
             .has(file)
             .then(|| state.content.tracker.report(worker))
     }
 
-    /// Lets the worker replicate what is written of a large file. To be called after writes, which it keeps at the pace of that.
-    pub(crate) async fn send_ahead(&self) {
+    /// After a write, lets the worker replicate what is written of a large file. That keeps the writes at its pace.
+    pub(crate) async fn send_ahead(self) {
         let due = || {
             let state = self.state.lock();
             (state.content.tracker.has_enough_ahead() && state.record.place.is_some())
@@ -150,33 +207,24 @@ impl Draft {
         if due().is_none() {
             return;
         }
-        let _alone = self.reporting.lock().await;
+        let reporting = self.reporting.lock().await;
         if let Some((file, mount)) = due()
-            && let (Ok(worker), Some(changes)) = (self.context.worker(), self.changes(&file))
+            && let (Ok(worker), Some(changes)) =
+                (self.context.worker(), self.changes(&file, &reporting))
             && !worker.send_ahead(file, mount, changes.clone()).await
         {
-            self.state.lock().content.tracker.declined(&changes);
+            self.edit().content.tracker.declined(&changes);
         }
     }
 
-    pub(super) async fn send_to_worker(
-        &self,
-        file: &Arc<File>,
-        keep: Keep,
-    ) -> Result<Option<ContentId>> {
-        let id = ContentId::of(file).map_err(|error| failed("identify", &error))?;
-        let is_taken = self.context.worker()?.keep_draft(file.clone(), keep);
-        Ok(is_taken.await?.then_some(id))
-    }
-
     /// Ends the dirty copy if it is published, or nobody wants it.
-    pub(super) async fn end_dirty(&self) {
+    pub(super) async fn end_dirty(self) {
         let _alone = self.reporting.lock().await;
         if self.renew_shared().await {
             return;
         }
         let done = {
-            let state = &mut *self.state.lock();
+            let state = &mut *self.edit();
             let (progress, is_removed) = (&state.progress, state.record.place.is_none());
             let is_done = |it: &mut DirtyCopy| is_removed || progress.has_published(it.revision);
             state.dirty.take_if(is_done)
@@ -186,45 +234,14 @@ impl Draft {
         }
     }
 
-    async fn withdraw(&self, file: Arc<File>) {
-        let withdrawn = async { self.context.worker()?.forget_draft(file).await };
-        if let Err(error) = withdrawn.await {
-            tracing::warn!(%error, "the worker still has a dirty file that is no longer needed, and will upload it again");
-        }
-    }
-
     /// Leaves a closed file to the worker, which persists it once this process has dropped the content.
-    pub(crate) fn disown(&self) -> bool {
-        let mut state = self.state.lock();
+    pub(crate) fn disown(self) -> bool {
+        let mut state = self.edit();
         let is_left = self.writers() == 0 && state.is_safe();
         if is_left {
-            (state.dirty, state.record.place) = (None, None);
+            state.dirty = None;
+            state.record.place = None;
         }
         is_left
-    }
-
-    /// Makes an unsent file of the content, because nobody will persist it. Logs where it is, and returns whether it is safe.
-    pub(crate) async fn set_aside(&self, failure: &Error) -> bool {
-        let (record, content) = (self.record(), self.content());
-        if record.place.is_none() {
-            return true;
-        }
-        let file = record.key.escape_ascii();
-        let unsent = async {
-            let worker = self.context.worker()?;
-            let reason = failure.to_string();
-            worker.rescue(content, record.clone(), reason).await
-        };
-        match unsent.await {
-            Ok(kept) => {
-                let kept = kept.display();
-                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week, see 'forebay fs problems'");
-                true
-            }
-            Err(error) => {
-                tracing::error!(%failure, %file, %error, "what was written to a file is lost: it could neither be stored nor be kept on this node");
-                false
-            }
-        }
     }
 }

@@ -3,8 +3,10 @@
 use super::{
     changes::{Edits, Forked, Tracker},
     context::{Context, DraftId, Place},
+    dirty::Reporting,
     disk::now_ns,
-    name_index::{Indexed, Named},
+    guard::{Changing, Guarded, Turn},
+    name_index::Named,
     progress::{Custody, Event, Progress, Revision, Stage},
     room::Room,
     streaming::Streaming,
@@ -24,12 +26,13 @@ pub(crate) struct Draft {
     pub(crate) id: DraftId,
     /// The last commit of its dirty copy has failed.
     pub(crate) is_stuck: AtomicBool,
+    /// The rename of a directory may have changed its key.
+    pub(super) may_have_moved: AtomicBool,
     pub(super) context: Arc<Context>,
     /// Held while it is persisted or copied, and while its name changes.
     pub(super) turn: Mutex<()>,
-    /// Held while the worker learns of its dirty copy.
-    pub(super) reporting: Mutex<()>,
-    pub(super) state: Indexed<State>,
+    pub(super) reporting: Mutex<Reporting>,
+    pub(super) state: Guarded,
     /// No other lock is taken while this one is held.
     pub(super) users: parking_lot::Mutex<Users>,
 }
@@ -43,8 +46,6 @@ pub(super) struct State {
     pub(super) unanswered: Option<Arc<File>>,
     /// The masters keep other nodes from taking its name until it is published or given up.
     pub(super) is_claimed: bool,
-    /// The rename of a directory may have changed its key.
-    pub(super) may_have_moved: bool,
     /// The first inode of the era in which its directory was found. `None`: a predecessor of this process found it.
     pub(super) placed_in: Option<Ino>,
     /// It was last saved by a `close`.
@@ -138,6 +139,24 @@ impl Named for State {
 }
 
 impl State {
+    pub(super) fn new(
+        context: &Context,
+        record: DraftRecord,
+        file: Arc<File>,
+        progress: Progress,
+    ) -> State {
+        State {
+            record,
+            progress,
+            content: Content::new(file),
+            dirty: None,
+            unanswered: None,
+            is_claimed: false,
+            placed_in: Some(context.vfs.namespace().lost_below()),
+            is_flushed: false,
+        }
+    }
+
     pub(super) fn apply(&mut self, event: Event) {
         self.progress = self.progress.clone().after(event);
         self.record.adopted = self.progress.custody == Custody::Frozen;
@@ -214,35 +233,16 @@ impl State {
 }
 
 impl Draft {
-    pub(super) fn new(
-        context: &Arc<Context>,
-        id: DraftId,
-        record: DraftRecord,
-        file: Arc<File>,
-        progress: Progress,
-    ) -> Draft {
+    pub(super) fn new(context: &Arc<Context>, id: DraftId, state: State) -> Draft {
         Draft {
             id,
             context: context.clone(),
             turn: Mutex::default(),
             is_stuck: AtomicBool::new(false),
+            may_have_moved: AtomicBool::new(false),
             reporting: Mutex::default(),
             users: parking_lot::Mutex::default(),
-            state: Indexed::new(
-                context.names.clone(),
-                id,
-                State {
-                    record,
-                    progress,
-                    content: Content::new(file),
-                    dirty: None,
-                    unanswered: None,
-                    is_claimed: false,
-                    may_have_moved: false,
-                    placed_in: Some(context.vfs.namespace().lost_below()),
-                    is_flushed: false,
-                },
-            ),
+            state: Guarded::new(context.names.clone(), id, state),
         }
     }
 
@@ -268,8 +268,7 @@ impl Draft {
             Some(file) => file,
             None => Arc::new(File::open("/dev/null")?),
         };
-        let draft = Draft::new(context, id, record.clone(), file, progress);
-        let mut state = draft.state.lock();
+        let mut state = State::new(context, record.clone(), file, progress);
         state.placed_in = None;
         // What was announced may have changed.
         state.content.streaming = Streaming::Off;
@@ -285,8 +284,7 @@ impl Draft {
                 since_ns: dirty.since_ns,
             });
         }
-        drop(state);
-        Ok(draft)
+        Ok(Draft::new(context, id, state))
     }
 
     pub(crate) fn snapshot(&self) -> Snapshot {
@@ -448,11 +446,6 @@ impl Draft {
         self.users.lock().start_closing();
     }
 
-    /// Records that a program has learned why the file cannot be saved.
-    pub(crate) fn refuse(&self, reason: &str) {
-        self.state.lock().apply(Event::Refused(reason.into()));
-    }
-
     /// That reason, unless the file has changed or was saved since.
     pub(crate) fn refusal(&self) -> Option<Error> {
         let state = self.state.lock();
@@ -477,6 +470,12 @@ impl Draft {
         }
     }
 
+    /// Whether no program can write to a file: it is no longer the content, or the caller has made that [rest](Draft::rest).
+    pub(super) fn stands_still(&self, file: &Arc<File>) -> bool {
+        let state = self.state.lock();
+        !state.has(file) || state.content.changing.try_read().is_err()
+    }
+
     /// Fails while this node may have lost a lock in its directory.
     pub(crate) fn check_locks(&self) -> Result<()> {
         let dir = self.state.lock().record.place.as_ref().map(|(dir, _)| *dir);
@@ -497,16 +496,6 @@ impl Draft {
         Err(Error::new(Code::Stale, text))
     }
 
-    /// Continues under the name of `beside`, because another program has changed the file. `record` follows.
-    pub(super) fn set_conflict(&self, record: &mut DraftRecord, beside: DraftRecord) {
-        let key = beside.key.escape_ascii();
-        let name = beside.place.as_ref().map(|(_, name)| name.to_string());
-        tracing::warn!(%key, name, "another program has changed a file while it was written here: both versions are kept");
-        let own = &mut self.state.lock().record;
-        (own.place, own.key, own.conflict) = (beside.place.clone(), beside.key.clone(), true);
-        *record = beside;
-    }
-
     /// Reports the inode that the masters have for the draft.
     pub(crate) fn announce(&self, ino: Ino) {
         let Some(observer) = self.context.observer() else {
@@ -522,5 +511,24 @@ impl Draft {
         } else {
             observer.published(self.id, ino);
         }
+    }
+}
+
+impl Changing<'_> {
+    /// Records that a program has learned why the file cannot be saved.
+    pub(crate) fn refuse(self, reason: &str) {
+        self.edit().apply(Event::Refused(reason.into()));
+    }
+}
+
+impl Turn<'_> {
+    /// Continues under the name of `beside`, because another program has changed the file. `record` follows.
+    pub(super) fn set_conflict(&self, record: &mut DraftRecord, beside: DraftRecord) {
+        let key = beside.key.escape_ascii();
+        let name = beside.place.as_ref().map(|(_, name)| name.to_string());
+        tracing::warn!(%key, name, "another program has changed a file while it was written here: both versions are kept");
+        let own = &mut self.edit().record;
+        (own.place, own.key, own.conflict) = (beside.place.clone(), beside.key.clone(), true);
+        *record = beside;
     }
 }

@@ -48,7 +48,7 @@ pub(super) struct Indexed<T> {
     value: Mutex<(T, Option<Name>)>,
 }
 
-pub(super) struct Guard<'a, T: Named> {
+pub(super) struct Locked<'a, T: Named> {
     of: &'a Indexed<T>,
     value: MutexGuard<'a, (T, Option<Name>)>,
 }
@@ -64,8 +64,8 @@ impl<T: Named> Indexed<T> {
         }
     }
 
-    pub(super) fn lock(&self) -> Guard<'_, T> {
-        Guard {
+    pub(super) fn lock(&self) -> Locked<'_, T> {
+        Locked {
             of: self,
             value: self.value.lock(),
         }
@@ -79,7 +79,7 @@ impl<T> Drop for Indexed<T> {
     }
 }
 
-impl<T: Named> Deref for Guard<'_, T> {
+impl<T: Named> Deref for Locked<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -87,13 +87,13 @@ impl<T: Named> Deref for Guard<'_, T> {
     }
 }
 
-impl<T: Named> DerefMut for Guard<'_, T> {
+impl<T: Named> DerefMut for Locked<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.value.0
     }
 }
 
-impl<T: Named> Drop for Guard<'_, T> {
+impl<T: Named> Drop for Locked<'_, T> {
     fn drop(&mut self) {
         let (value, indexed) = &mut *self.value;
         if value.name() != indexed.as_ref() {

@@ -5,27 +5,13 @@ use super::{
     dirty::Durability,
     disk::now_ns,
     file::{Content, Draft},
+    guard::{Changing, Turn},
     progress::Custody,
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
 use forebay_types::{Attr, Code, FileKind, FileRef, Ino};
-use std::sync::Arc;
-use tokio::sync::MutexGuard;
-
-/// Waits for the turns of drafts, always in the same order to avoid deadlocks. Everything below is called in them.
-pub(crate) async fn turns<'a>(
-    drafts: impl IntoIterator<Item = &'a Arc<Draft>>,
-) -> Vec<MutexGuard<'a, ()>> {
-    let mut drafts: Vec<_> = drafts.into_iter().collect();
-    drafts.sort_by_key(|draft| Arc::as_ptr(draft));
-    drafts.dedup_by_key(|draft| Arc::as_ptr(draft));
-    let mut turns = Vec::with_capacity(drafts.len());
-    for draft in drafts {
-        turns.push(draft.turn.lock().await);
-    }
-    turns
-}
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Whether a published file is the version that a draft continues.
 fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
@@ -38,6 +24,57 @@ fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
 }
 
 impl Draft {
+    /// What the under store has under a name that has no draft. `None`: not what the masters have `found`.
+    async fn target(&self, to: &Place, found: Option<Attr>) -> Result<Option<DraftRecord>> {
+        let (namespace, own) = (self.context.vfs.namespace(), self.record());
+        let Some(attr) = found else {
+            return match namespace.new_file(to.0, &to.1).await {
+                Ok(file) => Ok(Some(DraftRecord::new(file, own.attr, own.xattrs, None))),
+                // Another node has just created it.
+                Err(error) if error.code == Code::AlreadyExists => Ok(None),
+                Err(error) => Err(error),
+            };
+        };
+        let file = match namespace.file_to_write(attr.ino).await {
+            Err(error) if error.code == Code::Stale => return Ok(None),
+            file => file?,
+        };
+        // What was changed in the under store before this moment is no conflict.
+        let is_current = namespace.is_current(&file).await?;
+        Ok(is_current.then(|| DraftRecord::new(file, attr, own.xattrs, None)))
+    }
+
+    /// Whether a file with another inode and fingerprint is a copy of the draft's base, as the renames of version 0.2 make
+    /// them. Only its bytes can tell. In doubt it is not, which costs a conflict copy and loses nothing.
+    async fn is_copied_in(&self, found: &Attr) -> bool {
+        let base = self.record().stored;
+        if base.map_or(self.attr().size, |base| base.size) != found.size {
+            return false;
+        }
+        let compared = Box::pin(self.starts_with(found.ino)).await;
+        compared.unwrap_or_else(|error| {
+            tracing::debug!(%error, "cannot compare an open file with what has its new name");
+            false
+        })
+    }
+
+    /// Makes the next upload check the key, which the rename of a directory may have changed.
+    pub(crate) fn suspect_move(&self) {
+        self.may_have_moved.store(!self.is_scratch(), Relaxed);
+    }
+}
+
+impl Changing<'_> {
+    /// Leaves its name to the published version, if there is one.
+    pub(crate) async fn give_up(self) {
+        if let Some(observer) = self.context.observer() {
+            observer.abandoned(self.id);
+        }
+        self.turn().await.set_removed().await;
+    }
+}
+
+impl Turn<'_> {
     /// Deletes what an upload without an answer may have left. Otherwise a removed file would come back.
     pub(crate) async fn retract(&self) -> Result<()> {
         let (record, unanswered) = {
@@ -53,7 +90,7 @@ impl Draft {
                 edits: None,
             };
             self.context.worker()?.retract(content, from).await?;
-            self.state.lock().unanswered = None;
+            self.edit().unanswered = None;
         }
         Ok(())
     }
@@ -61,7 +98,7 @@ impl Draft {
     /// Takes its name away. It stays until it is closed, and is not persisted again.
     pub(crate) async fn set_removed(&self) {
         let place = {
-            let mut state = self.state.lock();
+            let mut state = self.edit();
             state.content.streaming.discarded(0);
             state.record.place.take()
         };
@@ -70,15 +107,6 @@ impl Draft {
         }
         self.stream().await;
         self.end_dirty().await;
-    }
-
-    /// Leaves its name to the published version, if there is one. Unlike the other functions here, it waits for its turn.
-    pub(crate) async fn give_up(&self) {
-        if let Some(observer) = self.context.observer() {
-            observer.abandoned(self.id);
-        }
-        let _alone = self.turn.lock().await;
-        self.set_removed().await;
     }
 
     /// Gives a draft without a name its first one.
@@ -90,7 +118,7 @@ impl Draft {
             return Err(Error::new(Code::CrossMount, text));
         }
         let claim = self.context.claim(&place).await?;
-        let mut state = self.state.lock();
+        let mut state = self.edit();
         (state.record.place, state.record.key) = (Some(place), file.key);
         state.record.is_live = file.live.is_some();
         state.record.attr.ctime_ns = now_ns();
@@ -107,7 +135,7 @@ impl Draft {
         &self,
         to: &Place,
         no_replace: bool,
-        replaced: Option<&Draft>,
+        replaced: Option<&Turn<'_>>,
     ) -> Result<bool> {
         let before = self.record();
         let mut both = [self].into_iter().chain(replaced);
@@ -133,14 +161,14 @@ impl Draft {
             None
         };
         {
-            let record = &mut self.state.lock().record;
+            let record = &mut self.edit().record;
             record.place = Some(to.clone());
             (record.attr.ino, record.attr.ctime_ns) = (target.attr.ino, now_ns());
             (record.key, record.stored) = (target.key, target.stored);
             record.is_live = target.is_live;
         }
-        if !self.report(Durability::Crash).await {
-            self.state.lock().record = before;
+        if !self.make_dirty(Durability::Crash).await {
+            self.edit().record = before;
             // The masters would refuse the rename to a claimed name.
             if let Some(claim) = claim {
                 claim.keep();
@@ -152,8 +180,8 @@ impl Draft {
             self.context.unclaim(&from).await;
         }
         let is_claimed = claim.map(super::context::Claim::keep).is_some();
-        if is_claimed || replaced.is_some_and(Draft::end_claim) {
-            self.state.lock().is_claimed = true;
+        if is_claimed || replaced.is_some_and(Turn::end_claim) {
+            self.edit().is_claimed = true;
         }
         if let Some(replaced) = replaced {
             replaced.set_removed().await;
@@ -161,29 +189,9 @@ impl Draft {
         Ok(true)
     }
 
-    /// What the under store has under a name that has no draft. `None`: not what the masters have `found`.
-    async fn target(&self, to: &Place, found: Option<Attr>) -> Result<Option<DraftRecord>> {
-        let (namespace, own) = (self.context.vfs.namespace(), self.record());
-        let Some(attr) = found else {
-            return match namespace.new_file(to.0, &to.1).await {
-                Ok(file) => Ok(Some(DraftRecord::new(file, own.attr, own.xattrs, None))),
-                // Another node has just created it.
-                Err(error) if error.code == Code::AlreadyExists => Ok(None),
-                Err(error) => Err(error),
-            };
-        };
-        let file = match namespace.file_to_write(attr.ino).await {
-            Err(error) if error.code == Code::Stale => return Ok(None),
-            file => file?,
-        };
-        // What was changed in the under store before this moment is no conflict.
-        let is_current = namespace.is_current(&file).await?;
-        Ok(is_current.then(|| DraftRecord::new(file, attr, own.xattrs, None)))
-    }
-
     /// Records the new name of a scratch file, whose inode and content stay.
     pub(crate) fn set_place(&self, place: Place) {
-        let record = &mut self.state.lock().record;
+        let record = &mut self.edit().record;
         (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
     }
 
@@ -198,7 +206,7 @@ impl Draft {
             return Ok(());
         }
         {
-            let mut state = self.state.lock();
+            let mut state = self.edit();
             if state.progress.custody == Custody::Unfetched && state.record.attr.ino != ino {
                 state.content = Content::new(state.content.file.clone());
             }
@@ -216,23 +224,9 @@ impl Draft {
         Ok(())
     }
 
-    /// Whether a file with another inode and fingerprint is a copy of the draft's base, as the renames of version 0.2 make
-    /// them. Only its bytes can tell. In doubt it is not, which costs a conflict copy and loses nothing.
-    async fn is_copied_in(&self, found: &Attr) -> bool {
-        let base = self.record().stored;
-        if base.map_or(self.attr().size, |base| base.size) != found.size {
-            return false;
-        }
-        let compared = Box::pin(self.starts_with(found.ino)).await;
-        compared.unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot compare an open file with what has its new name");
-            false
-        })
-    }
-
     async fn set_key(&self, place: Place, key: Bytes) {
         {
-            let record = &mut self.state.lock().record;
+            let record = &mut self.edit().record;
             (record.place, record.key) = (Some(place), key);
         }
         if self.is_dirty() {
@@ -240,15 +234,9 @@ impl Draft {
         }
     }
 
-    /// Makes the next upload check the key, which the rename of a directory may have changed.
-    pub(crate) fn suspect_move(&self) {
-        let mut state = self.state.lock();
-        state.may_have_moved = !state.record.is_scratch();
-    }
-
     /// Takes the key that it has when the under store has followed such a rename.
     pub(crate) async fn follow_move(&self) -> Result<()> {
-        if !self.state.lock().may_have_moved {
+        if !self.may_have_moved.load(Relaxed) {
             return Ok(());
         }
         let (vfs, record) = (&self.context.vfs, self.record());
@@ -264,7 +252,7 @@ impl Draft {
                 }
             }
         }
-        self.state.lock().may_have_moved = false;
+        self.may_have_moved.store(false, Relaxed);
         Ok(())
     }
 
@@ -279,7 +267,7 @@ impl Draft {
             Err(error) if error.code == Code::NotFound => return Ok(false),
             found => found?,
         };
-        let record = &mut self.state.lock().record;
+        let record = &mut self.edit().record;
         record.place = found.name.map(|name| (found.parent, name));
         record.attr.links = found.attr.links;
         record.attr.ctime_ns = record.attr.ctime_ns.max(found.attr.ctime_ns);

@@ -5,6 +5,7 @@ use super::{
     commit::Steps,
     disk::{now_ns, stopping},
     file::Draft,
+    guard::{Changing, Turn},
     progress::{Custody, Event, Revision},
     streaming::Streaming,
 };
@@ -44,7 +45,7 @@ pub(crate) fn publication(
 
 /// A revision of a draft during its commit.
 struct Version<'a> {
-    draft: &'a Draft,
+    draft: &'a Turn<'a>,
     record: &'a mut DraftRecord,
     file: Arc<File>,
     revision: Revision,
@@ -62,7 +63,7 @@ impl Steps for Version<'_> {
         let member = is_batched.then(|| draft.context.batches.join());
         let content = draft.upload(self.record, self.file.clone()).await?;
         {
-            let mut state = draft.state.lock();
+            let mut state = draft.edit();
             state.record.stored = Some(content.clone());
             state.apply(Event::Uploaded(self.revision));
         }
@@ -83,7 +84,7 @@ impl Steps for Version<'_> {
             )
             .await;
         if published.as_ref().is_err_and(|error| is_erased(error.code)) {
-            let mut state = self.draft.state.lock();
+            let mut state = self.draft.edit();
             state.record.stored.clone_from(&self.record.stored);
             state.apply(Event::Erased);
         }
@@ -92,294 +93,6 @@ impl Steps for Version<'_> {
 }
 
 impl Draft {
-    /// Lets the worker upload what is written of a large file. To be called after writes.
-    pub(crate) async fn stream(&self) {
-        let (file, event) = {
-            let state = &mut *self.state.lock();
-            let (record, streaming) = (&state.record, &mut state.content.streaming);
-            let event = if *streaming == Streaming::Broken {
-                *streaming = Streaming::Off;
-                StreamEvent::Aborted
-            } else if record.place.is_some()
-                && !record.is_scratch()
-                && let Some(range) = streaming.announce()
-            {
-                let (mount, key) = (record.mount, record.key.clone());
-                StreamEvent::Written { mount, key, range }
-            } else {
-                return;
-            };
-            (state.content.file.clone(), event)
-        };
-        match async { self.context.worker()?.stream(file.clone(), event).await }.await {
-            Ok(true) => {}
-            Ok(false) => {
-                let mut state = self.state.lock();
-                if state.has(&file) {
-                    state.content.streaming.stop();
-                }
-            }
-            Err(error) => tracing::debug!(%error, "cannot upload a file while it is written"),
-        }
-    }
-
-    /// Uploads and publishes what was written. It continues when the caller gives up. `Stale`: another program has
-    /// put something else under the name. That stays, and what was written gets a name beside it.
-    pub(crate) async fn persist(self: &Arc<Draft>) -> Result<()> {
-        self.persist_unless(|_| false).await?;
-        if self.is_dirty() {
-            let _alone = self.turn.lock().await;
-            let _rest = self.rest().await;
-            self.end_dirty().await;
-        }
-        Ok(())
-    }
-
-    /// The same for a dirty file whose turn it is. While it is open, it is persisted as it was last saved, with the changes
-    /// in place since.
-    pub(crate) async fn persist_dirty(self: &Arc<Draft>) -> Result<()> {
-        let is_shared = self.state.lock().progress.custody == Custody::Shared;
-        if is_shared {
-            self.expect_unseen_writes();
-            self.persist().await
-        } else if self.writers() == 0 {
-            self.persist_unless(|draft| draft.writers() > 0).await
-        } else {
-            self.persist_open().await
-        }
-    }
-
-    async fn persist_unless(self: &Arc<Draft>, is_left: fn(&Draft) -> bool) -> Result<()> {
-        if !self.is_changed() {
-            return self.check();
-        }
-        let draft = self.clone();
-        // Ends with the answers of the under store and the masters.
-        let persisted = tokio::spawn(async move {
-            let _alone = draft.turn.lock().await;
-            let _rest = draft.rest().await;
-            let (mut file, progress) = {
-                let state = draft.state.lock();
-                (state.content.file.clone(), state.progress.clone())
-            };
-            if is_left(&draft) {
-                return Ok(());
-            }
-            if progress.custody == Custody::Shared && draft.is_changed() {
-                file = draft.copy_of(&file).await?;
-            }
-            if file.metadata().is_ok_and(|file| file.len() == 0) {
-                Box::pin(draft.persist_earlier(&file)).await?;
-            }
-            draft.persist_now(file, progress.latest()).await
-        });
-        persisted.await.map_err(|_| stopping())?
-    }
-
-    /// Persists the dirty copy of a draft that has been emptied since. An empty file waits for the dirty data of its
-    /// directory, and that copy could not get its turn meanwhile.
-    async fn persist_earlier(&self, empty: &Arc<File>) -> Result<()> {
-        let is_published = |revision| self.state.lock().progress.has_published(revision);
-        let dirty = self.state.lock().dirty.clone();
-        if let Some(dirty) =
-            dirty.filter(|it| !Arc::ptr_eq(&it.file, empty) && !is_published(it.revision))
-        {
-            let persisted = self.persist_now(dirty.file, dirty.revision).await;
-            // After a conflict, the empty content follows it to the other name.
-            if !is_published(dirty.revision) {
-                return persisted;
-            }
-            self.end_dirty().await;
-        }
-        Ok(())
-    }
-
-    /// Writers wait for a local copy, not for the under store.
-    async fn persist_open(&self) -> Result<()> {
-        let _alone = self.turn.lock().await;
-        let dirty = {
-            let (_rest, file) = self.rest().await;
-            let _reporting = self.reporting.lock().await;
-            if !self.state.lock().has(&file) {
-                // It was truncated meanwhile, and programs may be writing. The worker gives it another turn.
-                return Ok(());
-            }
-            if self.is_safe() {
-                let copy = self.copy_of(&file).await?;
-                // The changes in place are in its file.
-                self.state.lock().advance_dirty();
-                self.continue_with(&file, copy, |copy| {
-                    copy.forked = Some((Arc::downgrade(&file), copy.tracker.edits.fork()));
-                });
-            }
-            let mut state = self.state.lock();
-            state.record.maybe_stored = true;
-            let dirty = state.dirty.clone();
-            dirty.filter(|dirty| !state.progress.has_published(dirty.revision))
-        };
-        // A successor must know of the copy before the original is uploaded.
-        self.context.changed(self.id).await;
-        let persisted = match dirty {
-            Some(dirty) => self.persist_now(dirty.file, dirty.revision).await,
-            None => Ok(()),
-        };
-        // After a conflict, it is published under another name.
-        self.end_dirty().await;
-        persisted
-    }
-
-    /// To be called in the draft's turn, while nobody writes to that file.
-    async fn persist_now(&self, file: Arc<File>, revision: Revision) -> Result<()> {
-        self.follow_move().await?;
-        let (mut record, started_ns) = (self.record(), now_ns());
-        if !self.is_changed() {
-            return self.check();
-        }
-        self.context.before_replacing(record.attr.ino).await;
-        let place = record.place.clone();
-        let ino = if record.is_scratch() {
-            self.publish_scratch(&mut record, file, revision).await?
-        } else {
-            // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
-            // Other errors show when it is published.
-            if let Some((dir, _)) = &record.place
-                && record.stored.is_none()
-                && file.metadata().is_ok_and(|file| file.len() == 0)
-                && let Err(error) = self.context.vfs.namespace().await_renames(*dir).await
-                && error.code.is_transient()
-            {
-                return Err(error);
-            }
-            self.context
-                .commit(Version {
-                    draft: self,
-                    record: &mut record,
-                    file,
-                    revision,
-                })
-                .await?
-        };
-        self.announce(ino);
-        let was_claimed = self.end_claim();
-        // Publishing ends the claim of a name, unless the file got another one.
-        if let Some(place) = place.filter(|_| was_claimed && record.conflict) {
-            self.context.unclaim(&place).await;
-        }
-        self.publish_attributes((ino, record), revision, started_ns)
-            .await?;
-        self.check()
-    }
-
-    /// Returns whether the name was claimed.
-    pub(super) fn end_claim(&self) -> bool {
-        std::mem::take(&mut self.state.lock().is_claimed)
-    }
-
-    /// Attributes that were set during an upload follow before it counts as published, so that later ones cannot overtake them.
-    async fn publish_attributes(
-        &self,
-        (ino, mut record): (Ino, DraftRecord),
-        revision: Revision,
-        started_ns: i64,
-    ) -> Result<()> {
-        for rounds_left in (0..CATCH_UPS).rev() {
-            let (missed, is_done) = {
-                let mut state = self.state.lock();
-                state.record.attr.ino = ino;
-                let before = std::mem::replace(&mut record, state.record.clone());
-                // Otherwise they come with the next content.
-                let missed = if state.progress.latest() == revision && record.place.is_some() {
-                    changed_between(ino, &before, &record)
-                } else {
-                    Vec::new()
-                };
-                let is_done = missed.is_empty() || rounds_left == 0;
-                if is_done {
-                    state.apply(Event::Published(revision));
-                    if let Some(dirty) = &mut state.dirty {
-                        dirty.since_ns = started_ns;
-                    }
-                }
-                (missed, is_done)
-            };
-            for op in missed {
-                self.context.vfs.namespace().apply(op).await?;
-            }
-            if is_done {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Uploads content, and returns what the under store has then. After a conflict, `record` has another name.
-    async fn upload(&self, record: &mut DraftRecord, written: Arc<File>) -> Result<Fingerprint> {
-        let (mount, key, stored) = (record.mount, record.key.clone(), record.stored.clone());
-        let is_streamed = {
-            let mut state = self.state.lock();
-            state.has(&written) && state.content.streaming.finish()
-        };
-        let upload = async |content: &Arc<File>, key: &Bytes, replaces: Option<Fingerprint>| {
-            let edits = replaces
-                .as_ref()
-                .filter(|_| Arc::ptr_eq(content, &written))
-                .and_then(|version| self.state.lock().edits(content, version));
-            let to = Upload {
-                mount,
-                key: key.clone(),
-                replaces,
-                edits,
-                is_streamed: is_streamed && Arc::ptr_eq(content, &written),
-            };
-            self.context.worker()?.upload(content.clone(), to).await
-        };
-        let revision = self.state.lock().progress.latest();
-        let unanswered = self.begin_upload(&written).await;
-        let mut first = upload(&written, &key, stored.clone()).await;
-        if let (Err(error), Some(earlier)) = (&first, unanswered)
-            && error.code == Code::Stale
-            && !Arc::ptr_eq(&earlier, &written)
-            // Succeeds if that is what the under store has.
-            && let Ok(ours) = upload(&earlier, &key, stored).await
-        {
-            first = upload(&written, &key, Some(ours)).await;
-        }
-        if !first.as_ref().is_err_and(|error| error.code.is_transient()) {
-            let mut state = self.state.lock();
-            (state.unanswered, state.record.maybe_stored) = (None, false);
-            // At once, because a record that the worker gets meanwhile must have either.
-            if let Ok(content) = &first {
-                state.uploaded((&written, revision), content);
-                state.record.stored = Some(content.clone());
-            }
-        }
-        match first {
-            Err(error) if error.code == Code::Stale && !record.conflict => {
-                let beside = record.beside().ok_or(error)?;
-                let content = upload(&written, &beside.key, None).await?;
-                self.set_conflict(record, beside);
-                Ok(content)
-            }
-            content => content,
-        }
-    }
-
-    /// Records that the under store may soon have `file`; returns the content of an earlier upload without an answer.
-    async fn begin_upload(&self, file: &Arc<File>) -> Option<Arc<File>> {
-        let (earlier, is_dirty) = {
-            let mut state = self.state.lock();
-            state.record.maybe_stored = true;
-            let earlier = state.unanswered.clone();
-            state.unanswered.get_or_insert_with(|| file.clone());
-            (earlier, state.dirty.is_some() && state.has(file))
-        };
-        if is_dirty {
-            // The next process has to know, too.
-            self.report_record().await;
-        }
-        earlier
-    }
-
     /// Gives the name in `record` an uploaded content. Returns the new inode.
     pub(super) async fn publish(
         &self,
@@ -438,13 +151,85 @@ impl Draft {
         let after = namespace.attr(dir).await.ok();
         times.published(dir, after.map(|dir| dir.value.ctime_ns));
     }
+}
+
+impl Changing<'_> {
+    /// After a write, lets the worker upload what is written of a large file.
+    pub(crate) async fn stream(self) {
+        let (file, event) = {
+            let state = &mut *self.edit();
+            let (record, streaming) = (&state.record, &mut state.content.streaming);
+            let event = if *streaming == Streaming::Broken {
+                *streaming = Streaming::Off;
+                StreamEvent::Aborted
+            } else if record.place.is_some()
+                && !record.is_scratch()
+                && let Some(range) = streaming.announce()
+            {
+                let (mount, key) = (record.mount, record.key.clone());
+                StreamEvent::Written { mount, key, range }
+            } else {
+                return;
+            };
+            (state.content.file.clone(), event)
+        };
+        match async { self.context.worker()?.stream(file.clone(), event).await }.await {
+            Ok(true) => {}
+            Ok(false) => {
+                let mut state = self.edit();
+                if state.has(&file) {
+                    state.content.streaming.stop();
+                }
+            }
+            Err(error) => tracing::debug!(%error, "cannot upload a file while it is written"),
+        }
+    }
+
+    /// Uploads and publishes what was written. It continues when the caller gives up. `Stale`: another program has
+    /// put something else under the name. That stays, and what was written gets a name beside it.
+    pub(crate) async fn persist(self) -> Result<()> {
+        self.persist_unless(|_| false).await?;
+        if self.is_dirty() {
+            let _alone = self.turn().await;
+            let _rest = self.rest().await;
+            self.end_dirty().await;
+        }
+        Ok(())
+    }
+
+    /// The same for a dirty file whose turn it is. While it is open, it is persisted as it was last saved, with the changes
+    /// in place since.
+    pub(crate) async fn persist_dirty(self) -> Result<()> {
+        let is_shared = self.state.lock().progress.custody == Custody::Shared;
+        if is_shared {
+            self.expect_unseen_writes();
+            self.persist().await
+        } else if self.writers() == 0 {
+            self.persist_unless(|draft| draft.writers() > 0).await
+        } else {
+            self.turn().await.persist_open().await
+        }
+    }
+
+    async fn persist_unless(self, is_left: fn(&Draft) -> bool) -> Result<()> {
+        if !self.is_changed() {
+            return self.check();
+        }
+        let draft = Arc::clone(&self);
+        // Ends with the answers of the under store and the masters.
+        let persisted = tokio::spawn(async move {
+            let persist = draft.in_turn(|turn| async move { turn.persist_whole(is_left).await });
+            persist.await
+        });
+        persisted.await.map_err(|_| stopping())?
+    }
 
     /// Gives a published content to the cache, so that readers find it there. Further changes go to a copy.
-    pub(crate) async fn hand_over(&self) {
-        let alone = self.turn.lock().await;
+    pub(crate) async fn hand_over(self) {
+        let alone = self.turn().await;
         let (rest, file) = self.rest().await;
         let is_wanted = {
-            let mut state = self.state.lock();
+            let mut state = self.edit();
             if state.is_changed() {
                 return;
             }
@@ -463,13 +248,242 @@ impl Draft {
         drop((rest, alone));
         if is_wanted {
             // First: a successor must not write into what the cache has.
-            self.context.changed(self.id).await;
+            self.report().await;
             let changes = {
-                let _alone = self.reporting.lock().await;
-                self.is_dirty().then(|| self.changes(&file)).flatten()
+                let reporting = self.reporting.lock().await;
+                self.is_dirty()
+                    .then(|| self.changes(&file, &reporting))
+                    .flatten()
             };
             self.context.adopt(file, ino, changes).await;
         }
         self.end_dirty().await;
+    }
+}
+
+impl Turn<'_> {
+    /// Writers wait for the under store.
+    async fn persist_whole(&self, is_left: fn(&Draft) -> bool) -> Result<()> {
+        let (_rest, mut file, progress) = loop {
+            let (rest, file) = self.rest().await;
+            let state = self.state.lock();
+            // Otherwise it has just been emptied, and programs may be writing.
+            if state.has(&file) {
+                break (rest, file, state.progress.clone());
+            }
+        };
+        if is_left(self) {
+            return Ok(());
+        }
+        if progress.custody == Custody::Shared && self.is_changed() {
+            file = self.copy_of(&file).await?;
+        }
+        if file.metadata().is_ok_and(|file| file.len() == 0) {
+            Box::pin(self.persist_earlier(&file)).await?;
+        }
+        self.persist_now(file, progress.latest()).await
+    }
+
+    /// Persists the dirty copy of a draft that has been emptied since. An empty file waits for the dirty data of its
+    /// directory, and that copy could not get its turn meanwhile.
+    async fn persist_earlier(&self, empty: &Arc<File>) -> Result<()> {
+        let is_published = |revision| self.state.lock().progress.has_published(revision);
+        let dirty = self.state.lock().dirty.clone();
+        if let Some(dirty) =
+            dirty.filter(|it| !Arc::ptr_eq(&it.file, empty) && !is_published(it.revision))
+        {
+            let persisted = self.persist_now(dirty.file, dirty.revision).await;
+            // After a conflict, the empty content follows it to the other name.
+            if !is_published(dirty.revision) {
+                return persisted;
+            }
+            self.end_dirty().await;
+        }
+        Ok(())
+    }
+
+    /// Writers wait for a local copy, not for the under store.
+    async fn persist_open(&self) -> Result<()> {
+        let dirty = {
+            let (_rest, file) = self.rest().await;
+            let _reporting = self.reporting.lock().await;
+            if !self.state.lock().has(&file) {
+                // It was truncated meanwhile, and programs may be writing. The worker gives it another turn.
+                return Ok(());
+            }
+            if self.is_safe() {
+                let copy = self.copy_of(&file).await?;
+                // The changes in place are in its file.
+                self.edit().advance_dirty();
+                self.continue_with(&file, copy, |copy| {
+                    copy.forked = Some((Arc::downgrade(&file), copy.tracker.edits.fork()));
+                });
+            }
+            let mut state = self.edit();
+            state.record.maybe_stored = true;
+            let dirty = state.dirty.clone();
+            dirty.filter(|dirty| !state.progress.has_published(dirty.revision))
+        };
+        // A successor must know of the copy before the original is uploaded.
+        self.report().await;
+        let persisted = match dirty {
+            Some(dirty) => self.persist_now(dirty.file, dirty.revision).await,
+            None => Ok(()),
+        };
+        // After a conflict, it is published under another name.
+        self.end_dirty().await;
+        persisted
+    }
+
+    async fn persist_now(&self, file: Arc<File>, revision: Revision) -> Result<()> {
+        debug_assert!(self.stands_still(&file));
+        self.follow_move().await?;
+        let (mut record, started_ns) = (self.record(), now_ns());
+        if !self.is_changed() {
+            return self.check();
+        }
+        self.context.before_replacing(record.attr.ino).await;
+        let place = record.place.clone();
+        let ino = if record.is_scratch() {
+            self.publish_scratch(&mut record, file, revision).await?
+        } else {
+            // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
+            // Other errors show when it is published.
+            if let Some((dir, _)) = &record.place
+                && record.stored.is_none()
+                && file.metadata().is_ok_and(|file| file.len() == 0)
+                && let Err(error) = self.context.vfs.namespace().await_renames(*dir).await
+                && error.code.is_transient()
+            {
+                return Err(error);
+            }
+            self.context
+                .commit(Version {
+                    draft: self,
+                    record: &mut record,
+                    file,
+                    revision,
+                })
+                .await?
+        };
+        self.announce(ino);
+        let was_claimed = self.end_claim();
+        // Publishing ends the claim of a name, unless the file got another one.
+        if let Some(place) = place.filter(|_| was_claimed && record.conflict) {
+            self.context.unclaim(&place).await;
+        }
+        self.publish_attributes((ino, record), revision, started_ns)
+            .await?;
+        self.check()
+    }
+
+    /// Returns whether the name was claimed.
+    pub(super) fn end_claim(&self) -> bool {
+        std::mem::take(&mut self.edit().is_claimed)
+    }
+
+    /// Attributes that were set during an upload follow before it counts as published, so that later ones cannot overtake them.
+    async fn publish_attributes(
+        &self,
+        (ino, mut record): (Ino, DraftRecord),
+        revision: Revision,
+        started_ns: i64,
+    ) -> Result<()> {
+        for rounds_left in (0..CATCH_UPS).rev() {
+            let (missed, is_done) = {
+                let mut state = self.edit();
+                state.record.attr.ino = ino;
+                let before = std::mem::replace(&mut record, state.record.clone());
+                // Otherwise they come with the next content.
+                let missed = if state.progress.latest() == revision && record.place.is_some() {
+                    changed_between(ino, &before, &record)
+                } else {
+                    Vec::new()
+                };
+                let is_done = missed.is_empty() || rounds_left == 0;
+                if is_done {
+                    state.apply(Event::Published(revision));
+                    if let Some(dirty) = &mut state.dirty {
+                        dirty.since_ns = started_ns;
+                    }
+                }
+                (missed, is_done)
+            };
+            for op in missed {
+                self.context.vfs.namespace().apply(op).await?;
+            }
+            if is_done {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Uploads content, and returns what the under store has then. After a conflict, `record` has another name.
+    async fn upload(&self, record: &mut DraftRecord, written: Arc<File>) -> Result<Fingerprint> {
+        let (mount, key, stored) = (record.mount, record.key.clone(), record.stored.clone());
+        let is_streamed = {
+            let mut state = self.edit();
+            state.has(&written) && state.content.streaming.finish()
+        };
+        let upload = async |content: &Arc<File>, key: &Bytes, replaces: Option<Fingerprint>| {
+            let edits = replaces
+                .as_ref()
+                .filter(|_| Arc::ptr_eq(content, &written))
+                .and_then(|version| self.state.lock().edits(content, version));
+            let to = Upload {
+                mount,
+                key: key.clone(),
+                replaces,
+                edits,
+                is_streamed: is_streamed && Arc::ptr_eq(content, &written),
+            };
+            self.context.worker()?.upload(content.clone(), to).await
+        };
+        let revision = self.state.lock().progress.latest();
+        let unanswered = self.begin_upload(&written).await;
+        let mut first = upload(&written, &key, stored.clone()).await;
+        if let (Err(error), Some(earlier)) = (&first, unanswered)
+            && error.code == Code::Stale
+            && !Arc::ptr_eq(&earlier, &written)
+            // Succeeds if that is what the under store has.
+            && let Ok(ours) = upload(&earlier, &key, stored).await
+        {
+            first = upload(&written, &key, Some(ours)).await;
+        }
+        if !first.as_ref().is_err_and(|error| error.code.is_transient()) {
+            let mut state = self.edit();
+            (state.unanswered, state.record.maybe_stored) = (None, false);
+            // At once, because a record that the worker gets meanwhile must have either.
+            if let Ok(content) = &first {
+                state.uploaded((&written, revision), content);
+                state.record.stored = Some(content.clone());
+            }
+        }
+        match first {
+            Err(error) if error.code == Code::Stale && !record.conflict => {
+                let beside = record.beside().ok_or(error)?;
+                let content = upload(&written, &beside.key, None).await?;
+                self.set_conflict(record, beside);
+                Ok(content)
+            }
+            content => content,
+        }
+    }
+
+    /// Records that the under store may soon have `file`; returns the content of an earlier upload without an answer.
+    async fn begin_upload(&self, file: &Arc<File>) -> Option<Arc<File>> {
+        let (earlier, is_dirty) = {
+            let mut state = self.edit();
+            state.record.maybe_stored = true;
+            let earlier = state.unanswered.clone();
+            state.unanswered.get_or_insert_with(|| file.clone());
+            (earlier, state.dirty.is_some() && state.has(file))
+        };
+        if is_dirty {
+            // The next process has to know, too.
+            self.report_record().await;
+        }
+        earlier
     }
 }

@@ -4,6 +4,7 @@
 use super::{
     disk::{failed, sync},
     file::Draft,
+    guard::Turn,
     progress::{Event, Revision},
 };
 use crate::vfs::Vfs;
@@ -16,61 +17,6 @@ use std::{
 };
 
 impl Draft {
-    /// Publishes a revision, and returns its inode. After a conflict, `record` has another name.
-    /// To be called in the draft's turn, while nobody writes.
-    pub(super) async fn publish_scratch(
-        &self,
-        record: &mut DraftRecord,
-        mut written: Arc<File>,
-        revision: Revision,
-    ) -> Result<Ino> {
-        if self.is_safe() && self.state.lock().has(&written) {
-            // Only version 0.2 left scratch files dirty, and a program that has outlived its mount may still write to them.
-            written = self.copy_of(&written).await?;
-        }
-        {
-            let mut state = self.state.lock();
-            if state.has(&written) {
-                state.apply(Event::Froze);
-            }
-            state.record.maybe_stored = true;
-        }
-        let earlier = if record.maybe_stored {
-            self.published_before(record, &written).await?
-        } else {
-            None
-        };
-        let replaces = earlier.clone().or_else(|| record.stored.clone());
-        let content = if let Some(content) = earlier {
-            content
-        } else {
-            let to = Upload {
-                mount: record.mount,
-                key: record.key.clone(),
-                replaces: replaces.clone(),
-                is_streamed: false,
-                edits: None,
-            };
-            self.context.worker()?.upload(written.clone(), to).await?
-        };
-        let mut published = self.publish(record, content.clone(), replaces, 0).await;
-        if published
-            .as_ref()
-            .is_err_and(|error| error.code == Code::AlreadyExists)
-            && let Some(beside) = record.beside()
-        {
-            published = self.publish(&beside, content.clone(), None, 0).await;
-            if published.is_ok() {
-                self.set_conflict(record, beside);
-            }
-        }
-        let ino = published?;
-        let mut state = self.state.lock();
-        (state.record.stored, state.record.maybe_stored) = (Some(content), false);
-        state.apply(Event::Uploaded(revision));
-        Ok(ino)
-    }
-
     /// The fingerprint of `written`, if an attempt without an answer or a predecessor of this process has published it.
     async fn published_before(
         &self,
@@ -121,6 +67,62 @@ impl Draft {
         let vfs = &self.context.vfs;
         let file = vfs.namespace().file_ref(self.ino(), true).await?;
         vfs.sync_scratch(&file).await
+    }
+}
+
+impl Turn<'_> {
+    /// Publishes a revision, and returns its inode. After a conflict, `record` has another name.
+    pub(super) async fn publish_scratch(
+        &self,
+        record: &mut DraftRecord,
+        mut written: Arc<File>,
+        revision: Revision,
+    ) -> Result<Ino> {
+        if self.is_safe() && self.state.lock().has(&written) {
+            // Only version 0.2 left scratch files dirty, and a program that has outlived its mount may still write to them.
+            written = self.copy_of(&written).await?;
+        }
+        {
+            let mut state = self.edit();
+            if state.has(&written) {
+                state.apply(Event::Froze);
+            }
+            state.record.maybe_stored = true;
+        }
+        let earlier = if record.maybe_stored {
+            self.published_before(record, &written).await?
+        } else {
+            None
+        };
+        let replaces = earlier.clone().or_else(|| record.stored.clone());
+        let content = if let Some(content) = earlier {
+            content
+        } else {
+            let to = Upload {
+                mount: record.mount,
+                key: record.key.clone(),
+                replaces: replaces.clone(),
+                is_streamed: false,
+                edits: None,
+            };
+            self.context.worker()?.upload(written.clone(), to).await?
+        };
+        let mut published = self.publish(record, content.clone(), replaces, 0).await;
+        if published
+            .as_ref()
+            .is_err_and(|error| error.code == Code::AlreadyExists)
+            && let Some(beside) = record.beside()
+        {
+            published = self.publish(&beside, content.clone(), None, 0).await;
+            if published.is_ok() {
+                self.set_conflict(record, beside);
+            }
+        }
+        let ino = published?;
+        let mut state = self.edit();
+        (state.record.stored, state.record.maybe_stored) = (Some(content), false);
+        state.apply(Event::Uploaded(revision));
+        Ok(ino)
     }
 }
 

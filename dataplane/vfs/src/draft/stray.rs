@@ -1,7 +1,7 @@
 //! A draft is a *stray* if the masters have lost their state since it got its place. Its key is still true, but the number of
 //! its directory may be unknown to them, or stand for another path.
 
-use super::file::Draft;
+use super::{file::Draft, guard::Changing};
 use bytes::Bytes;
 use forebay_types::{Ino, MountId, Name};
 
@@ -18,11 +18,13 @@ impl Draft {
         let (dir, own) = state.record.place.as_ref()?;
         (own == name).then_some(*dir)
     }
+}
 
+impl Changing<'_> {
     /// Puts it into the directory of `key`, unless it was renamed meanwhile. Needs no turn, which an upload may hold for long:
     /// a commit that names the former directory fails, and is repeated.
-    pub(crate) fn return_to(&self, (mount, dir): (MountId, Ino), key: &Bytes, era: Ino) {
-        let state = &mut *self.state.lock();
+    pub(crate) fn return_to(self, (mount, dir): (MountId, Ino), key: &Bytes, era: Ino) {
+        let state = &mut *self.edit();
         if let Some(place) = state
             .record
             .place
@@ -35,8 +37,8 @@ impl Draft {
 
     /// Takes it out of a directory that does not have its key, into one that the masters do not know. The draft of a
     /// predecessor stays, which may have been about to give it a new key.
-    pub(crate) fn leave(&self, dir: Ino, era: Ino) {
-        let state = &mut *self.state.lock();
+    pub(crate) fn leave(self, dir: Ino, era: Ino) {
+        let state = &mut *self.edit();
         if let Some(place) = state.record.place.as_mut().filter(|place| place.0 == dir)
             && state.placed_in.is_some_and(|placed_in| placed_in < era)
         {

@@ -60,7 +60,7 @@ impl Drafts {
         true
     }
 
-    pub(crate) fn end_if_unused(&self, id: DraftId) {
+    pub(super) fn end_if_unused(&self, id: DraftId) {
         let mut table = self.table.lock();
         let is_unused = |draft: &Arc<Draft>| {
             let users = draft.users();

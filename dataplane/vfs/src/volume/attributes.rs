@@ -61,8 +61,7 @@ impl Volume {
             _ if set == SetAttr::default() => Ok(self.attr(target).await?.value),
             Target::Draft(id) => {
                 let draft = self.draft(id)?;
-                draft.set_attr(set).await?;
-                self.context.changed(id).await;
+                draft.change(|it| it.set_attr(set)).await?;
                 Ok(draft.attr())
             }
             Target::Inode(ino) => {
@@ -90,11 +89,7 @@ impl Volume {
     /// Sets or removes an extended attribute. Fails as [`Xattrs::change`] does.
     pub async fn set_xattr(&self, target: Target, change: XattrChange) -> Result<()> {
         match target {
-            Target::Draft(id) => {
-                let changed = self.draft(id)?.set_xattr(change).await;
-                self.context.changed(id).await;
-                changed
-            }
+            Target::Draft(id) => self.draft(id)?.change(|it| it.set_xattr(change)).await,
             Target::Inode(ino) => {
                 let set = Op::SetXattr { ino, change };
                 self.change_inode(ino, set).await.map(drop)
@@ -107,8 +102,7 @@ impl Volume {
         let attr = self.namespace().apply(op.clone()).await?;
         for draft in self.drafts.all() {
             if draft.ino() == ino {
-                draft.follow_attributes(&op);
-                self.context.changed(draft.id).await;
+                draft.update(|it| it.follow_attributes(&op)).await;
             }
         }
         Ok(attr)

@@ -1,7 +1,7 @@
 //! What a volume needs for version 0.2, whose workers have no queue.
 
 use super::shared::Volume;
-use crate::draft::{Draft, compat::apply_queued, now_ns};
+use crate::draft::{Changing, Draft, compat::apply_queued, now_ns};
 use forebay_client::Result;
 use forebay_types::Code;
 use std::{
@@ -61,7 +61,7 @@ impl MissingQueue {
         if self.0.load(Relaxed) && marker.is_changed() && marker.attr().size == 0 {
             for other in dirty() {
                 if other.record().mount == marker.record().mount && other.attr().size > 0 {
-                    other.persist_dirty().await?;
+                    other.change(Changing::persist_dirty).await?;
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Opens files for writing.
 
 use super::{holder::Asking, shared::Volume, whole::Whole, writer::Writer};
-use crate::draft::{Draft, DraftId, Place, Role, now_ns};
+use crate::draft::{Changing, Draft, DraftId, Place, Role, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
 use futures::future::{OptionFuture, maybe_done};
@@ -124,7 +124,9 @@ impl Volume {
                     self.namespace().distrust(draft.ino());
                     return Err(gone());
                 }
-                draft.refresh(record, false).await;
+                draft
+                    .in_turn(|it| async move { it.refresh(record, false).await })
+                    .await;
             }
             (draft, writer)
         } else {
@@ -138,7 +140,7 @@ impl Volume {
                 self.namespace().distrust(ino);
                 return Err(gone());
             }
-            let draft = self.add(Draft::edit(&self.context, id, record).await?, moves);
+            let draft = self.add(Draft::of_published(&self.context, id, record).await?, moves);
             if let Some(asking) = asking {
                 asking.end_in(place.0);
             }
@@ -156,11 +158,11 @@ impl Volume {
         };
         if start == Start::Empty {
             draft.check_locks()?;
-            draft.resize(0).await?;
+            draft.change(|it| it.resize(0)).await?;
         }
         drop(alone);
         if start == Start::Fetched {
-            draft.fetch().await?;
+            draft.change(Changing::fetch).await?;
         }
         Ok(writer)
     }

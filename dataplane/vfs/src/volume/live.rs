@@ -31,7 +31,6 @@ impl Volume {
                             if let Err(error) = committed.await {
                                 tracing::warn!(%error, "cannot upload a live file");
                             }
-                            self.settled(&draft).await;
                             return None;
                         }
                     }

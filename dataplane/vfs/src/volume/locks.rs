@@ -4,7 +4,7 @@
 //! an exclusive one commits first. Files of other mounts, and those without a name, are locked on this node only.
 
 use super::{reader::Reader, shared::Volume};
-use crate::draft::{ANYBODY, Draft, DraftId, Held, LOCAL, Role, Snapshot, lost_lock};
+use crate::draft::{ANYBODY, Changing, Draft, DraftId, Held, LOCAL, Role, Snapshot, lost_lock};
 use forebay_client::{Error, Result, has_cluster_locks};
 use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange, LockedFile, Name};
 use std::sync::Arc;
@@ -129,9 +129,9 @@ impl Volume {
         let turn = self.owners.take(request.owner).await;
         let locked = tokio::spawn(async move {
             let _turn = turn;
-            let locked = volume.lock_now(&draft, request, &related).await;
-            volume.context.changed(id).await;
-            locked
+            // A successor has to know whether it is locked.
+            let lock = |_| volume.lock_now(&draft, request, &related);
+            draft.change(lock).await
         });
         let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
         locked.await.map_err(stopped)?
@@ -201,11 +201,10 @@ impl Volume {
             let committed = if other.id == draft.id || related.contains(&other.id) {
                 self.queue.commit_now(other).await
             } else if other.is_dirty() {
-                other.persist_dirty().await
+                other.change(Changing::persist_dirty).await
             } else {
                 continue;
             };
-            self.settled(other).await;
             // After a conflict, both versions are published.
             if other.is_changed() {
                 committed?;
@@ -227,12 +226,17 @@ impl Volume {
 
     /// Moves an unchanged draft on to the latest version; returns whether that is another one.
     pub async fn revalidate_draft(&self, id: DraftId) -> Result<bool> {
-        self.revalidate(&*self.draft(id)?, true, false).await
+        self.revalidate(&self.draft(id)?, true, false).await
     }
 
     /// Moves a draft on to the version that has its name; returns whether that is another one. `asks_store`: a lost node may
     /// have uploaded one that the masters do not know. `discards`: changes that are not dirty do not stand in the way.
-    async fn revalidate(&self, draft: &Draft, asks_store: bool, discards: bool) -> Result<bool> {
+    async fn revalidate(
+        &self,
+        draft: &Arc<Draft>,
+        asks_store: bool,
+        discards: bool,
+    ) -> Result<bool> {
         let Some((dir, name)) = draft.place() else {
             return Ok(false);
         };
@@ -244,14 +248,14 @@ impl Volume {
         if ino == Ino(0) || (ino == own.ino && !asks_store) {
             return Ok(false);
         }
-        let is_another = match self.locate(ino).await {
-            Ok(record) => draft.refresh(record, discards).await,
+        let record = match self.locate(ino).await {
             // It was removed.
-            Err(error) if error.code == Code::Stale => false,
-            Err(error) => return Err(error),
+            Err(error) if error.code == Code::Stale => return Ok(false),
+            located => located?,
         };
-        self.context.changed(draft.id).await;
-        Ok(is_another)
+        Ok(draft
+            .in_turn(|it| async move { it.refresh(record, discards).await })
+            .await)
     }
 
     /// Continues with the locks and claims of a predecessor, whose drafts were resumed. `locked`: those that had locks.

@@ -32,6 +32,11 @@
 //! The worker's queue decides when a dirty file is committed, retries it, and puts markers after their data. A volume only
 //! asks which of its files are due ([`Volume::run`]).
 //!
+//! # Changes
+//!
+//! A draft changes only within `Draft::change`, which then reports it to the [`Observer`](crate::Observer), and ends it if
+//! nobody needs it any more. `draft/guard.rs` has the types that enforce this.
+//!
 //! # Locks
 //!
 //! In the order in which they are taken. The first four are held across waits.
@@ -42,7 +47,7 @@
 //! | `turn` of a draft; several by address | it is committed or copied, or its name changes |
 //! | `changing` of its content | shared by writes, exclusive while the content must stand still |
 //! | `reporting` | the worker learns of the dirty copy |
-//! | the table of drafts, then the state of one, then its room | fields are read or set |
+//! | the table of drafts, then the state of one, then its room or its users | fields are read or set |
 //!
 //! # Crashes
 //!

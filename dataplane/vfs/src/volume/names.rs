@@ -2,7 +2,7 @@
 
 use super::{attributes::Target, recalls::UPLOADS, shared::Volume};
 use crate::{
-    draft::{Draft, DraftId, Durability, Place, now_ns, turns},
+    draft::{Changing, Draft, DraftId, Durability, Place, Turn, in_turns, now_ns},
     namespace::{Leased, Listing},
 };
 use bytes::Bytes;
@@ -36,6 +36,20 @@ impl Named {
         let written = self.draft.as_ref().map(|draft| draft.attr());
         self.attr.iter().chain(&written).any(is_linked)
     }
+}
+
+/// Whether a removal has left no file. `NotFound`: somebody else has removed it, or a predecessor of this process.
+fn is_gone(removed: &Result<()>) -> bool {
+    removed
+        .as_ref()
+        .err()
+        .is_none_or(|error| error.code == Code::NotFound)
+}
+
+pub(super) async fn drop_name(draft: &Arc<Draft>) {
+    draft
+        .in_turn(|it| async move { it.set_removed().await })
+        .await;
 }
 
 fn is_linked(attr: &Attr) -> bool {
@@ -231,7 +245,7 @@ impl Volume {
             self.context.before_replacing(attr.ino).await;
         }
         if let Some(draft) = &file.draft
-            && let Err(error) = draft.fetch().await
+            && let Err(error) = draft.change(Changing::fetch).await
         {
             tracing::debug!(%error, "cannot keep the content of an open file");
         }
@@ -276,40 +290,42 @@ impl Volume {
             self.await_synced(&file).await;
         }
         self.retain(&file).await;
-        let alone = turns(&file.draft).await;
-        if let Some(draft) = file.draft.as_ref().filter(|draft| draft.is_dirty()) {
+        let removed = match &file.draft {
+            Some(draft) => {
+                draft
+                    .in_turn(|it| self.remove_draft(it, parent, remove))
+                    .await
+            }
+            None => self.apply_in(&[parent], remove).await.map(drop),
+        };
+        if is_gone(&removed)
+            && let Some(late) = self.opened_meanwhile(&file, (parent, &name))
+        {
+            drop_name(&late).await;
+        }
+        removed
+    }
+
+    async fn remove_draft(&self, draft: Turn<'_>, dir: Ino, remove: Op) -> Result<()> {
+        if draft.is_dirty() {
             draft.retract().await?;
         }
-        let record = file.draft.as_ref().map(|draft| draft.record());
-        let is_known = record.as_ref().is_none_or(|record| record.stored.is_some());
+        let record = draft.record();
+        let is_known = record.stored.is_some();
         let mut removed = Ok(());
-        if is_known || record.is_some_and(|record| record.is_scratch() && record.maybe_stored) {
-            removed = match self.apply_in(&[parent], remove).await {
-                Err(error) if error.code == Code::NotFound && !is_known => Ok(()),
-                removed => removed.map(drop),
-            };
+        if is_known || (record.is_scratch() && record.maybe_stored) {
+            removed = self.apply_in(&[dir], remove).await.map(drop);
         } else {
-            self.context.times.touch(parent, now_ns());
+            self.context.times.touch(dir, now_ns());
         }
-        // `NotFound`: somebody else has removed it, or a predecessor of this process.
-        if removed
-            .as_ref()
-            .is_err_and(|error| error.code != Code::NotFound)
-        {
+        if !is_gone(&removed) {
             return removed;
         }
-        if let Some(draft) = &file.draft {
-            if draft.is_changed() || draft.writers() > 0 {
-                // The mount has shown this file, and discards it.
-                removed = Ok(());
-            }
-            self.drop_name(draft).await;
+        if !is_known || draft.is_changed() || draft.writers() > 0 {
+            // The mount has shown this file, and discards it.
+            removed = Ok(());
         }
-        drop(alone);
-        if let Some(late) = self.opened_meanwhile(&file, (parent, &name)) {
-            let _alone = turns([&late]).await;
-            self.drop_name(&late).await;
-        }
+        draft.set_removed().await;
         removed
     }
 
@@ -318,18 +334,6 @@ impl Volume {
         let ino = file.attr.filter(|_| file.draft.is_none())?.ino;
         let is_it = |draft: &Draft| draft.ino() == ino && draft.is_at(at.0, at.1);
         self.drafts.find(at.1, true, is_it)
-    }
-
-    /// To be called in the draft's turn.
-    pub(super) async fn drop_name(&self, draft: &Draft) {
-        draft.set_removed().await;
-        self.settled(draft).await;
-    }
-
-    /// Ends a draft that nobody needs any more, and reports it.
-    pub(super) async fn settled(&self, draft: &Draft) {
-        self.drafts.end_if_unused(draft.id);
-        self.context.changed(draft.id).await;
     }
 
     /// Gives a file another name, which is a copy unless it is in a scratch mount; or a draft without a name its first one.
@@ -378,9 +382,8 @@ impl Volume {
         self.quotas.charge_key(at, attr.size, attr.size).await?;
         if let Target::Draft(id) = target {
             let draft = self.draft(id)?;
-            let committed = self.queue.commit_now(&draft).await;
-            self.settled(&draft).await;
-            attr.ino = committed.map(|()| draft.ino())?;
+            self.queue.commit_now(&draft).await?;
+            attr.ino = draft.ino();
         }
         self.apply_in(
             &[parent],
@@ -401,13 +404,13 @@ impl Volume {
         self.quotas.admit((mount, &key), size, size).await?;
         {
             let _asking = self.lease(dir).await?;
-            let _alone = turns([draft]).await;
-            draft.set_name(place).await?;
+            draft
+                .in_turn(|it| async move { it.set_name(place).await })
+                .await?;
         }
         let saved = self.save(draft, Durability::Crash).await;
         if saved.is_err() && draft.is_changed() {
-            let _alone = turns([draft]).await;
-            self.drop_name(draft).await;
+            drop_name(draft).await;
         }
         self.context.times.touch(dir, now_ns());
         saved
@@ -428,27 +431,30 @@ impl Volume {
             .collect();
         for draft in &drafts {
             if draft.ino() == Ino(0) {
-                draft.persist().await?;
-                self.context.changed(draft.id).await;
+                draft.change(Changing::persist).await?;
             }
         }
         let victim_draft = victim.and_then(|file| file.draft.as_ref());
-        let _alone = turns(drafts.iter().copied().chain(victim_draft)).await;
-        let applied = self.apply_in(dirs, op()).await;
-        for attr in moved.iter().chain(victim).filter_map(|file| file.attr) {
-            self.namespace().distrust(attr.ino);
-        }
-        // Also after an error, because a predecessor of this process may have made the change.
-        for draft in drafts {
-            draft.find_name().await?;
-            self.context.changed(draft.id).await;
-        }
-        if let Some(victim) = victim_draft {
-            if !victim.find_name().await? && applied.is_ok() {
+        let all = drafts.iter().copied().chain(victim_draft).collect();
+        let change = in_turns(all, |turns| async move {
+            let applied = self.apply_in(dirs, op()).await;
+            for attr in moved.iter().chain(victim).filter_map(|file| file.attr) {
+                self.namespace().distrust(attr.ino);
+            }
+            // Also after an error, because a predecessor of this process may have made the change.
+            for file in moved {
+                if let Some(draft) = turns.of(file.draft.as_ref()) {
+                    draft.find_name().await?;
+                }
+            }
+            if let Some(victim) = turns.of(victim_draft)
+                && !victim.find_name().await?
+                && applied.is_ok()
+            {
                 victim.set_removed().await;
             }
-            self.settled(victim).await;
-        }
-        applied.map(drop)
+            applied.map(drop)
+        });
+        change.await
     }
 }

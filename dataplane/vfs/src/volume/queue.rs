@@ -1,7 +1,7 @@
 //! Commits the dirty files of a volume when the worker's queue gives them their turn.
 
 use super::compat::MissingQueue;
-use crate::draft::{Context, Draft, DraftId, Drafts};
+use crate::draft::{Changing, Context, Draft, DraftId, Drafts};
 use forebay_client::{Due, OwnedFile, Result};
 use forebay_types::{Code, ContentId, Ino};
 use std::{
@@ -108,10 +108,8 @@ impl Queue {
 
     /// Commits a draft as it was when it last became dirty.
     pub(super) async fn commit(&self, draft: &Arc<Draft>) -> Result<()> {
-        let committed = commit(&self.context, draft).await;
+        let committed = draft.change(|it| commit(&self.context, it)).await;
         draft.is_stuck.store(committed.is_err(), Ordering::Relaxed);
-        self.drafts.end_if_unused(draft.id);
-        self.context.changed(draft.id).await;
         committed
     }
 
@@ -155,12 +153,12 @@ impl Queue {
                 .collect()
         };
         self.missing.persist_before(draft, dirty).await?;
-        draft.persist().await
+        draft.change(Changing::persist).await
     }
 }
 
 /// Commits a dirty draft whose turn it is.
-async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
+async fn commit(context: &Context, draft: Changing<'_>) -> Result<()> {
     let place = draft.place();
     if let Err(error) = draft.persist_dirty().await
         // If another program has put something else under the name, both versions are published by now.
@@ -168,7 +166,7 @@ async fn commit(context: &Context, draft: &Arc<Draft>) -> Result<()> {
         && draft.is_dirty()
     {
         let is_hopeless = draft.is_uploaded() || matches!(error.code, Code::NotFound | Code::Stale);
-        let refusal = refusal(context, draft, is_hopeless && draft.writers() == 0).await;
+        let refusal = refusal(context, &draft, is_hopeless && draft.writers() == 0).await;
         let era = context
             .vfs
             .namespace()

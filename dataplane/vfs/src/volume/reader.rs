@@ -3,7 +3,7 @@
 use super::shared::Volume;
 use crate::{
     data::Data,
-    draft::{Draft, DraftId, Durability, Role},
+    draft::{Changing, Draft, DraftId, Durability, Role},
     vfs::OpenFile,
 };
 use forebay_client::Result;
@@ -32,40 +32,40 @@ impl Volume {
     }
 
     /// Leaves an open draft with the worker, if its mount allows that.
-    pub(super) async fn make_dirty(&self, draft: &Draft) {
-        if draft.check_locks().is_ok() && draft.report(Durability::Crash).await {
+    pub(super) async fn make_dirty(&self, draft: &Arc<Draft>) {
+        if draft.check_locks().is_ok() && draft.change(|it| it.make_dirty(Durability::Crash)).await
+        {
             self.queue.grown.notify_one();
-            self.context.changed(draft.id).await;
         }
     }
 
     /// Makes a draft as safe as its mount promises: dirty with `write=back`, else published.
     pub(super) async fn save(&self, draft: &Arc<Draft>, durability: Durability) -> Result<()> {
-        draft.expect_unseen_writes();
-        // A successor must know of every upload that the worker is about to learn of.
-        self.context.changed(draft.id).await;
-        let saved = async {
-            if draft.is_changed() {
-                draft.check_locks()?;
-            }
-            if draft.save_dirty(durability).await? {
-                return Ok(());
-            }
-            self.queue.commit_now(draft).await?;
-            if durability == Durability::PowerCut && draft.is_scratch() && draft.place().is_some() {
-                draft.sync_published().await?;
-            }
-            Ok(())
-        };
-        let saved: Result<()> = saved.await;
-        if let Err(error) = &saved {
-            draft.refuse(&error.message);
-        }
+        // By itself, because a successor must know of every upload that the worker is about to learn of.
+        draft.update(Changing::expect_unseen_writes).await;
+        let save = draft.change(|it| async move {
+            let saved = self.try_save(it, durability).await;
+            saved.inspect_err(|error| it.refuse(&error.message))
+        });
+        let saved = save.await;
         if draft.is_dirty() {
             self.queue.grown.notify_one();
         }
-        self.context.changed(draft.id).await;
         saved
+    }
+
+    async fn try_save(&self, draft: Changing<'_>, durability: Durability) -> Result<()> {
+        if draft.is_changed() {
+            draft.check_locks()?;
+        }
+        if draft.save_dirty(durability).await? {
+            return Ok(());
+        }
+        self.queue.commit_now(&draft).await?;
+        if durability == Durability::PowerCut && draft.is_scratch() && draft.place().is_some() {
+            draft.sync_published().await?;
+        }
+        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reports the write leases of a volume, and answers their recalls. That needs no lock of the kernel.
 
 use super::{holder::Asking, shared::Volume};
-use crate::draft::{Draft, turns};
+use crate::draft::{Draft, in_turns};
 use forebay_client::{Result, call::after_renames};
 use forebay_proto::v1::{HoldRequest, Recall, RecallState};
 use forebay_types::{Code, FileRef, Ino, Name};
@@ -148,16 +148,13 @@ impl Volume {
         if name.is_some() || !answer.error.is_empty() || ended.is_cancelled() {
             drafts.clear();
         }
-        let _alone = turns(&drafts).await;
-        // The volume may have ended.
-        let _ = answers.send(answer).await;
-        ended.cancelled().await;
-        let mut drafts = drafts.clone();
-        drafts.retain(|draft| self.drafts.get(draft.id).is_some());
-        for draft in &drafts {
-            draft.suspect_move();
-        }
-        self.follow_moves(&drafts).await;
+        let stand_still = in_turns(drafts.iter().collect(), |turns| async move {
+            // The volume may have ended.
+            let _ = answers.send(answer).await;
+            ended.cancelled().await;
+            self.follow_moves(&turns).await;
+        });
+        stand_still.await;
     }
 
     /// Commits what is dirty of these drafts. After a failure, no further one is started.

@@ -2,7 +2,8 @@
 
 use super::{shared::Volume, writer::Writer};
 use crate::draft::{
-    DirtySnapshot, Draft, DraftId, Durability, Place, Role, Snapshot, compat::recover_scratch,
+    Changing, DirtySnapshot, Draft, DraftId, Durability, Place, Role, Snapshot,
+    compat::recover_scratch,
 };
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
@@ -55,12 +56,13 @@ impl Volume {
             let draft = Draft::resume(&self.context, next_id(), snapshot);
             let draft = draft.map_err(|error| Error::new(Code::Internal, error.to_string()))?;
             if is_lost {
+                let draft = Arc::new(draft);
                 let failure = Error::new(Code::NotFound, "its directory is gone");
                 if draft.set_aside(&failure).await {
-                    draft.give_up().await;
+                    draft.change(Changing::give_up).await;
                 }
             } else if draft.is_scratch() {
-                recover_scratch(&Arc::new(draft)).await?;
+                Arc::new(draft).change(recover_scratch).await?;
             } else {
                 self.drafts.insert(draft, None);
             }
@@ -114,7 +116,7 @@ impl Volume {
             // Its last writer may be setting it aside.
             let _alone = self.openings.take(draft.id).await;
             if draft.is_changed() && !draft.is_safe() && draft.set_aside(&failure).await {
-                draft.give_up().await;
+                draft.change(Changing::give_up).await;
             }
         }
     }

@@ -1,7 +1,11 @@
 //! Renames files and directories while drafts are open.
 
-use super::{names::Named, recalls::UPLOADS, shared::Volume};
-use crate::draft::{Draft, DraftId, Place, now_ns, turns};
+use super::{
+    names::{Named, drop_name},
+    recalls::UPLOADS,
+    shared::Volume,
+};
+use crate::draft::{Draft, DraftId, Place, Turn, Turns, in_turns, now_ns};
 use forebay_client::Result;
 use forebay_types::{Attr, FileKind, Ino, Level, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
@@ -9,6 +13,15 @@ use std::{
     slice,
     sync::{Arc, atomic::Ordering},
 };
+
+/// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
+async fn arrive(draft: &Turn<'_>, to: &Place, renamed: Option<Attr>) -> Result<()> {
+    match renamed {
+        Some(attr) => draft.settle(to.clone(), attr).await?,
+        None => draft.set_place(to.clone()),
+    }
+    Ok(())
+}
 
 impl Volume {
     /// The draft with a name, even if it is only read.
@@ -72,27 +85,29 @@ impl Volume {
                 return Ok(());
             }
         }
-        let alone = turns(moved.draft.iter().chain(&replaced.draft)).await;
-        let renamed = self.apply_in(&dirs, rename).await?;
-        self.report_new_name(to);
-        if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
-            // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
-            self.namespace().distrust(attr.ino);
-        }
-        if let Some(replaced) = &replaced.draft {
-            self.drop_name(replaced).await;
-        }
-        if let Some(draft) = &moved.draft {
-            self.arrive(draft, to, renamed).await?;
-        }
-        drop(alone);
+        let (old, new) = (replaced.draft.as_ref(), moved.draft.as_ref());
+        let renamed = in_turns(old.into_iter().chain(new).collect(), |turns| async move {
+            let renamed = self.apply_in(&dirs, rename).await?;
+            self.report_new_name(to);
+            if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
+                // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
+                self.namespace().distrust(attr.ino);
+            }
+            if let Some(replaced) = turns.of(old) {
+                replaced.set_removed().await;
+            }
+            if let Some(draft) = turns.of(new) {
+                arrive(draft, to, renamed).await?;
+            }
+            Result::Ok(renamed)
+        });
+        let renamed = renamed.await?;
         if let Some(late) = self.opened_meanwhile(&replaced, (to.0, &to.1)) {
-            let _alone = turns([&late]).await;
-            self.drop_name(&late).await;
+            drop_name(&late).await;
         }
         if let Some(late) = self.opened_meanwhile(&moved, (from.0, &from.1)) {
-            let _alone = turns([&late]).await;
-            self.arrive(&late, to, renamed).await?;
+            late.in_turn(|it| async move { arrive(&it, to, renamed).await })
+                .await?;
         }
         Ok(())
     }
@@ -106,11 +121,12 @@ impl Volume {
     /// no name to find.
     async fn follow_name(&self, file: &Named, from: &Place, to: &Place) {
         if let Some(draft) = &file.draft {
-            let _alone = turns([draft]).await;
-            if draft.is_at(from.0, &from.1) {
-                draft.set_place(to.clone());
-                self.settled(draft).await;
-            }
+            let follow = draft.in_turn(|it| async move {
+                if it.is_at(from.0, &from.1) {
+                    it.set_place(to.clone());
+                }
+            });
+            follow.await;
         }
         if file.attr.is_none_or(|attr| attr.kind == FileKind::File) {
             self.report_new_name(to);
@@ -128,25 +144,15 @@ impl Volume {
         if !draft.is_dirty() {
             return Ok(false);
         }
-        let _alone = turns([draft].into_iter().chain(&replaced.draft)).await;
-        let replaced = replaced.draft.as_deref();
-        if !draft.rename_dirty(to, no_replace, replaced).await? {
-            return Ok(false);
-        }
-        for draft in replaced.into_iter().chain([&**draft]) {
-            self.settled(draft).await;
-        }
-        Ok(true)
-    }
-
-    /// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
-    async fn arrive(&self, draft: &Draft, to: &Place, renamed: Option<Attr>) -> Result<()> {
-        match renamed {
-            Some(attr) => draft.settle(to.clone(), attr).await?,
-            None => draft.set_place(to.clone()),
-        }
-        self.settled(draft).await;
-        Ok(())
+        let replaced = replaced.draft.as_ref();
+        let rename = in_turns(
+            replaced.into_iter().chain([draft]).collect(),
+            |turns| async move {
+                let draft = turns.of(Some(draft)).expect("it is one of them");
+                draft.rename_dirty(to, no_replace, turns.of(replaced)).await
+            },
+        );
+        rename.await
     }
 
     /// Drafts below the directory continue under their new keys.
@@ -176,43 +182,45 @@ impl Volume {
                 self.retain(&Named { attr: None, draft }).await;
             }
         }
-        let _alone = turns(&below).await;
-        let _parked = self
-            .holder
-            .park(below.iter().map(|draft| draft.id).collect());
-        let renamed = self.apply_in(dirs, rename).await;
-        if renamed.is_err() {
-            // Another node may have been faster.
-            for draft in &below {
-                draft.suspect_move();
-            }
-        }
-        self.moves.fetch_add(1, Ordering::Relaxed);
-        match renamed? {
-            Some(new) if new.ino != dir => {
-                for draft in &below {
-                    draft.follow_into(new.ino, prefix.len()).await?;
-                    self.settled(draft).await;
-                }
-            }
-            _ => {
-                // Also those that were opened meanwhile.
-                for draft in all_below() {
+        let parked = below.iter().map(|draft| draft.id).collect();
+        let start = prefix.len();
+        let rename = in_turns(below.iter().collect(), |turns| async move {
+            let _parked = self.holder.park(parked);
+            let renamed = self.apply_in(dirs, rename).await;
+            if renamed.is_err() {
+                // Another node may have been faster.
+                for draft in turns.all() {
                     draft.suspect_move();
                 }
-                self.follow_moves(&below).await;
             }
-        }
-        Ok(())
+            self.moves.fetch_add(1, Ordering::Relaxed);
+            if let Some(new) = renamed?.filter(|new| new.ino != dir) {
+                for draft in turns.all() {
+                    draft.follow_into(new.ino, start).await?;
+                }
+                return Ok(());
+            }
+            // Also those that were opened meanwhile.
+            for draft in all_below() {
+                draft.suspect_move();
+            }
+            self.follow_moves(&turns).await;
+            Ok(())
+        });
+        rename.await
     }
 
     /// Gives drafts the keys that they have when the under store has followed a rename. If that fails, their next uploads do.
-    pub(super) async fn follow_moves(&self, drafts: &[Arc<Draft>]) {
-        for draft in drafts {
-            if let Err(error) = draft.follow_move().await {
+    pub(super) async fn follow_moves(&self, turns: &Turns<'_>) {
+        for draft in turns.all() {
+            draft.suspect_move();
+        }
+        for draft in turns.all() {
+            if self.drafts.get(draft.id).is_some()
+                && let Err(error) = draft.follow_move().await
+            {
                 return tracing::warn!(%error, "files of a renamed directory cannot be uploaded before the under store has followed");
             }
-            self.settled(draft).await;
         }
     }
 
@@ -240,24 +248,26 @@ impl Volume {
             };
             if attr.kind == FileKind::Directory {
                 let all = self.drafts.all();
-                let _alone = turns(&all).await;
-                for draft in &all {
-                    draft.suspect_move();
-                }
-                self.follow_moves(&all).await;
+                in_turns(all.iter().collect(), |turns| async move {
+                    self.follow_moves(&turns).await;
+                })
+                .await;
             }
             if let Some(draft) = &source {
-                let _alone = turns([draft]).await;
-                self.arrive(draft, to, Some(attr)).await?;
+                draft
+                    .in_turn(|it| async move { arrive(&it, to, Some(attr)).await })
+                    .await?;
             }
         }
         for draft in &replaced {
-            let _alone = turns([draft]).await;
-            // It may have another name.
-            if draft.attr().links < 2 || !draft.find_name().await? {
-                draft.set_removed().await;
-            }
-            self.settled(draft).await;
+            let replace = draft.in_turn(|it| async move {
+                // It may have another name.
+                if it.attr().links < 2 || !it.find_name().await? {
+                    it.set_removed().await;
+                }
+                Result::Ok(())
+            });
+            replace.await?;
         }
         Ok(true)
     }
@@ -277,8 +287,9 @@ impl Volume {
         let written = both[0].draft.as_ref().map(|draft| draft.attr());
         if !is_due(both[0].attr.or(written).map(|attr| attr.serial)) {
             for draft in both.iter().filter_map(|file| file.draft.as_ref()) {
-                draft.find_name().await?;
-                self.settled(draft).await;
+                draft
+                    .in_turn(|it| async move { it.find_name().await })
+                    .await?;
             }
             return Ok(());
         }

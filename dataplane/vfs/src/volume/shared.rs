@@ -49,6 +49,7 @@ impl Volume {
             vfs,
             observer,
             locks: locks.map(Held::new),
+            drafts: Arc::downgrade(&drafts),
             names: drafts.names.clone(),
             batches: Batches::default(),
             times: DirectoryTimes::default(),

@@ -43,7 +43,7 @@ impl Volume {
                 continue;
             };
             let Some(path) = key.strip_prefix(&prefix[..]) else {
-                draft.leave(dir, era);
+                draft.update(|it| it.leave(dir, era)).await;
                 continue;
             };
             if former != mount
@@ -61,8 +61,9 @@ impl Volume {
                 None => Some(dir),
             };
             if let Some(home) = home {
-                draft.return_to((mount, home), &key, era);
-                self.context.changed(draft.id).await;
+                draft
+                    .update(|it| it.return_to((mount, home), &key, era))
+                    .await;
             }
         }
         Ok(())

@@ -4,12 +4,13 @@ use super::{
     shared::Volume,
     whole::{Whole, in_order},
 };
-use crate::draft::{Draft, Durability, Role};
+use crate::draft::{Changing, Draft, Durability, Role};
 use forebay_client::{Error, Result};
 use forebay_proto::v1::KeyEntry;
 use forebay_types::Code;
 use rustix::fs::FallocateFlags;
 use std::{
+    future::ready,
     ops::Range,
     sync::{
         Arc,
@@ -30,6 +31,14 @@ enum Sink {
     Local(Arc<Draft>),
     /// `None` once it was committed, or has failed.
     Whole(Mutex<Option<Box<Whole>>>),
+}
+
+/// Makes a change of the content, and lets the worker go ahead with what is written of a large file.
+async fn passing_on(draft: Changing<'_>, change: impl Future<Output = Result<()>>) -> Result<()> {
+    let changed = change.await;
+    draft.stream().await;
+    draft.send_ahead().await;
+    changed
 }
 
 impl Writer {
@@ -76,28 +85,29 @@ impl Writer {
         draft.check_locks()?;
         let end = offset.saturating_add(bytes.len() as u64);
         self.volume.quotas.charge(draft, end).await?;
-        draft.write(offset, bytes).await?;
-        self.finish_write().await;
-        Ok(())
+        draft
+            .change(|it| passing_on(it, it.write(offset, bytes)))
+            .await
     }
 
-    /// The same if nothing has to be waited for, else `None`. [`Writer::finish_write`] has to follow.
-    pub fn try_write(&self, offset: u64, bytes: &[u8]) -> Option<Result<()>> {
-        let (draft, end) = (
-            self.draft().ok()?,
-            offset.saturating_add(bytes.len() as u64),
-        );
-        let fits = draft.check_locks().is_ok() && self.volume.quotas.try_charge(draft, end);
-        fits.then(|| draft.try_write(offset, bytes))?
-    }
-
-    /// Reports a write to the observer and the worker, if they need to know of it.
-    pub async fn finish_write(&self) {
-        if let Ok(draft) = self.draft() {
-            self.volume.context.changed(draft.id).await;
-            draft.stream().await;
-            draft.send_ahead().await;
-        }
+    /// The same, but the bytes are written before this returns, and the result has to be awaited. `None`: they have to wait.
+    pub fn try_write(
+        &self,
+        offset: u64,
+        bytes: &[u8],
+    ) -> Option<impl Future<Output = Result<()>> + use<>> {
+        let draft = self.draft().ok()?;
+        let range = offset..offset.saturating_add(bytes.len() as u64);
+        let fits = draft.check_locks().is_ok() && self.volume.quotas.try_charge(draft, range.end);
+        let writing = fits.then(|| draft.try_begin_writing(&range))??;
+        let guard = draft.guard();
+        let written = guard.changing().write_now(&writing, offset, bytes);
+        let needs_room = written.as_ref().is_err_and(|it| it.code == Code::NoSpace);
+        (!needs_room).then_some(async move {
+            let written = passing_on(guard.changing(), ready(written)).await;
+            guard.end().await;
+            written
+        })
     }
 
     /// Cuts the file, or extends it with zeros.
@@ -105,9 +115,7 @@ impl Writer {
         let draft = self.draft()?;
         draft.check_locks()?;
         self.volume.quotas.charge(draft, size).await?;
-        let resized = draft.resize(size).await;
-        self.finish_write().await;
-        resized
+        draft.change(|it| passing_on(it, it.resize(size))).await
     }
 
     /// Allocates or zeroes a range, as `fallocate(2)` does.
@@ -117,16 +125,15 @@ impl Writer {
         if !mode.contains(FallocateFlags::KEEP_SIZE) {
             self.volume.quotas.charge(draft, range.end).await?;
         }
-        draft.allocate(mode, range).await?;
-        self.finish_write().await;
-        Ok(())
+        draft
+            .change(|it| passing_on(it, it.allocate(mode, range)))
+            .await
     }
 
     /// Whether the under store may lack something that was written.
     pub fn is_changed(&self) -> bool {
         self.draft().map_or(true, |draft| {
-            draft.expect_unseen_writes();
-            draft.is_changed()
+            draft.is_changed() || draft.may_have_unseen_writes()
         })
     }
 
@@ -159,10 +166,8 @@ impl Writer {
             }
         };
         draft.check_locks()?;
-        draft.expect_unseen_writes();
-        let committed = self.volume.queue.commit_now(draft).await;
-        self.volume.context.changed(draft.id).await;
-        committed.map(|()| None)
+        draft.update(Changing::expect_unseen_writes).await;
+        self.volume.queue.commit_now(draft).await.map(|()| None)
     }
 
     /// Says whether all that this writer will write is synced. If so, its [`Writer::close`] leaves later changes to their writers.
@@ -185,7 +190,9 @@ impl Writer {
         draft.start_closing();
         let is_finished = self.is_finished.load(Ordering::Relaxed);
         // It continues when the caller gives up.
-        let closed = tokio::spawn(async move { volume.close(&draft, is_finished).await }).await;
+        let closed =
+            tokio::spawn(async move { draft.change(|it| volume.close(it, is_finished)).await });
+        let closed = closed.await;
         closed.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?
     }
 
@@ -195,7 +202,7 @@ impl Writer {
             return;
         }
         match &self.sink {
-            Sink::Local(draft) => self.volume.abort(draft).await,
+            Sink::Local(draft) => draft.change(|it| self.volume.abort(it)).await,
             Sink::Whole(whole) => *whole.lock().await = None,
         }
     }
@@ -209,13 +216,13 @@ impl Drop for Writer {
         {
             let (volume, draft) = (self.volume.clone(), draft.clone());
             let runtime = &self.volume.context.runtime;
-            runtime.spawn(async move { volume.abort(&draft).await });
+            runtime.spawn(async move { draft.change(|it| volume.abort(it)).await });
         }
     }
 }
 
 impl Volume {
-    async fn close(&self, draft: &Arc<Draft>, is_finished: bool) -> Result<()> {
+    async fn close(&self, draft: Changing<'_>, is_finished: bool) -> Result<()> {
         // The kernel reports a `close` after it has returned, when the program may be opening the file again.
         let no_opening = self.openings.take(draft.id).await;
         let others = draft.writers();
@@ -232,20 +239,20 @@ impl Volume {
         let mut saved = if is_left {
             Ok(())
         } else {
-            self.save_once(draft).await
+            self.save_once(&draft).await
         };
         drop(no_opening);
         if !is_left && draft.writers() == 0 && !draft.is_changed() {
             draft.hand_over().await;
         }
         let _no_opening = self.openings.take(draft.id).await;
-        if !self.drafts.leave(draft, Role::Writer, false) {
+        if !self.drafts.leave(&draft, Role::Writer, false) {
             // Other writers may have ended meanwhile, and left the file to this one.
-            saved = self.save_once(draft).await;
+            saved = self.save_once(&draft).await;
             if let Err(failure) = &saved
                 && draft.is_changed()
             {
-                let is_abandoned = self.drafts.abandon(draft);
+                let is_abandoned = self.drafts.abandon(&draft);
                 if is_abandoned || draft.is_dirty() {
                     draft.set_aside(failure).await;
                 }
@@ -253,9 +260,8 @@ impl Volume {
                     draft.give_up().await;
                 }
             }
-            self.drafts.leave(draft, Role::Writer, true);
+            self.drafts.leave(&draft, Role::Writer, true);
         }
-        self.context.changed(draft.id).await;
         saved
     }
 
@@ -267,12 +273,11 @@ impl Volume {
         }
     }
 
-    async fn abort(&self, draft: &Arc<Draft>) {
+    async fn abort(&self, draft: Changing<'_>) {
         draft.start_closing();
-        if self.drafts.abandon(draft) {
+        if self.drafts.abandon(&draft) {
             draft.give_up().await;
         }
-        self.drafts.leave(draft, Role::Writer, true);
-        self.context.changed(draft.id).await;
+        self.drafts.leave(&draft, Role::Writer, true);
     }
 }

@@ -274,10 +274,7 @@ impl Adapter {
         self.serve_since(started, Op::Write, request, async move {
             let written = async {
                 match attempt {
-                    Ok(written) => {
-                        writer.finish_write().await;
-                        written?;
-                    }
+                    Ok(written) => written.await?,
                     Err(bytes) => writer.write(write.offset, &bytes).await?,
                 }
                 if write.io_flags & WRITE_KILL_SUIDGID != 0 {
