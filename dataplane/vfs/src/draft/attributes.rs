@@ -1,6 +1,6 @@
 //! Changes the attributes of drafts. The masters get them with the content, unless they have that already.
 
-use super::{disk::now_ns, file::State, guard::Changing};
+use super::{disk::now_ns, file::State, guard::Changing, progress::Answerer};
 use forebay_client::{DraftRecord, Error, Result};
 use forebay_types::{Attr, Ino, Op, SetAttr, XattrChange};
 use futures::future::OptionFuture;
@@ -69,7 +69,7 @@ impl Changing<'_> {
         // Decided under the lock under which an upload ends, so that exactly one of the two reports the change.
         let op = {
             let mut state = self.edit();
-            if !state.progress.is_changed() && state.record.place.is_some() {
+            if !state.progress.is_changed() && state.rules().attributes == Answerer::Masters {
                 Some(change(&mut state.record.clone())?)
             } else {
                 change_now(&mut state)?;

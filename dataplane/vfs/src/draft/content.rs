@@ -368,7 +368,7 @@ impl Turn<'_> {
         let ino = record.attr.ino;
         let is_another = is_changed || ino != state.record.attr.ino;
         let adopted = state.record.adopted;
-        state.record = DraftRecord { adopted, ..record };
+        state.set_record(DraftRecord { adopted, ..record });
         if is_another {
             state.content = Content::new(state.content.file.clone());
             state.unanswered = None;

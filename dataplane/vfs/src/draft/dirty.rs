@@ -4,7 +4,7 @@ use super::{
     disk::{failed, now_ns},
     file::{DirtyCopy, Draft},
     guard::Changing,
-    progress::{Custody, Event, Stage},
+    progress::{Custody, Event, Save, Stage},
 };
 use forebay_client::{Changes, DraftRecord, Error, Keep, Result};
 use forebay_types::ContentId;
@@ -52,7 +52,7 @@ impl Draft {
     /// Makes an unsent file of the content, because nobody will persist it. Logs where it is, and returns whether it is safe.
     pub(crate) async fn set_aside(&self, failure: &Error) -> bool {
         let (record, content) = (self.record(), self.content());
-        if record.place.is_none() {
+        if self.rules().save == Save::Never {
             return true;
         }
         let file = record.key.escape_ascii();
@@ -77,12 +77,9 @@ impl Draft {
 
 impl Changing<'_> {
     /// Makes the changes dirty, if the mount has `write=back`. `false`: they have to be persisted now.
-    pub(crate) async fn save_dirty(self, durability: Durability) -> Result<bool> {
+    pub(crate) async fn save_dirty(self, durability: Durability) -> bool {
         self.edit().is_flushed = durability == Durability::Crash;
-        if self.is_changed() && self.make_dirty(durability).await {
-            return self.check().map(|()| true);
-        }
-        Ok(false)
+        self.is_changed() && self.make_dirty(durability).await
     }
 
     /// Gives the worker the file as it is now. Returns `false` if the under store has to have it instead.
@@ -225,7 +222,7 @@ impl Changing<'_> {
         }
         let done = {
             let state = &mut *self.edit();
-            let (progress, is_removed) = (&state.progress, state.record.place.is_none());
+            let (progress, is_removed) = (&state.progress, state.rules().save == Save::Never);
             let is_done = |it: &mut DirtyCopy| is_removed || progress.has_published(it.revision);
             state.dirty.take_if(is_done)
         };
@@ -240,7 +237,7 @@ impl Changing<'_> {
         let is_left = self.writers() == 0 && state.is_safe();
         if is_left {
             state.dirty = None;
-            state.record.place = None;
+            state.set_place(None);
         }
         is_left
     }

@@ -7,7 +7,7 @@ use super::{
     disk::now_ns,
     guard::{Changing, Guarded, Turn},
     name_index::Named,
-    progress::{Custody, Event, Progress, Revision, Stage},
+    progress::{Custody, Event, Progress, Revision, Rules, Save, Stage, Tie},
     room::Room,
     streaming::Streaming,
     users::Users,
@@ -138,6 +138,16 @@ impl Named for State {
     }
 }
 
+/// What a record shows of the tie: all but that it is superseded.
+fn tie_of(record: &DraftRecord) -> Tie {
+    match record {
+        DraftRecord { place: None, .. } => Tie::Unlinked,
+        DraftRecord { conflict: true, .. } => Tie::ConflictCopy,
+        DraftRecord { stored: None, .. } => Tie::New,
+        _ => Tie::Current,
+    }
+}
+
 impl State {
     pub(super) fn new(
         context: &Context,
@@ -146,8 +156,8 @@ impl State {
         progress: Progress,
     ) -> State {
         State {
+            progress: progress.after(Event::Tied(tie_of(&record))),
             record,
-            progress,
             content: Content::new(file),
             dirty: None,
             unanswered: None,
@@ -160,6 +170,37 @@ impl State {
     pub(super) fn apply(&mut self, event: Event) {
         self.progress = self.progress.clone().after(event);
         self.record.adopted = self.progress.custody == Custody::Frozen;
+    }
+
+    pub(super) fn rules(&self) -> Rules {
+        self.progress.tie.rules()
+    }
+
+    /// Whether the record says the same as the tie.
+    pub(super) fn is_consistent(&self) -> bool {
+        let ties = (self.progress.tie, tie_of(&self.record));
+        ties.0 == ties.1 || ties == (Tie::Superseded, Tie::Current)
+    }
+
+    pub(super) fn set_record(&mut self, record: DraftRecord) {
+        self.record = record;
+        self.apply(Event::Tied(tie_of(&self.record)));
+    }
+
+    /// Gives it a name that leads to it, or none.
+    pub(super) fn set_place(&mut self, place: Option<Place>) {
+        self.record.place = place;
+        self.apply(match tie_of(&self.record) {
+            Tie::Unlinked => Event::Unlinked,
+            tie => Event::Tied(tie),
+        });
+    }
+
+    /// Records what the under store has under its name.
+    pub(super) fn set_base(&mut self, stored: Option<Fingerprint>) {
+        let has_version = stored.is_some();
+        self.record.stored = stored;
+        self.apply(Event::Based { has_version });
     }
 
     /// Applies a change of the content that a program has made.
@@ -223,7 +264,7 @@ impl State {
 
     /// Whether the under store lacks something that was written, and still wants it.
     pub(super) fn is_changed(&self) -> bool {
-        self.record.place.is_some() && self.progress.is_changed()
+        self.rules().save != Save::Never && self.progress.is_changed()
     }
 
     /// Whether the worker has a link to the present content.
@@ -326,7 +367,7 @@ impl Draft {
         {
             attr.size = file.len();
         }
-        if state.record.place.is_none() {
+        if state.progress.tie == Tie::Unlinked {
             attr.links = 0;
         }
         attr
@@ -361,10 +402,16 @@ impl Draft {
 
     /// Whether it is the scratch file with this serial number.
     pub(crate) fn has_serial(&self, serial: Ino) -> bool {
-        let record = &self.state.lock().record;
-        // After a conflict, it is another file with the same number.
-        let is_same = record.attr.serial == serial && !record.conflict;
-        is_same && record.place.is_some() && record.is_scratch()
+        let state = self.state.lock();
+        // In the other states, it is another file with the same number.
+        matches!(state.progress.tie, Tie::New | Tie::Current)
+            && state.record.attr.serial == serial
+            && state.record.is_scratch()
+    }
+
+    /// What calls do with it now.
+    pub(crate) fn rules(&self) -> Rules {
+        self.state.lock().rules()
     }
 
     /// Its name, unless it has none.
@@ -483,12 +530,16 @@ impl Draft {
     }
 
     /// Fails if what was written is not under its name.
-    pub(super) fn check(&self) -> Result<()> {
-        let record = &self.state.lock().record;
-        if !record.conflict {
+    pub(crate) fn check(&self) -> Result<()> {
+        let state = self.state.lock();
+        if state.rules().save != Save::AndFail {
             return Ok(());
         }
-        let name = record.place.as_ref().map(|(_, name)| name.to_string());
+        let name = state
+            .record
+            .place
+            .as_ref()
+            .map(|(_, name)| name.to_string());
         let text = format!(
             "another program has changed the file: what was written here is in '{}'",
             name.unwrap_or_default()
@@ -502,8 +553,8 @@ impl Draft {
             return;
         };
         let has_left_names = {
-            let record = &self.state.lock().record;
-            record.conflict && record.attr.links > 1
+            let state = self.state.lock();
+            state.progress.tie == Tie::ConflictCopy && state.record.attr.links > 1
         };
         if has_left_names {
             // The other names of the file have not changed, so nothing else tells that they do not lead to the copy.
@@ -527,8 +578,11 @@ impl Turn<'_> {
         let key = beside.key.escape_ascii();
         let name = beside.place.as_ref().map(|(_, name)| name.to_string());
         tracing::warn!(%key, name, "another program has changed a file while it was written here: both versions are kept");
-        let own = &mut self.edit().record;
-        (own.place, own.key, own.conflict) = (beside.place.clone(), beside.key.clone(), true);
+        let mut state = self.edit();
+        state.record.place.clone_from(&beside.place);
+        state.record.key = beside.key.clone();
+        state.record.conflict = true;
+        state.apply(Event::Conflicted);
         *record = beside;
     }
 }

@@ -115,6 +115,7 @@ impl<'a> Changing<'a> {
     /// Ends the draft if nobody needs it any more, and tells the front end. A change calls this by itself before a step that
     /// a successor of this process must know of.
     pub(super) async fn report(self) {
+        debug_assert!(self.state.lock().is_consistent());
         if let Some(drafts) = self.context.drafts.upgrade() {
             drafts.end_if_unused(self.id);
         }

@@ -39,6 +39,7 @@ pub use file::{DirtySnapshot, Snapshot};
 pub(crate) use guard::{Changing, Turn, Turns, in_turns};
 pub(crate) use held::{ANYBODY, Held, LOCAL, lost_lock};
 pub(crate) use persist::publication;
+pub(crate) use progress::{Answerer, Save};
 pub(crate) use spool::Spool;
 pub(crate) use table::Drafts;
 pub(crate) use users::Role;

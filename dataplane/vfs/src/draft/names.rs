@@ -6,7 +6,7 @@ use super::{
     disk::now_ns,
     file::{Content, Draft},
     guard::{Changing, Turn},
-    progress::Custody,
+    progress::{Answerer, Custody},
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
@@ -97,11 +97,12 @@ impl Turn<'_> {
 
     /// Takes its name away. It stays until it is closed, and is not persisted again.
     pub(crate) async fn set_removed(&self) {
-        let place = {
+        let place = self.place();
+        {
             let mut state = self.edit();
             state.content.streaming.discarded(0);
-            state.record.place.take()
-        };
+            state.set_place(None);
+        }
         if let Some(place) = place.filter(|_| self.end_claim()) {
             self.context.unclaim(&place).await;
         }
@@ -119,7 +120,8 @@ impl Turn<'_> {
         }
         let claim = self.context.claim(&place).await?;
         let mut state = self.edit();
-        (state.record.place, state.record.key) = (Some(place), file.key);
+        state.set_place(Some(place));
+        state.record.key = file.key;
         state.record.is_live = file.live.is_some();
         state.record.attr.ctime_ns = now_ns();
         if let Some(claim) = claim {
@@ -140,7 +142,7 @@ impl Turn<'_> {
         let before = self.record();
         let mut both = [self].into_iter().chain(replaced);
         let is_unclear = both.any(|draft| draft.state.lock().unanswered.is_some());
-        if !self.is_changed() || before.stored.is_some() || is_unclear || before.conflict {
+        if !self.is_changed() || self.rules().moves != Answerer::Draft || is_unclear {
             return Ok(false);
         }
         let found = self.context.vfs.lookup(to.0, &to.1).await?.value;
@@ -161,14 +163,16 @@ impl Turn<'_> {
             None
         };
         {
-            let record = &mut self.edit().record;
+            let mut state = self.edit();
+            state.set_base(target.stored);
+            let record = &mut state.record;
             record.place = Some(to.clone());
             (record.attr.ino, record.attr.ctime_ns) = (target.attr.ino, now_ns());
-            (record.key, record.stored) = (target.key, target.stored);
+            record.key = target.key;
             record.is_live = target.is_live;
         }
         if !self.make_dirty(Durability::Crash).await {
-            self.edit().record = before;
+            self.edit().set_record(before);
             // The masters would refuse the rename to a claimed name.
             if let Some(claim) = claim {
                 claim.keep();
@@ -191,8 +195,9 @@ impl Turn<'_> {
 
     /// Records the new name of a scratch file, whose inode and content stay.
     pub(crate) fn set_place(&self, place: Place) {
-        let record = &mut self.edit().record;
-        (record.place, record.attr.ctime_ns) = (Some(place), now_ns());
+        let mut state = self.edit();
+        state.set_place(Some(place));
+        state.record.attr.ctime_ns = now_ns();
     }
 
     /// Records the name and the key that it has after a rename. `found`: what the masters have there. If that is the version
@@ -210,10 +215,11 @@ impl Turn<'_> {
             if state.progress.custody == Custody::Unfetched && state.record.attr.ino != ino {
                 state.content = Content::new(state.content.file.clone());
             }
+            state.set_base(Some(file.fingerprint));
+            state.set_place(Some(place));
             let record = &mut state.record;
             (record.attr.ino, record.attr.ctime_ns) = (ino, now_ns());
-            record.place = Some(place);
-            (record.key, record.stored) = (file.key, Some(file.fingerprint));
+            record.key = file.key;
             record.is_live = file.live.is_some();
         }
         self.announce(ino);
@@ -245,7 +251,7 @@ impl Turn<'_> {
             let key = [&vfs.keys_in(dir).await?.1, name.as_bytes()].concat();
             if key != record.key {
                 match vfs.lookup(dir, &name).await?.value {
-                    Some(found) if found.kind == FileKind::File => {
+                    Some(found) if self.has_name() && found.kind == FileKind::File => {
                         self.settle((dir, name), found).await?;
                     }
                     _ => self.set_key((dir, name), key.into()).await,
@@ -267,8 +273,9 @@ impl Turn<'_> {
             Err(error) if error.code == Code::NotFound => return Ok(false),
             found => found?,
         };
-        let record = &mut self.edit().record;
-        record.place = found.name.map(|name| (found.parent, name));
+        let mut state = self.edit();
+        state.set_place(found.name.map(|name| (found.parent, name)));
+        let record = &mut state.record;
         record.attr.links = found.attr.links;
         record.attr.ctime_ns = record.attr.ctime_ns.max(found.attr.ctime_ns);
         Ok(true)

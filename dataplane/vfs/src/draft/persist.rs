@@ -64,7 +64,7 @@ impl Steps for Version<'_> {
         let content = draft.upload(self.record, self.file.clone()).await?;
         {
             let mut state = draft.edit();
-            state.record.stored = Some(content.clone());
+            state.set_base(Some(content.clone()));
             state.apply(Event::Uploaded(self.revision));
         }
         if let Some(member) = member {
@@ -85,7 +85,7 @@ impl Steps for Version<'_> {
             .await;
         if published.as_ref().is_err_and(|error| is_erased(error.code)) {
             let mut state = self.draft.edit();
-            state.record.stored.clone_from(&self.record.stored);
+            state.set_base(self.record.stored.clone());
             state.apply(Event::Erased);
         }
         published
@@ -457,7 +457,7 @@ impl Turn<'_> {
             // At once, because a record that the worker gets meanwhile must have either.
             if let Ok(content) = &first {
                 state.uploaded((&written, revision), content);
-                state.record.stored = Some(content.clone());
+                state.set_base(Some(content.clone()));
             }
         }
         match first {

@@ -1,4 +1,4 @@
-//! The state of a draft: how far its latest change has got, and who may change its bytes. Pure.
+//! The state of a draft: how far its latest change has got, who may change its bytes, and what ties it to its name. Pure.
 
 use std::sync::Arc;
 
@@ -34,6 +34,72 @@ pub(super) enum Custody {
     Shared,
 }
 
+/// What a draft is to its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tie {
+    /// The under store has nothing under the name.
+    New,
+    /// It continues the version that has the name, as far as this process knows.
+    Current,
+    /// Another writer has replaced, moved or removed that version while the draft had no changes.
+    Superseded,
+    /// Its upload has met another version, so it has got a name beside that.
+    ConflictCopy,
+    /// It has no name.
+    Unlinked,
+}
+
+/// Who answers a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Answerer {
+    Draft,
+    Masters,
+}
+
+/// What `fsync` and `close` do with the changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Save {
+    /// They save them as the mode of the mount says.
+    ByMode,
+    /// They upload them in every mode, to report the conflict.
+    AtOnce,
+    /// They save them, and fail with `Stale`, even if there are none.
+    AndFail,
+    Never,
+}
+
+/// What each call does with a draft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Rules {
+    /// Every call by its name, and listings.
+    pub(crate) by_name: Answerer,
+    /// Renames and removals, once they have found it.
+    pub(crate) moves: Answerer,
+    /// Changes of attributes. While the content has changed, they wait in the draft in any case.
+    pub(crate) attributes: Answerer,
+    pub(crate) save: Save,
+}
+
+impl Tie {
+    /// The one table of what calls do in each state. Reads and writes do the same in all.
+    pub(crate) fn rules(self) -> Rules {
+        use Answerer::{Draft, Masters};
+        let (by_name, moves, attributes, save) = match self {
+            Tie::New => (Draft, Draft, Draft, Save::ByMode),
+            Tie::Current => (Draft, Masters, Masters, Save::ByMode),
+            Tie::Superseded => (Masters, Masters, Masters, Save::AtOnce),
+            Tie::ConflictCopy => (Draft, Masters, Masters, Save::AndFail),
+            Tie::Unlinked => (Masters, Draft, Draft, Save::Never),
+        };
+        Rules {
+            by_name,
+            moves,
+            attributes,
+            save,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Event {
     /// Bytes or the size have changed.
@@ -58,12 +124,24 @@ pub(super) enum Event {
     Outdated,
     /// The same, although it has changes.
     Discarded,
+    /// The under store has a version under its name that it continues, or nothing.
+    Based {
+        has_version: bool,
+    },
+    /// Its name has been found to lead elsewhere.
+    Superseded,
+    /// It has got a name beside another version.
+    Conflicted,
+    Unlinked,
+    /// It has got a whole new record.
+    Tied(Tie),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Progress {
     pub(super) stage: Stage,
     pub(super) custody: Custody,
+    pub(super) tie: Tie,
     latest: Revision,
     published: Revision,
     emptied: Revision,
@@ -79,6 +157,7 @@ impl Progress {
         Progress {
             stage: Stage::Published,
             custody,
+            tie: Tie::Current,
             latest: Revision::default(),
             published: Revision::default(),
             emptied: Revision::default(),
@@ -131,6 +210,17 @@ impl Progress {
                 (self.stage, self.custody) = (Stage::Published, Custody::Unfetched);
                 self.published = self.latest;
             }
+            Event::Based { has_version }
+                if matches!(self.tie, Tie::New | Tie::Current | Tie::Superseded) =>
+            {
+                self.tie = if has_version { Tie::Current } else { Tie::New };
+            }
+            Event::Superseded if self.tie == Tie::Current && !self.is_changed() => {
+                self.tie = Tie::Superseded;
+            }
+            Event::Conflicted if self.tie != Tie::Unlinked => self.tie = Tie::ConflictCopy,
+            Event::Unlinked => self.tie = Tie::Unlinked,
+            Event::Tied(tie) => self.tie = tie,
             _ => {}
         }
         self
@@ -221,6 +311,28 @@ mod tests {
         ];
         for (before, events, custody) in table {
             assert_eq!(after(before, events).custody, custody, "{events:?}");
+        }
+    }
+
+    #[test]
+    fn each_event_leads_each_tie_to_the_next() {
+        use Tie::{ConflictCopy as Copy, Current, New, Superseded as Old, Unlinked as Gone};
+        let before = [New, Current, Old, Copy, Gone];
+        let table: [(&[Event], [Tie; 5]); 7] = [
+            (&[Wrote, Published(Revision(1)), Froze, Emptied], before),
+            (
+                &[Based { has_version: true }],
+                [Current, Current, Current, Copy, Gone],
+            ),
+            (&[Based { has_version: false }], [New, New, New, Copy, Gone]),
+            (&[Superseded], [New, Old, Old, Copy, Gone]),
+            (&[Wrote, Superseded], before),
+            (&[Conflicted], [Copy, Copy, Copy, Copy, Gone]),
+            (&[Unlinked], [Gone; 5]),
+        ];
+        for (events, ties) in table {
+            let found = before.map(|tie| after(Own, &[&[Tied(tie)], events].concat()).tie);
+            assert_eq!(found, ties, "{events:?}");
         }
     }
 

@@ -120,7 +120,8 @@ impl Turn<'_> {
         }
         let ino = published?;
         let mut state = self.edit();
-        (state.record.stored, state.record.maybe_stored) = (Some(content), false);
+        state.set_base(Some(content));
+        state.record.maybe_stored = false;
         state.apply(Event::Uploaded(revision));
         Ok(ino)
     }

@@ -1,6 +1,8 @@
 //! The drafts of a volume, by id and by name. A draft gets and loses its users while the table is locked.
 
-use super::{context::DraftId, file::Draft, name_index::NameIndex, users::Role};
+use super::{
+    context::DraftId, file::Draft, name_index::NameIndex, progress::Answerer, users::Role,
+};
 use forebay_types::{Ino, Name};
 use parking_lot::Mutex;
 use std::{collections::HashMap, sync::Arc};
@@ -12,10 +14,15 @@ pub(crate) struct Drafts {
 }
 
 impl Draft {
-    /// Whether its name leads to it.
-    fn is_shown(&self) -> bool {
+    /// Whether it has a writer, or is dirty.
+    pub(crate) fn is_written(&self) -> bool {
         let users = self.users();
         !users.is_abandoned && (users.savers() > 0 || self.is_dirty())
+    }
+
+    /// Whether calls by its name find it, as long as it is written.
+    pub(crate) fn has_name(&self) -> bool {
+        self.rules().by_name == Answerer::Draft
     }
 }
 
@@ -78,11 +85,6 @@ impl Drafts {
         self.table.lock().get(&id).cloned()
     }
 
-    /// The same, if its name leads to it.
-    pub(crate) fn get_shown(&self, id: DraftId) -> Option<Arc<Draft>> {
-        self.get(id).filter(|draft| draft.is_shown())
-    }
-
     /// Of the matching drafts with a name, one to which the name leads; with `or_read`, else one that is only read.
     pub(crate) fn find(
         &self,
@@ -94,7 +96,7 @@ impl Drafts {
         let mut ids = self.names.get(name);
         loop {
             let named = ids.iter().filter_map(|id| table.get(id));
-            let found = best(named.filter(|draft| is(draft)), or_read);
+            let found = best(named.filter(|draft| draft.has_name() && is(draft)), or_read);
             // A rename may have given the name to another draft meanwhile.
             let before = std::mem::replace(&mut ids, self.names.get(name));
             if found.is_some() || ids == before {
@@ -114,21 +116,25 @@ impl Drafts {
         self.find(name, true, |draft| draft.is_at(dir, name))
     }
 
-    /// The drafts in a directory to which their names lead.
-    pub(crate) fn shown_in(&self, dir: Ino) -> Vec<(Name, Arc<Draft>)> {
+    /// The drafts in a directory that are written.
+    pub(crate) fn written_in(&self, dir: Ino) -> Vec<(Name, Arc<Draft>)> {
         let table = self.table.lock();
-        let shown = table.values().filter(|draft| draft.is_shown());
-        let named = shown.filter_map(|draft| {
+        let written = table.values().filter(|draft| draft.is_written());
+        let named = written.filter_map(|draft| {
             let (_, name) = draft.place().filter(|(parent, _)| *parent == dir)?;
             Some((name, draft.clone()))
         });
         named.collect()
     }
 
-    /// The drafts to which their names lead.
-    pub(crate) fn shown(&self) -> Vec<Arc<Draft>> {
+    /// The drafts that are written.
+    pub(crate) fn written(&self) -> Vec<Arc<Draft>> {
         let table = self.table.lock();
-        table.values().filter(|it| it.is_shown()).cloned().collect()
+        table
+            .values()
+            .filter(|it| it.is_written())
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Draft>> {
@@ -137,6 +143,6 @@ impl Drafts {
 }
 
 fn best<'a>(drafts: impl Iterator<Item = &'a Arc<Draft>>, or_read: bool) -> Option<Arc<Draft>> {
-    let best = drafts.max_by_key(|draft| draft.is_shown())?;
-    (best.is_shown() || (or_read && !best.users().is_abandoned)).then(|| best.clone())
+    let best = drafts.max_by_key(|draft| draft.is_written())?;
+    (best.is_written() || (or_read && !best.users().is_abandoned)).then(|| best.clone())
 }

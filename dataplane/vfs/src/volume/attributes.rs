@@ -33,8 +33,8 @@ impl Volume {
 
     /// Whether it is being written or dirty, and not under this name.
     pub fn is_written_elsewhere(&self, id: DraftId, dir: Ino, name: &Name) -> bool {
-        let draft = self.drafts.get_shown(id);
-        draft.is_some_and(|draft| !draft.is_at(dir, name))
+        let draft = self.drafts.get(id).filter(|draft| draft.is_written());
+        draft.is_some_and(|draft| !draft.has_name() || !draft.is_at(dir, name))
     }
 
     /// Its permission bits, without a call to the disk.

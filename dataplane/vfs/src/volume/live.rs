@@ -15,7 +15,7 @@ impl Volume {
         let mut refused = HashMap::new();
         loop {
             sleep(TICK).await;
-            let mut behind = self.drafts.shown();
+            let mut behind = self.drafts.written();
             behind.retain(|draft| draft.is_live_and_behind() && draft.writers() > 0);
             let saves = stream::iter(behind).map(|draft| {
                 let since: Option<Instant> = refused.get(&draft.id).copied();

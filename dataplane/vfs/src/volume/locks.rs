@@ -191,7 +191,7 @@ impl Volume {
     }
 
     fn around(&self, draft: &Draft) -> Vec<Arc<Draft>> {
-        let shown = draft.place().map(|(dir, _)| self.drafts.shown_in(dir));
+        let shown = draft.place().map(|(dir, _)| self.drafts.written_in(dir));
         let shown = shown.into_iter().flatten().map(|(_, other)| other);
         shown.filter(|other| other.id != draft.id).collect()
     }

@@ -17,7 +17,10 @@
 //! *unfetched*, the draft, or the cache once it is *frozen*. Only the draft's own file is changed; otherwise it is copied
 //! first. `draft/progress.rs` has both sets of transitions.
 //!
-//! A name leads to its draft while that has a writer or is dirty. The draft ends when it has neither, and no reader.
+//! A third state is the *tie* of a draft to its name: new, current, superseded, conflict copy or unlinked. A table in the same
+//! file says what each call does in each of them.
+//!
+//! A name leads to its draft only while that has a writer or is dirty. The draft ends when it has neither, and no reader.
 //!
 //! # A commit
 //!

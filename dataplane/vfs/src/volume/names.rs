@@ -2,7 +2,7 @@
 
 use super::{attributes::Target, recalls::UPLOADS, shared::Volume};
 use crate::{
-    draft::{Changing, Draft, DraftId, Durability, Place, Turn, in_turns, now_ns},
+    draft::{Answerer, Changing, Draft, DraftId, Durability, Place, Turn, in_turns, now_ns},
     namespace::{Leased, Listing},
 };
 use bytes::Bytes;
@@ -143,9 +143,9 @@ impl Volume {
     ) -> Result<Arc<Listing>> {
         self.gather_strays(dir, None).await?;
         // First, because a draft may be published and end while the masters answer.
-        let shown = self.drafts.shown_in(dir).into_iter();
+        let shown = self.drafts.written_in(dir).into_iter();
         let listing = published.await?.value;
-        let new = shown.filter(|(name, draft)| draft.is_at(dir, name));
+        let new = shown.filter(|(name, draft)| draft.has_name() && draft.is_at(dir, name));
         let new = new.map(|(name, draft)| {
             let ino = number(draft.id);
             (
@@ -232,7 +232,7 @@ impl Volume {
             return Ok(());
         };
         self.gather_strays(dir.ino, None).await?;
-        if !self.drafts.shown_in(dir.ino).is_empty() {
+        if !self.drafts.written_in(dir.ino).is_empty() {
             let text = format!("a file is written in directory '{name}'");
             return Err(Error::new(Code::NotEmpty, text));
         }
@@ -253,7 +253,7 @@ impl Volume {
 
     /// Commits the files that were synced and closed, before the store loses another: that may be the previous checkpoint.
     async fn await_synced(&self, removed: &Named) {
-        let mut synced = self.drafts.shown();
+        let mut synced = self.drafts.written();
         let is_removed = |draft: &Draft| removed.draft.as_ref().is_some_and(|it| it.id == draft.id);
         synced.retain(|draft| {
             draft.is_synced_and_closed() && !is_removed(draft) && !draft.is_stuck.load(Relaxed)
@@ -311,7 +311,7 @@ impl Volume {
             draft.retract().await?;
         }
         let record = draft.record();
-        let is_known = record.stored.is_some();
+        let is_known = draft.rules().moves == Answerer::Masters;
         let mut removed = Ok(());
         if is_known || (record.is_scratch() && record.maybe_stored) {
             removed = self.apply_in(&[dir], remove).await.map(drop);

@@ -3,7 +3,7 @@
 use super::shared::Volume;
 use crate::{
     data::Data,
-    draft::{Changing, Draft, DraftId, Durability, Role},
+    draft::{Changing, Draft, DraftId, Durability, Role, Save},
     vfs::OpenFile,
 };
 use forebay_client::Result;
@@ -58,8 +58,12 @@ impl Volume {
         if draft.is_changed() {
             draft.check_locks()?;
         }
-        if draft.save_dirty(durability).await? {
-            return Ok(());
+        if draft.save_dirty(durability).await {
+            if draft.rules().save == Save::AtOnce && draft.is_dirty() {
+                // It is safe, and the queue repeats what fails.
+                let _ = self.queue.commit(&draft).await;
+            }
+            return draft.check();
         }
         self.queue.commit_now(&draft).await?;
         if durability == Durability::PowerCut && draft.is_scratch() && draft.place().is_some() {

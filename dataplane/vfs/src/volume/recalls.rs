@@ -110,7 +110,7 @@ impl Volume {
         let era = self.namespace().lost_below();
         let stored = self
             .drafts
-            .shown()
+            .written()
             .into_iter()
             .filter(|draft| !draft.is_scratch() && (era == Ino(0) || !draft.is_stray(era)));
         stored

@@ -5,7 +5,7 @@ use super::{
     recalls::UPLOADS,
     shared::Volume,
 };
-use crate::draft::{Draft, DraftId, Place, Turn, Turns, in_turns, now_ns};
+use crate::draft::{Answerer, Draft, DraftId, Place, Turn, Turns, in_turns, now_ns};
 use forebay_client::Result;
 use forebay_types::{Attr, FileKind, Ino, Level, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
@@ -67,7 +67,7 @@ impl Volume {
             .await
             .transpose()?;
         if let Some(draft) = &moved.draft {
-            if !draft.is_dirty() && draft.record().stored.is_none() {
+            if !draft.is_dirty() && draft.rules().moves == Answerer::Draft {
                 self.make_dirty(draft).await;
             }
             let is_local = async || self.rename_dirty(draft, to, no_replace, &replaced).await;
