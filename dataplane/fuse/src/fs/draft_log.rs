@@ -338,6 +338,7 @@ fn encode(node: Ino, noted: Noted) -> DraftRow {
         unfetched: snapshot.content.is_none(),
         unchanged: !snapshot.is_changed,
         claimed: snapshot.is_claimed,
+        superseded: snapshot.is_superseded,
         locked: noted.is_locked,
         ..record.into()
     }
@@ -369,6 +370,7 @@ fn decode(row: &DraftRow, content: Option<Arc<File>>, earlier: Option<Arc<File>>
         dirty,
         is_claimed: row.claimed,
         is_shared: row.backing.is_some(),
+        is_superseded: row.superseded,
     };
     Some(Noted {
         snapshot,

@@ -143,7 +143,7 @@ impl<B: Backing> OpenDrafts<B> {
     pub(super) fn resume(&self, left: Left, adopt: impl Fn(u32) -> B) -> io::Result<()> {
         let Left { node, noted } = left;
         let (counts, snapshot) = (noted.counts, noted.snapshot);
-        if !snapshot.is_changed && snapshot.record.attr.ino != Ino(0) {
+        if !snapshot.is_changed && !snapshot.is_superseded && snapshot.record.attr.ino != Ino(0) {
             self.nodes.set(node, snapshot.record.attr.ino);
         }
         // The predecessor was about to close it.

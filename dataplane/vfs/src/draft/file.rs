@@ -82,6 +82,7 @@ pub(super) struct DirtyCopy {
 
 /// What another process needs to continue with a draft.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Snapshot {
     pub record: DraftRecord,
     /// `None`: it equals the published version, and has no local file.
@@ -93,6 +94,8 @@ pub struct Snapshot {
     pub is_claimed: bool,
     /// The kernel writes to the content by itself.
     pub is_shared: bool,
+    /// Another writer has taken its name.
+    pub is_superseded: bool,
 }
 
 /// The dirty copy in a [`Snapshot`]: the present content, or an earlier one.
@@ -114,6 +117,7 @@ impl Snapshot {
             is_changed: false,
             is_claimed: false,
             is_shared: false,
+            is_superseded: false,
         }
     }
 }
@@ -310,6 +314,9 @@ impl Draft {
             None => Arc::new(File::open("/dev/null")?),
         };
         let mut state = State::new(context, record.clone(), file, progress);
+        if snapshot.is_superseded {
+            state.apply(Event::Tied(Tie::Superseded));
+        }
         state.placed_in = None;
         // What was announced may have changed.
         state.content.streaming = Streaming::Off;
@@ -342,6 +349,7 @@ impl Draft {
             is_changed: state.progress.is_changed(),
             is_claimed: state.is_claimed,
             is_shared: custody == Custody::Shared,
+            is_superseded: state.progress.tie == Tie::Superseded,
         }
     }
 
@@ -442,6 +450,12 @@ impl Draft {
     /// Whether the under store lacks something that was written.
     pub(crate) fn is_changed(&self) -> bool {
         self.state.lock().is_changed()
+    }
+
+    /// Whether it is just the version that had its name when the masters were last asked.
+    pub(crate) fn is_idle(&self) -> bool {
+        let state = self.state.lock();
+        state.progress.tie == Tie::Current && !state.progress.is_changed() && state.dirty.is_none()
     }
 
     /// Whether it was emptied since it was published.

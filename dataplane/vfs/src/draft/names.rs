@@ -6,7 +6,7 @@ use super::{
     disk::now_ns,
     file::{Content, Draft},
     guard::{Changing, Turn},
-    progress::{Answerer, Custody},
+    progress::{Answerer, Custody, Event},
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
@@ -228,6 +228,26 @@ impl Turn<'_> {
             self.report_record().await;
         }
         Ok(())
+    }
+
+    /// Continues with another inode that has its name, if that is the same object. The masters find such inodes in the under
+    /// store when they have lost their state.
+    pub(crate) async fn adopt_twin(&self, place: Place, found: Attr) -> Result<bool> {
+        if found.kind != FileKind::File || self.is_scratch() {
+            return Ok(false);
+        }
+        let namespace = self.context.vfs.namespace();
+        let file = namespace.file_ref(found.ino, true).await?;
+        let is_twin = is_base_of(&self.record(), &found, &file);
+        if is_twin {
+            self.settle(place, found).await?;
+        }
+        Ok(is_twin)
+    }
+
+    /// Leaves its name to what another writer has put there, unless it has changed meanwhile.
+    pub(crate) fn supersede(&self) {
+        self.edit().apply(Event::Superseded);
     }
 
     async fn set_key(&self, place: Place, key: Bytes) {

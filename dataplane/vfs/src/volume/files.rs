@@ -239,10 +239,4 @@ impl Volume {
             Whole::by_name(self, record, near).await?,
         ))
     }
-
-    /// The draft to which a name leads.
-    pub(super) fn shown_at(&self, dir: Ino, name: &Name) -> Option<Arc<Draft>> {
-        self.drafts
-            .find(name, false, |draft| draft.is_at(dir, name))
-    }
 }

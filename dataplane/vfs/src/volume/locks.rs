@@ -3,7 +3,7 @@
 //! A lock is on a draft, which may be unfetched. Taking it moves the draft on to the latest published version, and giving up
 //! an exclusive one commits first. Files of other mounts, and those without a name, are locked on this node only.
 
-use super::{reader::Reader, shared::Volume};
+use super::{reader::Reader, shared::Volume, ties::is_version_of};
 use crate::draft::{ANYBODY, Changing, Draft, DraftId, Held, LOCAL, Role, Snapshot, lost_lock};
 use forebay_client::{Error, Result, has_cluster_locks};
 use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange, LockedFile, Name};
@@ -74,6 +74,13 @@ impl Volume {
         Ok(Reader::of_draft(self, draft))
     }
 
+    /// Whether the mount of a draft in this directory has `locks=cluster`.
+    pub(super) async fn has_cluster_locks(&self, draft: &Draft, dir: Ino) -> Result<bool> {
+        let mount = draft.record().mount;
+        let ask = has_cluster_locks(self.namespace().master(), dir, false);
+        self.cluster_locks.get_or_insert_async(&mount, ask).await
+    }
+
     async fn request_on(&self, draft: &Draft, request: LockRequest) -> Result<Lock> {
         // The file may have lost its name since.
         let known = self.held()?.on(&locked_file(draft, true));
@@ -82,9 +89,7 @@ impl Volume {
         }
         let is_remote = match draft.place() {
             Some((dir, _)) if request.kind != LockKind::Unlock => {
-                let mount = draft.record().mount;
-                let ask = has_cluster_locks(self.namespace().master(), dir, false);
-                self.cluster_locks.get_or_insert_async(&mount, ask).await?
+                self.has_cluster_locks(draft, dir).await?
             }
             _ => false,
         };
@@ -241,9 +246,8 @@ impl Volume {
             return Ok(false);
         };
         let own = draft.attr();
-        // A file that a comparison has found has no number of its own yet.
         let found = self.vfs().lookup(dir, &name).await?.value;
-        let found = found.filter(|found| [own.serial, found.ino].contains(&found.serial));
+        let found = found.filter(|found| is_version_of(&own, found));
         let ino = found.map_or(own.ino, |found| found.ino);
         if ino == Ino(0) || (ino == own.ino && !asks_store) {
             return Ok(false);

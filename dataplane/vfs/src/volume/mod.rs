@@ -75,6 +75,7 @@ mod remote;
 mod rename;
 mod shared;
 mod strays;
+mod ties;
 mod turns;
 mod whole;
 mod writer;

@@ -83,7 +83,8 @@ impl Volume {
             valid: Duration::ZERO,
         };
         self.gather_strays(dir, Some(name)).await?;
-        if let Some(draft) = self.shown_at(dir, name) {
+        let shown = self.shown_at(dir, name);
+        if let Some(draft) = self.unless_superseded(shown, (dir, name)).await {
             return Ok(written(draft));
         }
         // First, because a lease ends when its files are published.
@@ -101,7 +102,8 @@ impl Volume {
             self.drafts
                 .with_serial(found.value.filter(is_linked)?.serial, false)
         };
-        if let Some(draft) = self.shown_at(dir, name).or_else(linked) {
+        let shown = self.shown_at(dir, name).or_else(linked);
+        if let Some(draft) = self.unless_superseded(shown, (dir, name)).await {
             return Ok(written(draft));
         }
         let value = found.value.map(|attr| Entry {
@@ -143,20 +145,25 @@ impl Volume {
     ) -> Result<Arc<Listing>> {
         self.gather_strays(dir, None).await?;
         // First, because a draft may be published and end while the masters answer.
-        let shown = self.drafts.written_in(dir).into_iter();
+        let written = self.drafts.written_in(dir);
         let listing = published.await?.value;
-        let new = shown.filter(|(name, draft)| draft.has_name() && draft.is_at(dir, name));
-        let new = new.map(|(name, draft)| {
-            let ino = number(draft.id);
-            (
-                name,
-                Attr {
-                    ino,
-                    ..draft.attr()
-                },
-            )
-        });
-        listing.with(new.collect())
+        let mut new = Vec::new();
+        for (name, draft) in written {
+            if let Some(draft) = self.unless_superseded(Some(draft), (dir, &name)).await
+                && draft.has_name()
+                && draft.is_at(dir, &name)
+            {
+                let ino = number(draft.id);
+                new.push((
+                    name,
+                    Attr {
+                        ino,
+                        ..draft.attr()
+                    },
+                ));
+            }
+        }
+        listing.with(new)
     }
 
     /// The mount of a directory, and whether that has no under store.
@@ -167,10 +174,12 @@ impl Volume {
 
     pub(super) async fn named(&self, dir: Ino, name: &Name) -> Result<Named> {
         self.gather_strays(dir, Some(name)).await?;
+        let shown = self.shown_at(dir, name);
+        self.unless_superseded(shown, (dir, name)).await;
         let attr = self.vfs().lookup(dir, name).await?.value;
         // One that is only read may be of a version that another node has replaced.
         let is_present = |draft: &Arc<Draft>| {
-            self.shown_at(dir, name).is_some() || attr.is_some_and(|attr| attr.ino == draft.ino())
+            draft.is_written() || attr.is_some_and(|attr| attr.ino == draft.ino())
         };
         let elsewhere = || self.of_serial(attr.filter(is_linked)?.serial);
         let draft = self

@@ -1,0 +1,74 @@
+//! Finds out when another writer has taken the name of a file that is open for writing here, but has no changes.
+
+use super::shared::Volume;
+use crate::draft::{Draft, Turn};
+use forebay_client::Result;
+use forebay_types::{Attr, Ino, Name};
+use std::sync::Arc;
+
+/// Whether a file may be a later version of `own`. One that a comparison has found has no number of its own yet.
+pub(super) fn is_version_of(own: &Attr, found: &Attr) -> bool {
+    [own.serial, found.ino].contains(&found.serial)
+}
+
+impl Volume {
+    /// The draft to which a name leads, as far as that is known without the masters.
+    pub(super) fn shown_at(&self, dir: Ino, name: &Name) -> Option<Arc<Draft>> {
+        self.drafts
+            .find(name, false, |draft| draft.is_at(dir, name))
+    }
+
+    /// Returns a draft that a name seems to lead to, unless it is superseded. Without masters, it keeps its name.
+    pub(super) async fn unless_superseded(
+        &self,
+        draft: Option<Arc<Draft>>,
+        (dir, name): (Ino, &Name),
+    ) -> Option<Arc<Draft>> {
+        let draft = draft?;
+        if !draft.is_idle() {
+            return Some(draft);
+        }
+        let compared = async {
+            let found = self.vfs().lookup(dir, name).await?.value;
+            if found.is_some_and(|found| found.ino == draft.ino()) {
+                return Ok(());
+            }
+            draft.in_turn(|turn| self.compare(turn, dir, name)).await
+        };
+        // Boxed, because it would enlarge the future of every lookup.
+        let compared = Box::pin(async {
+            tokio::select! {
+                biased;
+                compared = compared => compared,
+                () = self.namespace().cut_off() => Ok(()),
+            }
+        });
+        if let Err(error) = compared.await {
+            tracing::debug!(%error, %name, "cannot compare an open file with what has its name");
+        }
+        Some(draft).filter(|draft| draft.has_name())
+    }
+
+    async fn compare(&self, draft: Turn<'_>, dir: Ino, name: &Name) -> Result<()> {
+        draft.follow_move().await?;
+        // The draft may be newer than what is cached.
+        self.namespace().catch_up().await?;
+        let found = self.vfs().lookup(dir, name).await?.value;
+        let own = draft.attr();
+        // A rename may have had the turn before. Only a file with hard links has further names.
+        let is_meant = draft.is_at(dir, name) || found.is_some_and(|it| it.serial == own.serial);
+        if !is_meant || !draft.is_idle() {
+            return Ok(());
+        }
+        if let Some(found) = found {
+            // A cluster lock moves the draft on to that version.
+            let is_kept = found.ino == own.ino
+                || is_version_of(&own, &found) && self.has_cluster_locks(&draft, dir).await?;
+            if is_kept || draft.adopt_twin((dir, name.clone()), found).await? {
+                return Ok(());
+            }
+        }
+        draft.supersede();
+        Ok(())
+    }
+}
