@@ -274,10 +274,14 @@ impl<B: Backing> Fs<B> {
         let (writer, _) = self.edit(node, OFlags::WRONLY | empties).await?;
         let resized = async {
             writer.resize(size).await?;
-            let saved = writer.sync(Durability::Crash).await;
+            let saved = writer.save().await;
             // Another writer continues with the cut file, and its `close` has the failure. After an error here, the kernel
             // would append at the old size, and after `ESTALE` also cut the version that has taken the name.
-            saved.or_else(|error| self.drafts.writer(node).map(drop).ok_or(error))
+            let others = self.drafts.writers(node, None);
+            if others.iter().all(|other| other.is_finished()) {
+                return saved;
+            }
+            Ok(())
         };
         let resized = resized.await;
         // It fails in the same way.
@@ -285,11 +289,18 @@ impl<B: Backing> Fs<B> {
         Ok(resized?)
     }
 
-    /// The serial number of a file, if the under store lacks something that was written to it.
-    pub(crate) fn changed_serial(&self, node: Ino) -> Option<Ino> {
-        let is_changed = self.drafts.writer(node)?.is_changed();
-        let attr = self.volume().draft_attr(id(node)).filter(|_| is_changed)?;
-        Some(attr.serial)
+    /// The serial number of a file, if a `close` may leave its changes to a later one.
+    pub(crate) fn postponable_serial(&self, node: Ino) -> Option<Ino> {
+        let can_postpone = self.drafts.writer(node)?.can_postpone();
+        let attr = self.volume().draft_attr(id(node));
+        Some(attr.filter(|_| can_postpone)?.serial)
+    }
+
+    /// Whether a process writes another version of a file, too. Their descriptors show the same serial number.
+    pub(crate) fn writes_twin(&self, node: Ino, serial: Ino, process: u32) -> bool {
+        let others = self.drafts.written_by(process).into_iter();
+        let mut others = others.filter(|other| *other != id(node));
+        others.any(|other| (self.volume().draft_attr(other)).is_some_and(|it| it.serial == serial))
     }
 
     /// Saves a write with `O_SYNC`, `O_DSYNC` or their flags of `pwritev2`. The kernel syncs only what it has written

@@ -507,7 +507,13 @@ impl Draft {
         self.users.lock().start_closing();
     }
 
-    /// That reason, unless the file has changed or was saved since.
+    /// Whether a `close` would fail, or has to find out whether an earlier failure still holds.
+    pub(crate) fn has_news(&self) -> bool {
+        let state = self.state.lock();
+        state.progress.owes_error || matches!(state.rules().save, Save::AtOnce | Save::AndFail)
+    }
+
+    /// Why it could not be saved, unless it has changed or was saved since.
     pub(crate) fn refusal(&self) -> Option<Error> {
         let state = self.state.lock();
         match &state.progress.stage {
@@ -580,9 +586,14 @@ impl Draft {
 }
 
 impl Changing<'_> {
-    /// Records that a program has learned why the file cannot be saved.
+    /// Records why the file cannot be saved.
     pub(crate) fn refuse(self, reason: &str) {
         self.edit().apply(Event::Refused(reason.into()));
+    }
+
+    /// Records that a `close` or `fsync` returns that.
+    pub(crate) fn tell(self) {
+        self.edit().apply(Event::Told);
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) struct Revision(u64);
 pub(super) enum Stage {
     /// Only this process.
     Written,
-    /// Only this process, and a program has learned why.
+    /// Only this process, because it could not be saved for this reason.
     Refused(Arc<str>),
     /// The workers, which persist it if this process does not.
     Dirty,
@@ -108,8 +108,10 @@ pub(super) enum Event {
     Appended,
     /// The size was set to 0.
     Emptied,
-    /// A program has learned that the latest revision cannot be saved.
+    /// The latest revision cannot be saved.
     Refused(Arc<str>),
+    /// A `close` or `fsync` has returned that.
+    Told,
     /// The workers have this revision.
     Accepted(Revision),
     Uploaded(Revision),
@@ -142,6 +144,8 @@ pub(super) struct Progress {
     pub(super) stage: Stage,
     pub(super) custody: Custody,
     pub(super) tie: Tie,
+    /// A failure that no program has learned of, and that no later save has made good.
+    pub(super) owes_error: bool,
     latest: Revision,
     published: Revision,
     emptied: Revision,
@@ -158,6 +162,7 @@ impl Progress {
             stage: Stage::Published,
             custody,
             tie: Tie::Current,
+            owes_error: false,
             latest: Revision::default(),
             published: Revision::default(),
             emptied: Revision::default(),
@@ -187,7 +192,13 @@ impl Progress {
                     self.emptied = self.latest;
                 }
             }
-            Event::Refused(reason) if is_local => self.stage = Stage::Refused(reason),
+            Event::Refused(reason) => {
+                self.owes_error = true;
+                if is_local {
+                    self.stage = Stage::Refused(reason);
+                }
+            }
+            Event::Told => self.owes_error = false,
             Event::Accepted(revision) if is_latest(revision) && is_local => {
                 self.stage = Stage::Dirty;
             }
@@ -223,6 +234,7 @@ impl Progress {
             Event::Tied(tie) => self.tie = tie,
             _ => {}
         }
+        self.owes_error &= !matches!(self.stage, Stage::Dirty | Stage::Published);
         self
     }
 
@@ -333,6 +345,22 @@ mod tests {
         for (events, ties) in table {
             let found = before.map(|tie| after(Own, &[&[Tied(tie)], events].concat()).tie);
             assert_eq!(found, ties, "{events:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_stays_until_it_is_told_or_the_content_is_saved() {
+        let table: [(&[Event], bool); 6] = [
+            (&[], true),
+            (&[Wrote, Emptied], true),
+            (&[Wrote, Published(Revision(1))], true),
+            (&[Told], false),
+            (&[Accepted(Revision(1))], false),
+            (&[Wrote, Published(Revision(2))], false),
+        ];
+        for (events, is_owed) in table {
+            let all = [&[Wrote, Refused("full".into())], events].concat();
+            assert_eq!(after(Own, &all).owes_error, is_owed, "{events:?}");
         }
     }
 

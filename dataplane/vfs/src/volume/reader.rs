@@ -39,7 +39,16 @@ impl Volume {
         }
     }
 
-    /// Makes a draft as safe as its mount promises: dirty with `write=back`, else published.
+    /// [Saves](Volume::save) a draft for a `close` or `fsync`, which returns the result.
+    pub(super) async fn sync(&self, draft: &Arc<Draft>, durability: Durability) -> Result<()> {
+        let saved = self.save(draft, durability).await;
+        if saved.is_err() {
+            draft.update(Changing::tell).await;
+        }
+        saved
+    }
+
+    /// Makes a draft as safe as its mount promises: dirty with `write=back`, else published. An error stays in the draft.
     pub(super) async fn save(&self, draft: &Arc<Draft>, durability: Durability) -> Result<()> {
         // By itself, because a successor must know of every upload that the worker is about to learn of.
         draft.update(Changing::expect_unseen_writes).await;
@@ -98,7 +107,7 @@ impl Reader {
     pub async fn sync(&self, durability: Durability) -> Result<()> {
         match &self.0 {
             Source::Published(_) => Ok(()),
-            Source::Draft(volume, draft) => volume.save(draft, durability).await,
+            Source::Draft(volume, draft) => volume.sync(draft, durability).await,
         }
     }
 }

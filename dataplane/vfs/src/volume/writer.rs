@@ -130,18 +130,28 @@ impl Writer {
             .await
     }
 
-    /// Whether the under store may lack something that was written.
-    pub fn is_changed(&self) -> bool {
-        self.draft().map_or(true, |draft| {
-            draft.is_changed() || draft.may_have_unseen_writes()
+    /// Whether there are changes that a later `close` may save in place of this one. It may not if that would hide an error.
+    pub fn can_postpone(&self) -> bool {
+        self.draft().is_ok_and(|draft| {
+            (draft.is_changed() || draft.may_have_unseen_writes()) && !draft.has_news()
         })
+    }
+
+    /// As [`Writer::sync`] for a call that may have to hide the error. That stays for the next `close` or `fsync`.
+    pub async fn save(&self) -> Result<()> {
+        self.volume.save(self.draft()?, Durability::Crash).await
+    }
+
+    /// Whether it was told that it [is finished](Writer::set_finished).
+    pub fn is_finished(&self) -> bool {
+        self.is_finished.load(Ordering::Relaxed)
     }
 
     /// Makes what was written as safe as the mount promises: dirty with `write=back`, else published. `Stale`: another
     /// program has changed the file, and what was written here has a name beside it.
     pub async fn sync(&self, durability: Durability) -> Result<()> {
         match &self.sink {
-            Sink::Local(draft) => self.volume.save(draft, durability).await,
+            Sink::Local(draft) => self.volume.sync(draft, durability).await,
             Sink::Whole(_) => self.commit().await,
         }
     }
@@ -188,7 +198,7 @@ impl Writer {
         };
         let (volume, draft) = (self.volume.clone(), draft.clone());
         draft.start_closing();
-        let is_finished = self.is_finished.load(Ordering::Relaxed);
+        let is_finished = self.is_finished();
         // It continues when the caller gives up.
         let closed =
             tokio::spawn(async move { draft.change(|it| volume.close(it, is_finished)).await });

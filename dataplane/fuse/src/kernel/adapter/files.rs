@@ -320,10 +320,11 @@ impl Adapter {
             mount_point: mount_point.clone(),
         };
         let flushed = async move {
-            let saved = match (opener, fs.changed_serial(node)) {
+            let saved = match (opener, fs.postponable_serial(node)) {
                 (None, _) => Ok(()),
                 (Some(opener), Some(serial))
-                    if mounter.stays_open(opener, thread, file(serial)).await =>
+                    if mounter.stays_open(opener, thread, file(serial)).await
+                        && !fs.writes_twin(node, serial, opener) =>
                 {
                     fs.save_at_release(node, Some(opener));
                     Ok(())
