@@ -20,6 +20,7 @@ mod data;
 mod draft;
 mod following;
 mod handle;
+mod inodes;
 mod locate;
 pub mod namespace;
 mod single_flight;

@@ -5,7 +5,7 @@ use crate::{
     data::{Buffer, Data},
     handle::{ReadHandle, Source},
     locate::Located,
-    namespace::{Leased, Listing, Namespace},
+    namespace::Namespace,
 };
 use bytes::Bytes;
 use forebay_client::{
@@ -14,7 +14,7 @@ use forebay_client::{
 };
 use forebay_proto::v1::{HostsRequest, HostsResponse};
 use forebay_rpc::Dialer;
-use forebay_types::{Attr, Code, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
+use forebay_types::{Code, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use std::{
     fmt,
@@ -166,65 +166,6 @@ impl Vfs {
     /// The worker of this node.
     pub fn local_worker(&self) -> Option<&Arc<dyn LocalWorker>> {
         self.local.as_ref()
-    }
-
-    /// A name in a directory; `Stale` if the masters have lost that with their state.
-    pub async fn lookup(&self, parent: Ino, name: &Name) -> Result<Leased<Option<Attr>>> {
-        let found = self.namespace.lookup(parent, name).await;
-        found.map_err(|error| self.unless_lost(parent, error))
-    }
-
-    /// The same as [`Namespace::lookup_strictly`] gives it.
-    pub(crate) async fn lookup_strictly(
-        &self,
-        parent: Ino,
-        name: &Name,
-    ) -> Result<Leased<Option<Attr>>> {
-        let found = self.namespace.lookup_strictly(parent, name).await;
-        found.map_err(|error| self.unless_lost(parent, error))
-    }
-
-    fn unless_lost(&self, dir: Ino, error: Error) -> Error {
-        if self.namespace.may_be_lost(dir) {
-            self.vanished(dir, error)
-        } else {
-            error
-        }
-    }
-
-    /// The attributes of an inode; `Stale` if the masters do not know it any more.
-    pub async fn attr(&self, ino: Ino) -> Result<Leased<Attr>> {
-        let attr = self.namespace.attr(ino).await;
-        attr.map_err(|error| self.vanished(ino, error))
-    }
-
-    /// A directory, whole; `Stale` if the masters do not know it any more.
-    pub async fn read_dir(&self, ino: Ino) -> Result<Leased<Arc<Listing>>> {
-        let listing = self.namespace.read_dir(ino).await;
-        listing.map_err(|error| self.vanished(ino, error))
-    }
-
-    /// What a relative path below a directory leads to. Ready at the first poll when cached.
-    pub async fn find(&self, dir: Ino, path: &[u8]) -> Result<Option<Attr>> {
-        let mut found: Option<Attr> = None;
-        let names = path.split(|byte| *byte == b'/');
-        for name in names.filter(|name| !matches!(*name, b"" | b".")) {
-            let is_directory = found.is_none_or(|attr| attr.kind == FileKind::Directory);
-            let (Ok(name), true) = (Name::new(name.to_vec()), is_directory) else {
-                return Ok(None);
-            };
-            found = self
-                .lookup(found.map_or(dir, |attr| attr.ino), &name)
-                .await?
-                .value;
-            if found.is_none() {
-                return Ok(None);
-            }
-        }
-        match found {
-            None => Ok(Some(self.attr(dir).await?.value)),
-            found => Ok(found),
-        }
     }
 
     /// Has files cached on this node, in their order. Paths that lead to no file below `dir` are left out. Returns when all
@@ -561,17 +502,5 @@ impl Vfs {
     fn stale_handle(&self, handle: &ReadHandle) -> Error {
         handle.set_stale();
         self.stale(handle.file())
-    }
-
-    /// An inode that the caller still knows and the master does not. `Stale` makes the caller look the path up again
-    /// (a kernel does so by itself), where `NotFound` would deny a path that may exist.
-    pub(crate) fn vanished(&self, ino: Ino, error: Error) -> Error {
-        match error.code {
-            Code::NotFound | Code::Stale => {
-                self.namespace.distrust(ino);
-                Error::new(Code::Stale, error.message)
-            }
-            _ => error,
-        }
     }
 }

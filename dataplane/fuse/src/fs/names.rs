@@ -127,10 +127,6 @@ impl<B: Backing> Fs<B> {
         let place = (dir, links::stored_as(&name, is_link(node))?);
         let link = |target: Target| self.volume().link(target, place.clone());
         match self.with_target(node, link).await {
-            // It was replaced. The kernel looks both paths up again.
-            Err(failure) if failure.errno == Code::NotFound.errno() => {
-                return Err(Failure::of(Code::Stale, failure.message));
-            }
             Err(failure) if failure.errno == Code::Unsupported.errno() => {
                 // Git tries it for each object.
                 static LOGGED: Once = Once::new();

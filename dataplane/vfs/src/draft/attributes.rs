@@ -2,7 +2,7 @@
 
 use super::{disk::now_ns, file::State, guard::Changing, progress::Answerer};
 use forebay_client::{DraftRecord, Error, Result};
-use forebay_types::{Attr, Ino, Op, SetAttr, XattrChange};
+use forebay_types::{Attr, Code, Ino, Op, SetAttr, XattrChange};
 use futures::future::OptionFuture;
 
 fn apply(attr: &mut Attr, set: SetAttr) {
@@ -67,23 +67,49 @@ impl Changing<'_> {
         // A rename gives the file another inode. There is no upload to wait for unless the file has changed.
         let _alone = OptionFuture::from((!self.is_changed()).then(|| self.turn())).await;
         // Decided under the lock under which an upload ends, so that exactly one of the two reports the change.
-        let op = {
+        let published = {
             let mut state = self.edit();
             if !state.progress.is_changed() && state.rules().attributes == Answerer::Masters {
-                Some(change(&mut state.record.clone())?)
+                Some(state.record.clone())
             } else {
                 change_now(&mut state)?;
                 None
             }
         };
-        if let Some(op) = op {
-            self.context.vfs.namespace().apply(op).await?;
+        if let Some(record) = published {
+            self.change_published(record, &change).await?;
             change_now(&mut self.edit())?;
         }
         if self.is_at_rest() {
             self.report_record().await;
         }
         Ok(())
+    }
+
+    /// Makes a change to the inode of a record, or to the version that another writer has made of it. If the file has no
+    /// name any more, only those who have it open see the change.
+    async fn change_published(
+        self,
+        mut record: DraftRecord,
+        change: impl Fn(&mut DraftRecord) -> Result<Op>,
+    ) -> Result<()> {
+        let (vfs, own) = (&self.context.vfs, record.attr);
+        let changed = async {
+            match vfs.change(own.ino, change(&mut record.clone())?).await {
+                Err(error) if error.code == Code::Stale => {}
+                changed => return changed.map(drop),
+            }
+            let present = vfs.attr(own.ino).await?.value;
+            if present.ino != own.ino && present.serial == own.serial {
+                record.attr.ino = present.ino;
+                vfs.change(present.ino, change(&mut record)?).await?;
+            }
+            Ok(())
+        };
+        match changed.await {
+            Err(error) if error.code == Code::Stale => Ok(()),
+            changed => changed,
+        }
     }
 }
 

@@ -410,7 +410,11 @@ impl Turn<'_> {
                 (missed, is_done)
             };
             for op in missed {
-                self.context.vfs.namespace().apply(op).await?;
+                match self.context.vfs.change(ino, op).await {
+                    // Another writer has replaced the file already.
+                    Err(error) if error.code == Code::Stale => {}
+                    changed => drop(changed?),
+                }
             }
             if is_done {
                 break;

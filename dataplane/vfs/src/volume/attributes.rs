@@ -81,7 +81,7 @@ impl Volume {
             Target::Draft(id) => Ok(self.draft(id)?.xattrs()),
             Target::Inode(ino) => {
                 let attr = self.vfs().attr(ino).await?.value;
-                self.namespace().xattrs(&attr).await
+                self.vfs().xattrs(&attr).await
             }
         }
     }
@@ -99,7 +99,7 @@ impl Volume {
 
     /// Has the masters change attributes. Drafts of the inode follow, so that their next content does not undo it.
     async fn change_inode(&self, ino: Ino, op: Op) -> Result<Option<Attr>> {
-        let attr = self.namespace().apply(op.clone()).await?;
+        let attr = self.vfs().change(ino, op.clone()).await?;
         for draft in self.drafts.all() {
             if draft.ino() == ino {
                 draft.update(|it| it.follow_attributes(&op)).await;

@@ -210,7 +210,7 @@ impl Volume {
             return Err(vfs.stale(&file));
         }
         let place = found.name.map(|name| (found.parent, name));
-        let xattrs = namespace.xattrs(&found.attr).await?;
+        let xattrs = vfs.xattrs(&found.attr).await?;
         Ok((DraftRecord::new(file, found.attr, xattrs, place), asking))
     }
 

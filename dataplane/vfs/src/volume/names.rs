@@ -346,7 +346,17 @@ impl Volume {
     }
 
     /// Gives a file another name, which is a copy unless it is in a scratch mount; or a draft without a name its first one.
-    pub async fn link(&self, target: Target, (parent, name): Place) -> Result<()> {
+    /// `Stale`: the file was replaced or removed.
+    pub async fn link(&self, target: Target, place: Place) -> Result<()> {
+        let ino = match target {
+            Target::Draft(id) => self.draft(id)?.ino(),
+            Target::Inode(ino) => ino,
+        };
+        let linked = self.try_link(target, place).await;
+        linked.map_err(|error| self.vfs().vanished(ino, error))
+    }
+
+    async fn try_link(&self, target: Target, (parent, name): Place) -> Result<()> {
         let draft = match target {
             Target::Draft(id) => Some(self.draft(id)?),
             Target::Inode(ino) => self.of_serial(self.vfs().attr(ino).await?.value.serial),
