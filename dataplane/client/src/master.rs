@@ -39,7 +39,7 @@ const LIMIT: Duration = Duration::from_secs(12);
 
 /// The same for callers that would not retry themselves: long enough to move a single master to
 /// another node.
-const LONG_LIMIT: Duration = Duration::from_mins(1);
+pub const LONG_LIMIT: Duration = Duration::from_mins(1);
 
 /// Longest pause between attempts with a single master, before jitter …
 const WAIT_MAX: Duration = Duration::from_secs(1);

@@ -23,6 +23,7 @@ mod handle;
 mod inodes;
 mod locate;
 pub mod namespace;
+mod outage;
 mod single_flight;
 mod throttling;
 mod vfs;

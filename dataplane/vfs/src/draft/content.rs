@@ -339,16 +339,21 @@ impl Changing<'_> {
             }
             drop(others);
             // Boxed, because it would enlarge the future of every write.
-            Box::pin(async { self.turn().await.own_content().await }).await?;
+            Box::pin(self.await_own_content()).await?;
         }
     }
 
     /// Copies the published version, unless the draft has a local file.
     pub(crate) async fn fetch(self) -> Result<()> {
         if self.unfetched().is_some() {
-            self.turn().await.own_content().await?;
+            self.await_own_content().await?;
         }
         Ok(())
+    }
+
+    async fn await_own_content(self) -> Result<()> {
+        let attempt = || async move { self.turn().await.own_content().await };
+        self.context.vfs.outlast(self.within(), attempt).await
     }
 }
 

@@ -427,6 +427,11 @@ impl Draft {
         self.state.lock().record.place.clone()
     }
 
+    /// An inode of its mount: its directory, or else its own.
+    pub(crate) fn within(&self) -> Ino {
+        self.place().map_or_else(|| self.ino(), |(dir, _)| dir)
+    }
+
     pub(crate) fn is_at(&self, dir: Ino, name: &Name) -> bool {
         let state = self.state.lock();
         let place = state.record.place.as_ref();

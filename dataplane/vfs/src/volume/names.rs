@@ -317,7 +317,7 @@ impl Volume {
 
     async fn remove_draft(&self, draft: Turn<'_>, dir: Ino, remove: Op) -> Result<()> {
         if draft.is_dirty() {
-            draft.retract().await?;
+            self.vfs().outlast(dir, || draft.retract()).await?;
         }
         let record = draft.record();
         let is_known = draft.rules().moves == Answerer::Masters;

@@ -144,7 +144,7 @@ impl Queue {
         due.map(|(draft, ..)| draft).collect()
     }
 
-    /// Commits a draft ahead of the queue. If it is a marker, its data is uploaded first.
+    /// Commits a draft ahead of the queue, and waits through a short outage. If it is a marker, its data is uploaded first.
     pub(super) async fn commit_now(&self, draft: &Arc<Draft>) -> Result<()> {
         let dirty = || {
             self.waiting()
@@ -153,7 +153,8 @@ impl Queue {
                 .collect()
         };
         self.missing.persist_before(draft, dirty).await?;
-        draft.change(Changing::persist).await
+        let persist = || draft.change(Changing::persist);
+        self.context.vfs.outlast(draft.within(), persist).await
     }
 }
 

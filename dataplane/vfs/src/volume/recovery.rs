@@ -8,6 +8,7 @@ use crate::draft::{
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
 use forebay_types::{Code, Ino};
+use futures::future::join_all;
 use std::{io, sync::Arc};
 
 impl Volume {
@@ -110,16 +111,18 @@ impl Volume {
 
     /// Saves all drafts before this process ends. What cannot be saved becomes an unsent file.
     pub async fn save_all(&self) {
-        for draft in self.drafts.all() {
+        // All at once, because each may wait for the under store.
+        let saves = self.drafts.all().into_iter().map(|draft| async move {
             let Err(failure) = self.save(&draft, Durability::Crash).await else {
-                continue;
+                return;
             };
             // Its last writer may be setting it aside.
             let _alone = self.openings.take(draft.id).await;
             if draft.is_changed() && !draft.is_safe() && draft.set_aside(&failure).await {
                 draft.change(Changing::give_up).await;
             }
-        }
+        });
+        join_all(saves).await;
     }
 
     /// The files that the under stores lack, and that have been dirty since `before_ns` or longer.
