@@ -421,6 +421,22 @@ impl Vfs {
         handle: &'a ReadHandle,
         range: Range<u64>,
     ) -> Result<Option<&'a Arc<File>>> {
+        match self.try_fill(handle, range).await {
+            // After `Busy`, a second request would add to the load of a store that asks to slow down.
+            Err(error) if !matches!(error.code, Code::Busy | Code::Stale) => {
+                tracing::debug!(%error, file = %handle.file().id, "fill failed; reading past the cache");
+                Ok(None)
+            }
+            filled => filled,
+        }
+    }
+
+    /// The same, but `None` only if the cache does not take the range.
+    async fn try_fill<'a>(
+        &self,
+        handle: &'a ReadHandle,
+        range: Range<u64>,
+    ) -> Result<Option<&'a Arc<File>>> {
         let cached = match handle.source() {
             Source::Cached { file, lease, .. } => Some((file, lease)),
             Source::Homes(homes) => Box::pin(homes.start_copy(handle.file()))
@@ -443,13 +459,8 @@ impl Vfs {
                 Ok(Some(file))
             }
             Ok(Ensured::NotCached) => Ok(None),
-            // A second request would add to the load of a store that asks to slow down.
-            Err(error) if error.code == Code::Busy => Err(error),
             Err(error) if error.code == Code::Stale => Err(self.stale_handle(handle)),
-            Err(error) => {
-                tracing::debug!(%error, file = %handle.file().id, "fill failed; reading past the cache");
-                Ok(None)
-            }
+            Err(error) => Err(error),
         }
     }
 
@@ -461,11 +472,20 @@ impl Vfs {
     }
 
     /// Has the rest of an open file cached, before the under store loses its content. Where the cache cannot take it,
-    /// later reads fail.
-    pub async fn keep(&self, handle: &ReadHandle) {
-        if let Err(error) = self.fill(handle, 0..handle.file().size()).await {
-            tracing::debug!(%error, file = %handle.file().id, "cannot keep the content of an open file");
+    /// later reads fail. It fails itself only if another attempt may succeed.
+    pub async fn keep(&self, handle: &ReadHandle) -> Result<()> {
+        let file = handle.file();
+        match self.try_fill(handle, 0..file.size()).await {
+            // The only copy of a scratch file may be lost, and has to be removed then.
+            Err(error) if error.code.is_transient() && file.scratch_content().is_none() => {
+                return Err(error);
+            }
+            Err(error) => {
+                tracing::debug!(%error, file = %file.id, "cannot keep the content of an open file");
+            }
+            Ok(_) => {}
         }
+        Ok(())
     }
 
     fn finish(&self, handle: &ReadHandle, read: Result<Bytes>) -> Result<Data> {

@@ -374,11 +374,12 @@ impl<B: Backing> Observer for OpenDrafts<B> {
         self.reading.inodes.forget(Ino(id.0));
     }
 
-    async fn before_replacing(&self, ino: Ino) {
+    async fn before_replacing(&self, ino: Ino) -> forebay_client::Result<()> {
         for node in [ino, self.nodes.peek(ino)] {
             if self.reader(node).is_none() {
-                self.reading.retain(node).await;
+                self.reading.retain(node).await?;
             }
         }
+        Ok(())
     }
 }

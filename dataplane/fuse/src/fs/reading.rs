@@ -162,12 +162,13 @@ impl<B: Backing> Reading<B> {
     }
 
     /// Has a file cached as a whole if programs have it open, before the under store loses its content.
-    pub(super) async fn retain(&self, node: Ino) {
+    pub(super) async fn retain(&self, node: Ino) -> forebay_client::Result<()> {
         if self.inodes.is_open(node)
             && let Ok(Some(inode)) = self.get(node).await
         {
-            self.vfs.keep(inode.handle()).await;
+            self.vfs.keep(inode.handle()).await?;
         }
+        Ok(())
     }
 
     /// Protects open files with new leases whose old ones ended with a worker, or with a predecessor of this process.

@@ -351,6 +351,31 @@ impl Changing<'_> {
         Ok(())
     }
 
+    /// Makes it independent of the under store. Without writers, and in scratch, it is enough that the cache keeps
+    /// the published version.
+    pub(crate) async fn retain(self) -> Result<()> {
+        let Some((ino, original)) = self.unfetched() else {
+            return Ok(());
+        };
+        let vfs = &self.context.vfs;
+        let keep = || async {
+            vfs.keep(self.open_original(ino, &original).await?.handle())
+                .await
+        };
+        let retained = if self.writers() == 0 || self.is_scratch() {
+            vfs.outlast(ino, keep).await
+        } else {
+            self.fetch().await
+        };
+        match retained {
+            Err(error) if !error.code.is_transient() => {
+                tracing::debug!(%error, "cannot keep the content of an open file");
+                Ok(())
+            }
+            retained => retained,
+        }
+    }
+
     async fn await_own_content(self) -> Result<()> {
         let attempt = || async move { self.turn().await.own_content().await };
         self.context.vfs.outlast(self.within(), attempt).await

@@ -31,8 +31,8 @@ pub trait Observer: Send + Sync {
     /// What was written to a draft will never be published as the file that was opened.
     fn abandoned(&self, id: DraftId);
 
-    /// The under store is about to lose the content of `ino`.
-    async fn before_replacing(&self, ino: Ino);
+    /// The under store is about to lose the content of `ino`. An error puts that off.
+    async fn before_replacing(&self, ino: Ino) -> Result<()>;
 }
 
 pub(crate) struct Context {
@@ -62,9 +62,10 @@ impl Context {
         self.observer.is_some() && self.observer().is_none()
     }
 
-    pub(crate) async fn before_replacing(&self, ino: Ino) {
-        if let Some(observer) = self.observer().filter(|_| ino != Ino(0)) {
-            observer.before_replacing(ino).await;
+    pub(crate) async fn before_replacing(&self, ino: Ino) -> Result<()> {
+        match self.observer().filter(|_| ino != Ino(0)) {
+            Some(observer) => observer.before_replacing(ino).await,
+            None => Ok(()),
         }
     }
 

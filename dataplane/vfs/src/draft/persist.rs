@@ -342,7 +342,7 @@ impl Turn<'_> {
         if !self.is_changed() {
             return self.check();
         }
-        self.context.before_replacing(record.attr.ino).await;
+        self.context.before_replacing(record.attr.ino).await?;
         let place = record.place.clone();
         let ino = if record.is_scratch() {
             self.publish_scratch(&mut record, file, revision).await?

@@ -248,15 +248,15 @@ impl Volume {
         Ok(())
     }
 
-    /// Sees to it that those who have a file open keep its content when the under store loses it.
-    pub(super) async fn retain(&self, file: &Named) {
-        if let Some(attr) = file.attr {
-            self.context.before_replacing(attr.ino).await;
+    /// Sees to it that those who have a file open keep its content when the under store loses it. Fails if an outage lasts.
+    pub(super) async fn retain(&self, file: &Named) -> Result<()> {
+        if let Some(Attr { ino, .. }) = file.attr {
+            let retain = || self.context.before_replacing(ino);
+            self.vfs().outlast(ino, retain).await?;
         }
-        if let Some(draft) = &file.draft
-            && let Err(error) = draft.change(Changing::fetch).await
-        {
-            tracing::debug!(%error, "cannot keep the content of an open file");
+        match &file.draft {
+            Some(draft) => draft.change(Changing::retain).await,
+            None => Ok(()),
         }
     }
 
@@ -298,7 +298,7 @@ impl Volume {
         if file.attr.is_some() {
             self.await_synced(&file).await;
         }
-        self.retain(&file).await;
+        self.retain(&file).await?;
         let removed = match &file.draft {
             Some(draft) => {
                 draft

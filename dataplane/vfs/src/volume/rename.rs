@@ -55,9 +55,9 @@ impl Volume {
         }
         if self.namespace().level() < Level::V0_3 {
             // The file gets another inode.
-            self.retain(&moved).await;
+            self.retain(&moved).await?;
         }
-        self.retain(&replaced).await;
+        self.retain(&replaced).await?;
         let changes_directory = from.0 != to.0
             && moved
                 .draft
@@ -179,7 +179,7 @@ impl Volume {
             // The files get other inodes.
             for draft in &below {
                 let draft = Some(draft.clone());
-                self.retain(&Named { attr: None, draft }).await;
+                self.retain(&Named { attr: None, draft }).await?;
             }
         }
         let parked = below.iter().map(|draft| draft.id).collect();
