@@ -164,7 +164,35 @@ impl<B: Backing> Fs<B> {
     /// Removes a file. Programs that have it open keep it.
     pub async fn unlink(&self, parent: Ino, name: &[u8]) -> Result<()> {
         let (place, _) = links::resolve(self.volume(), self.place(parent, name).await?).await?;
+        self.keep_for_readers(&place).await?;
         Ok(self.volume().remove(place).await?)
+    }
+
+    /// Gives a file that is about to lose its name a draft, if programs only read it. That keeps its attributes, for which
+    /// the masters would show those of the next file with the name.
+    async fn keep_for_readers(&self, place: &Place) -> Result<()> {
+        let found = self.namespace().lookup(place.0, &place.1).await?.value;
+        let Some((attr, node)) = found.and_then(|it| Some((it, self.mutable_node(it.ino)?))) else {
+            return Ok(());
+        };
+        if !self.inodes().is_open(node)
+            || self.is_written(node)
+            || self.drafts.nodes.ino(node) != Some(attr.ino)
+        {
+            return Ok(());
+        }
+        match self.volume().follow_at(id(node), place, attr).await {
+            Ok(draft) => {
+                self.drafts.attach(node);
+                drop(draft);
+                // The last of them may have closed it meanwhile.
+                self.drafts.settle(node).await;
+                Ok(())
+            }
+            Err(error) if error.code.is_transient() => Err(error.into()),
+            // It is gone already.
+            Err(_) => Ok(()),
+        }
     }
 
     /// Removes files of a directory at the same time, which the kernel would do one by one. Each name ends with a NUL byte.
@@ -254,6 +282,9 @@ impl<B: Backing> Fs<B> {
         let stored = (to.0, links::stored_as(&to.1, is_link)?);
         if let Some(draft) = volume.draft_at(&from) {
             self.drafts.set_renamed(Ino(draft.0), request);
+        }
+        if !no_replace {
+            self.keep_for_readers(&stored).await?;
         }
         volume.rename(&from, &stored, no_replace).await?;
         links::remove_other(volume, to, is_link).await

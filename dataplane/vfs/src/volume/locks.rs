@@ -3,8 +3,8 @@
 //! A lock is on a draft, which may be unfetched. Taking it moves the draft on to the latest published version, and giving up
 //! an exclusive one commits first. Files of other mounts, and those without a name, are locked on this node only.
 
-use super::{reader::Reader, shared::Volume, ties::is_version_of};
-use crate::draft::{ANYBODY, Changing, Draft, DraftId, Held, LOCAL, Role, Snapshot, lost_lock};
+use super::{shared::Volume, ties::is_version_of};
+use crate::draft::{ANYBODY, Changing, Draft, DraftId, Held, LOCAL, lost_lock};
 use forebay_client::{Error, Result, has_cluster_locks};
 use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange, LockedFile, Name};
 use std::sync::Arc;
@@ -57,21 +57,6 @@ impl Volume {
     fn held(&self) -> Result<&Held> {
         let none = || Error::new(Code::Unsupported, "the volume has no lock session");
         self.context.locks.as_ref().ok_or_else(none)
-    }
-
-    /// Opens the draft `id`. If there is none, the published file `ino` becomes that draft without being fetched.
-    pub async fn follow(&self, id: DraftId, ino: Ino) -> Result<Reader> {
-        let _alone = self.openings.take(id).await;
-        if let Some(reader) = self.open_draft(id) {
-            return Ok(reader);
-        }
-        let record = self.locate(ino).await?;
-        let ino = record.attr.ino;
-        let draft = Draft::resume(&self.context, id, Snapshot::unfetched(record));
-        let draft = draft.map_err(|error| Error::new(Code::Internal, error.to_string()))?;
-        let draft = self.drafts.insert(draft, Some(Role::Reader));
-        draft.announce(ino);
-        Ok(Reader::of_draft(self, draft))
     }
 
     /// Whether the mount of a draft in this directory has `locks=cluster`.

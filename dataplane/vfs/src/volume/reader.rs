@@ -3,11 +3,11 @@
 use super::shared::Volume;
 use crate::{
     data::Data,
-    draft::{Changing, Draft, DraftId, Durability, Role, Save},
+    draft::{Changing, Draft, DraftId, Durability, Place, Role, Save, Snapshot},
     vfs::OpenFile,
 };
-use forebay_client::Result;
-use forebay_types::Ino;
+use forebay_client::{DraftRecord, Error, Result};
+use forebay_types::{Attr, Code, Ino};
 use std::{ops::Range, sync::Arc};
 
 /// Reads one published version of a file, or a draft as it changes.
@@ -28,7 +28,40 @@ impl Volume {
     /// Opens a draft, which lasts at least as long as the result.
     pub fn open_draft(&self, id: DraftId) -> Option<Reader> {
         let draft = self.drafts.join(id, Role::Reader)?;
-        Some(Reader::of_draft(self, draft))
+        Some(Reader(Source::Draft(self.clone(), draft)))
+    }
+
+    /// The same. If there is none, the published file `ino` becomes that draft without being fetched.
+    pub async fn follow(&self, id: DraftId, ino: Ino) -> Result<Reader> {
+        self.open_or_start(id, self.locate(ino)).await
+    }
+
+    /// The same for the file with a name, as far as it is known here: the store is not asked.
+    pub async fn follow_at(&self, id: DraftId, place: &Place, attr: Attr) -> Result<Reader> {
+        let record = async {
+            let file = self.namespace().file_ref(attr.ino, true).await?;
+            let xattrs = self.vfs().xattrs(&attr).await?;
+            Ok(DraftRecord::new(file, attr, xattrs, Some(place.clone())))
+        };
+        self.open_or_start(id, record).await
+    }
+
+    async fn open_or_start(
+        &self,
+        id: DraftId,
+        record: impl Future<Output = Result<DraftRecord>>,
+    ) -> Result<Reader> {
+        let _alone = self.openings.take(id).await;
+        if let Some(reader) = self.open_draft(id) {
+            return Ok(reader);
+        }
+        let record = record.await?;
+        let ino = record.attr.ino;
+        let draft = Draft::resume(&self.context, id, Snapshot::unfetched(record));
+        let draft = draft.map_err(|error| Error::new(Code::Internal, error.to_string()))?;
+        let draft = self.drafts.insert(draft, Some(Role::Reader));
+        draft.announce(ino);
+        Ok(Reader(Source::Draft(self.clone(), draft)))
     }
 
     /// Leaves an open draft with the worker, if its mount allows that.
@@ -83,11 +116,6 @@ impl Volume {
 }
 
 impl Reader {
-    /// For a draft that counts it already.
-    pub(super) fn of_draft(volume: &Volume, draft: Arc<Draft>) -> Reader {
-        Reader(Source::Draft(volume.clone(), draft))
-    }
-
     pub fn size(&self) -> u64 {
         match &self.0 {
             Source::Published(file) => file.size(),
