@@ -12,6 +12,7 @@ use super::{
     open_drafts::{OpenDrafts, id},
     ownership::Ownership,
     reading::Reading,
+    second_open::SecondOpens,
     serial::Serials,
     usage::{self, LastUsage},
 };
@@ -45,6 +46,7 @@ pub struct Fs<B> {
     /// `None` in a read-only mount.
     pub(super) writing: Option<Writing>,
     pub(super) drafts: Arc<OpenDrafts<B>>,
+    pub(super) second_opens: SecondOpens,
     directories: Directories,
     ownership: RwLock<Ownership>,
     usage: LastUsage,
@@ -112,6 +114,7 @@ impl<B: Backing> Fs<B> {
             volume_id: None,
             reading,
             writing: None,
+            second_opens: SecondOpens::default(),
             directories: Directories::default(),
             ownership: RwLock::default(),
             usage: LastUsage::default(),

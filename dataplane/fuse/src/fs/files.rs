@@ -32,6 +32,7 @@ pub(crate) struct Access {
     pub(crate) flags: OFlags,
     /// 0 if it cannot be seen.
     pub(crate) process: u32,
+    pub(crate) thread: u32,
     pub(crate) request: RequestId,
 }
 
@@ -85,12 +86,20 @@ impl<B: Backing> Fs<B> {
         if self.drafts.done(request).is_some() {
             keep_cache = false;
         } else if flags.intersects(OFlags::ACCMODE) {
+            let looked_up = self.writing.as_ref().and_then(|it| it.lookups.get(&node));
             let writer;
-            (writer, keep_cache) = self.edit(node, flags).await?;
+            (writer, keep_cache) = self.edit(node, flags).await.inspect_err(|failure| {
+                if let Some(((_, name), _)) = &looked_up
+                    && failure.errno == Code::Stale.errno()
+                {
+                    self.expect_second_open(access.thread, name.as_bytes(), flags);
+                }
+            })?;
             let writer = Some((access.process, writer));
             if !self.drafts.open(node, writer, request).await {
                 return Err(stale(node));
             }
+            self.end_second_open(access.thread).await;
         } else if !is_mutable(node) || !self.drafts.open(node, None, request).await {
             return Ok(None);
         }
@@ -103,22 +112,31 @@ impl<B: Backing> Fs<B> {
 
     /// A writer of a node. Also returns whether it continues with the version that the node has shown so far.
     async fn edit(&self, node: Ino, flags: OFlags) -> Result<(Writer, bool)> {
-        let nodes = &self.drafts.nodes;
         if !is_mutable(node) {
             // The kernel looks the name up again, and gets a node that it may write to.
-            nodes.claim(master_ino(node));
+            self.drafts.nodes.claim(master_ino(node));
             return Err(stale(node));
         }
+        let start = self.start_of(node, flags).await;
+        // The kernel would append where the old version ends.
+        self.edit_from(node, start, !flags.contains(OFlags::APPEND))
+            .await
+    }
+
+    /// The same. `may_move_on`: the node may get the version that has replaced its own.
+    pub(super) async fn edit_from(
+        &self,
+        node: Ino,
+        start: Start,
+        may_move_on: bool,
+    ) -> Result<(Writer, bool)> {
+        let nodes = &self.drafts.nodes;
         let shown = nodes.ino(node);
         let is_meant = |record: &DraftRecord| {
             let ino = record.attr.ino;
-            // The kernel would append where the old version ends.
-            let may_move_on = !flags.contains(OFlags::APPEND)
-                && !self.is_open(node)
-                && !self.is_open(nodes.peek(ino));
+            let may_move_on = may_move_on && !self.is_open(node) && !self.is_open(nodes.peek(ino));
             self.was_looked_up(node, record) && (Some(ino) == shown || may_move_on)
         };
-        let start = self.start_of(node, flags).await;
         let find = || nodes.ino(node);
         let writer = self.volume().edit(id(node), find, start, is_meant).await?;
         if self.inodes().is_open(node) {
@@ -138,7 +156,7 @@ impl<B: Backing> Fs<B> {
     }
 
     /// `touch` opens a file for writing, and a database also if it is only going to read.
-    async fn start_of(&self, node: Ino, flags: OFlags) -> Start {
+    pub(super) async fn start_of(&self, node: Ino, flags: OFlags) -> Start {
         if flags.contains(OFlags::TRUNC) {
             return Start::Empty;
         }
@@ -176,13 +194,28 @@ impl<B: Backing> Fs<B> {
             is_exclusive: access.flags.contains(OFlags::EXCL),
         };
         let node = self.drafts.nodes.allocate();
-        let writer = if self.has_cluster_locks() && name.is_some() {
-            self.create_for_all(node, new).await?
+        let racing = name.filter(|_| !new.is_exclusive);
+        let created = if self.has_cluster_locks() && name.is_some() {
+            self.create_for_all(node, new).await
+        } else if racing.is_some_and(|name| self.is_second_open(access.thread, name)) {
+            Ok(self.volume().create_anyway(id(node), new).await?)
         } else {
-            self.volume().create(id(node), new).await?
+            self.volume()
+                .create(id(node), new)
+                .await
+                .map_err(Failure::from)
+        };
+        let writer = match (created, racing) {
+            // Somebody was faster: the kernel looks the name up again, and opens what is there.
+            (Err(failure), Some(name)) if failure.errno == Code::AlreadyExists.errno() => {
+                self.expect_second_open(access.thread, name, access.flags);
+                return Err(Failure::of(Code::Stale, failure.message));
+            }
+            (created, _) => created?,
         };
         let writer = Some((access.process, writer));
         self.drafts.open(node, writer, access.request).await;
+        self.end_second_open(access.thread).await;
         Ok(self.getattr(node).await?.value)
     }
 

@@ -25,6 +25,7 @@ pub(crate) mod ownership;
 mod parting;
 mod reading;
 mod request;
+mod second_open;
 mod serial;
 pub(crate) mod usage;
 

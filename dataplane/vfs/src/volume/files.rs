@@ -36,6 +36,15 @@ pub enum Start {
 impl Volume {
     /// Creates a file as the draft `id`. The masters and the under store get it when it is committed.
     pub async fn create(&self, id: DraftId, new: NewFile) -> Result<Writer> {
+        self.start_new(id, new, false).await
+    }
+
+    /// The same even if another node has just taken the name. Then the file ends as a conflict copy.
+    pub async fn create_anyway(&self, id: DraftId, new: NewFile) -> Result<Writer> {
+        self.start_new(id, new, true).await
+    }
+
+    async fn start_new(&self, id: DraftId, new: NewFile, may_be_taken: bool) -> Result<Writer> {
         self.context.check_locks(new.dir)?;
         let moves = self.moves.load(Ordering::Relaxed);
         let place = new.name.map(|name| (new.dir, name));
@@ -52,7 +61,18 @@ impl Volume {
                 None => Ok(None),
             }
         };
-        let (file, claim) = tokio::join!(self.key_and_content(new.dir, &name), claim);
+        let (mut file, claim) = tokio::join!(self.key_and_content(new.dir, &name), claim);
+        if may_be_taken
+            && file
+                .as_ref()
+                .is_err_and(|it| it.code == Code::AlreadyExists)
+        {
+            file = Box::pin(self.key_and_content(new.dir, &probe())).await;
+            if let Ok((FileRef { key, .. }, ..)) = &mut file {
+                let prefix = &key[..key.len() - Name::PROBE.len()];
+                *key = [prefix, name.as_bytes()].concat().into();
+            }
+        }
         let ((file, content, asking), claim, is_named) = (file?, claim?, place.is_some());
         let kind = (new.access, new.special);
         let draft = Draft::create(&self.context, id, (file, place), content, kind, claim);

@@ -26,7 +26,7 @@ use crate::{
     },
     metrics::Op,
 };
-use forebay_types::{Code, FileKind, Ino};
+use forebay_types::{FileKind, Ino};
 use forebay_vfs::Durability;
 use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise};
 use std::{
@@ -147,6 +147,7 @@ impl Adapter {
         let access = Access {
             flags,
             process: process_of(request.thread),
+            thread: request.thread,
             request: request.id,
         };
         let handle = handle(request.id, Some(access.process), true);
@@ -159,13 +160,6 @@ impl Adapter {
                 Ok(attr) => {
                     let entry = created(&fs, &attr);
                     reply.value(&[entry.as_bytes(), opened.as_bytes()].concat()[..]);
-                }
-                // Somebody was faster: the kernel looks the name up again, and opens what is there.
-                Err(failure)
-                    if failure.errno == Code::AlreadyExists.errno()
-                        && !flags.contains(OFlags::EXCL) =>
-                {
-                    reply.error(libc::ESTALE);
                 }
                 Err(failure) => fail(&fs, Op::Create, &failure.of_opening(), reply),
             }
@@ -184,6 +178,7 @@ impl Adapter {
         let access = Access {
             flags,
             process: writer.unwrap_or(0),
+            thread: request.thread,
             request: request.id,
         };
         let (handle, direct) = (

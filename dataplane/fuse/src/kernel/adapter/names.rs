@@ -50,7 +50,8 @@ impl Adapter {
         // Without it, a change could only be reported by making the kernel drop the name, even of a working directory.
         let can_expire = self.capabilities & capability::HAS_EXPIRE_ONLY != 0;
         self.serve(Op::Lookup, request, async move {
-            let Leased { value, valid } = match fs.lookup(parent, &name).await {
+            let Leased { value, valid } = match fs.lookup_for(request.thread, (parent, &name)).await
+            {
                 Ok(found) => found,
                 Err(failure) => return fail(&fs, Op::Lookup, &failure, reply),
             };

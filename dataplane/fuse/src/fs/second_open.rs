@@ -1,0 +1,147 @@
+//! Makes the second attempt of an `open` for writing succeed.
+//!
+//! The kernel looks a name up, and then opens the node or creates the name. If a rename comes between the two, it gets `ESTALE`
+//! and tries again, but only once. So the lookup of that second attempt opens the file itself, as often as it takes, and the
+//! `open` then joins that writer. A second create goes ahead even if the name has been taken, like any that races another.
+
+use super::{
+    failure::Result,
+    file_system::{Found, Fs},
+};
+use crate::inodes::{Backing, is_mutable};
+use forebay_types::{Code, FileKind, Ino};
+use forebay_vfs::{Leased, Start, Writer};
+use parking_lot::Mutex;
+use rustix::fs::OFlags;
+use std::{collections::HashMap, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
+
+/// How long the kernel may take from one request of an `open` to the next.
+const GAP: Duration = Duration::from_secs(2);
+/// For a file that others rename all the time.
+const ATTEMPTS: usize = 32;
+
+/// By thread, the opens that have got `ESTALE`.
+#[derive(Default)]
+pub(super) struct SecondOpens(Arc<Mutex<HashMap<u32, SecondOpen>>>);
+
+struct SecondOpen {
+    name: Vec<u8>,
+    flags: OFlags,
+    since: Instant,
+    /// What its lookup has opened.
+    writer: Option<Writer>,
+}
+
+impl SecondOpen {
+    async fn end(self) {
+        if let Some(writer) = self.writer {
+            // It has written nothing, so what it saves or fails to save is the business of others.
+            writer.set_finished(true);
+            let _ = writer.close().await;
+        }
+    }
+}
+
+impl SecondOpens {
+    /// Remembers an open for the [`GAP`].
+    fn insert(&self, thread: u32, open: SecondOpen) {
+        let (all, since) = (self.0.clone(), open.since);
+        let earlier = all.lock().insert(thread, open);
+        tokio::spawn(async move {
+            if let Some(earlier) = earlier {
+                earlier.end().await;
+            }
+            sleep(GAP).await;
+            let is_it = |it: &u32, open: &mut SecondOpen| (*it, open.since) == (thread, since);
+            let left = all.lock().extract_if(is_it).next();
+            if let Some((_, open)) = left {
+                open.end().await;
+            }
+        });
+    }
+
+    fn flags(&self, thread: u32, name: &[u8]) -> Option<OFlags> {
+        let all = self.0.lock();
+        Some(all.get(&thread).filter(|open| open.name == name)?.flags)
+    }
+}
+
+impl<B: Backing> Fs<B> {
+    /// Notes that a thread gets `ESTALE` for a name, and will open it again.
+    pub(super) fn expect_second_open(&self, thread: u32, name: &[u8], flags: OFlags) {
+        self.remember(thread, name, flags, None);
+    }
+
+    fn remember(&self, thread: u32, name: &[u8], flags: OFlags, writer: Option<Writer>) {
+        let open = SecondOpen {
+            name: name.to_vec(),
+            flags,
+            since: Instant::now(),
+            writer,
+        };
+        self.second_opens.insert(thread, open);
+    }
+
+    pub(super) fn is_second_open(&self, thread: u32, name: &[u8]) -> bool {
+        self.second_opens.flags(thread, name).is_some()
+    }
+
+    /// The `open` of a thread has its own writer now.
+    pub(super) async fn end_second_open(&self, thread: u32) {
+        let open = self.second_opens.0.lock().remove(&thread);
+        if let Some(open) = open {
+            Box::pin(open.end()).await;
+        }
+    }
+
+    /// As [`Fs::lookup`], for a thread that may be opening the name again.
+    pub(crate) async fn lookup_for(
+        &self,
+        thread: u32,
+        (parent, name): (Ino, &[u8]),
+    ) -> Result<Leased<Option<Found>>> {
+        if let Some(flags) = self.second_opens.flags(thread, name) {
+            // Boxed, because it would enlarge the future of every lookup.
+            let opened = Box::pin(self.open_ahead((parent, name), flags)).await?;
+            if let Some((node, writer)) = opened {
+                self.remember(thread, name, flags, Some(writer));
+                let Leased { value: attr, valid } = self.getattr(node).await?;
+                let value = Some(Found {
+                    attr,
+                    is_draft: true,
+                });
+                return Ok(Leased { value, valid });
+            }
+        }
+        self.lookup(parent, name).await
+    }
+
+    /// `None`: there is no such file, or the `open` has to report why it cannot be written.
+    async fn open_ahead(
+        &self,
+        (parent, name): (Ino, &[u8]),
+        flags: OFlags,
+    ) -> Result<Option<(Ino, Writer)>> {
+        for _ in 0..ATTEMPTS {
+            let found = self.lookup(parent, name).await?.value;
+            let is_file = |it: &Found| it.attr.kind == FileKind::File && is_mutable(it.attr.ino);
+            let Some(node) = found.filter(is_file).map(|found| found.attr.ino) else {
+                break;
+            };
+            // The kernel has yet to check the permissions.
+            let start = match self.start_of(node, flags).await {
+                Start::Empty => Start::Unfetched,
+                start => start,
+            };
+            match self.edit_from(node, start, false).await {
+                Ok((writer, _)) => return Ok(Some((node, writer))),
+                Err(failure) if failure.errno == Code::Stale.errno() => {
+                    self.namespace().catch_up().await?;
+                }
+                Err(_) => break,
+            }
+        }
+        Ok(None)
+    }
+}
