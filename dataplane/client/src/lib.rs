@@ -12,6 +12,7 @@ pub mod call;
 pub mod calls;
 pub mod commit;
 pub mod compat;
+pub mod disk;
 pub mod draft;
 pub mod error;
 mod lanes;

@@ -6,7 +6,6 @@ use crate::{
     clock::now_s,
     crowd::Crowds,
     dirty::Dirty,
-    disk::Disk,
     draft::Drafts,
     fill::{Access, FillHandle, Filler, OnStale, prefetch::MAX_PIECE},
     leases::{LeasedFile, Leases},
@@ -16,7 +15,7 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 use forebay_cache::{CachedFile, Lease, Store};
-use forebay_client::{Ensured, Error, Homes, LeaseId, LocalFile, Result};
+use forebay_client::{Ensured, Error, Homes, LeaseId, LocalFile, Result, disk::Disk};
 use forebay_service::Shutdown;
 use forebay_types::{
     Code, FileId, FileRef, MountId, PAGE_SIZE, Tag, error::chain, page::page_count,

@@ -64,7 +64,6 @@ pub mod config;
 mod copy;
 mod crowd;
 mod dirty;
-pub mod disk;
 mod draft;
 pub mod engine;
 pub mod fill;

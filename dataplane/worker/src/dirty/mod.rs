@@ -19,7 +19,6 @@ mod turns;
 pub(crate) mod unsent;
 
 use crate::{
-    disk::Disk,
     draft::{Drafts, size, unreadable},
     metrics::Metrics,
     replica::{content, origin::Holders},
@@ -27,7 +26,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_cache::{Pending, Store};
-use forebay_client::{DraftRecord, Error, KeptDraft, Result};
+use forebay_client::{DraftRecord, Error, KeptDraft, Result, disk::Disk};
 use forebay_proto::v1::PendingFile;
 use forebay_types::{Code, ContentId, Fingerprint, MountId, MountSpec, error::chain};
 use jiff::Timestamp;

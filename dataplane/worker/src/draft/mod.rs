@@ -5,15 +5,12 @@ mod buffer;
 mod lost_mounts;
 mod space;
 
-use crate::{
-    disk::Disk,
-    source::{Sources, mounted_store::MountedStore},
-};
+use crate::source::{Sources, mounted_store::MountedStore};
 use bases::Bases;
 use buffer::Buffers;
 use bytes::Bytes;
 use forebay_cache::Store;
-use forebay_client::{Error, Result};
+use forebay_client::{Error, Result, disk::Disk};
 use forebay_types::{Code, FileRef, MountId, error::chain};
 use lost_mounts::LostMounts;
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc, time::Duration};

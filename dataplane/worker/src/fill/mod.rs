@@ -7,13 +7,12 @@
 //! continues when the reader that caused it is gone.
 
 use crate::{
-    disk::Disk,
     metrics::Metrics,
     source::{Fetch, Reach, Sources},
 };
 use bytes::Bytes;
 use forebay_cache::{CachedFile, PageWriter, Store};
-use forebay_client::{Error, Result};
+use forebay_client::{Error, Result, disk::Disk};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE, page::EXTENT_SIZE};
 use futures::{

@@ -11,14 +11,13 @@ pub(crate) mod streaming;
 
 use crate::{
     dirty::Dirty,
-    disk::Disk,
     draft::{Drafts, size},
     source::{Sources, from_ufs},
 };
 use bytes::Bytes;
 use early::EarlyPuts;
 use forebay_cache::Store;
-use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_client::{DraftRecord, Error, Result, Upload, disk::Disk};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Fingerprint, Ranges, ShownMount};
 use forebay_ufs::{Limits, PART_SIZE, Part, Precondition, StoreWriter, UnderStore, UploadId};

@@ -4,24 +4,25 @@
 //! current thread should do it. But a stalled disk would then block the runtime's threads and
 //! freeze the process. So disk calls run inline on all runtime threads but one, and only while the
 //! disk responds quickly; all others go to the pool for blocking calls. The threads outside of the
-//! runtime are those that read the requests of the kernel: one of the two may run a disk call.
+//! runtime are those that read the requests of the kernel: one of them stays free, too.
 //!
 //! A call that finds no seat waits for one. On two busy cores that is common, and to hand such calls
 //! to the pool took a tenth of the time for loading small files. Only large writes do not wait,
 //! because they would leave a core idle.
 
+use parking_lot::Mutex;
 use std::{
     future::pending,
     panic::resume_unwind,
     pin::pin,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
 use tokio::{
-    runtime::{EnterGuard, Handle, RuntimeFlavor},
+    runtime::{EnterGuard, Handle, Id, RuntimeFlavor},
     sync::Notify,
     task::JoinHandle,
     time::timeout,
@@ -35,6 +36,12 @@ const PENALTY: u32 = 4;
 const MAX_PENALTY: Duration = Duration::from_secs(5);
 /// A write of this many bytes takes longer than waking another thread.
 const LARGE_WRITE: usize = 64 << 10;
+
+/// A mount gets a thread for each core, but not more than 32.
+const MOST_OUTSIDE: usize = 31;
+
+/// Those of each runtime. A worker and the mounts of its process must not take the seats twice.
+static SHARED: Mutex<Vec<(Id, Weak<InlineCalls>)>> = Mutex::new(Vec::new());
 
 /// Runs disk calls. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -59,22 +66,21 @@ struct InlineCalls {
 
 impl Disk {
     pub fn new(handle: Handle) -> Disk {
-        let seats = match handle.runtime_flavor() {
-            RuntimeFlavor::MultiThread => [handle.metrics().num_workers() - 1, 1],
-            _ => [0, 0],
-        };
-        let inline = InlineCalls {
-            epoch: Instant::now(),
-            seats: seats.map(AtomicUsize::new),
-            can_wait: seats[0] > 0,
-            seat_freed: Notify::new(),
-            ended: AtomicU64::new(0),
-            slow_until: AtomicU64::new(0),
-        };
-        Disk {
-            handle,
-            inline: Arc::new(inline),
-        }
+        let mut all = SHARED.lock();
+        all.retain(|(_, inline)| inline.strong_count() > 0);
+        let known = all.iter().find(|(id, _)| *id == handle.id());
+        let inline = known.and_then(|(_, it)| it.upgrade()).unwrap_or_else(|| {
+            let inline = Arc::new(InlineCalls::new(&handle));
+            all.push((handle.id(), Arc::downgrade(&inline)));
+            inline
+        });
+        Disk { handle, inline }
+    }
+
+    /// The right to make a call on this thread, if that is safe now. It is timed until it is dropped.
+    pub fn try_seat(&self) -> Option<Seat<'_>> {
+        let inline = &*self.inline;
+        (!inline.is_slow()).then(|| inline.try_seat())?
     }
 
     /// Runs `call` inline if that is safe.
@@ -89,7 +95,7 @@ impl Disk {
         call: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         if let Some(_seat) = self.seat(bytes < LARGE_WRITE).await {
-            return self.inline.time(call);
+            return call();
         }
         // Not timed: many threads on few cores make each other slow, and would never let the disk count as quick again.
         self.blocking(call).await
@@ -143,7 +149,7 @@ impl Disk {
     /// `None`: the call has to go to the pool.
     async fn seat(&self, may_wait: bool) -> Option<Seat<'_>> {
         let inline = &*self.inline;
-        if inline.now() < inline.slow_until.load(Ordering::Relaxed) {
+        if inline.is_slow() {
             return None;
         }
         let seat = inline.try_seat();
@@ -165,6 +171,26 @@ impl Disk {
 }
 
 impl InlineCalls {
+    fn new(handle: &Handle) -> InlineCalls {
+        let spare = handle.metrics().num_workers() - 1;
+        let seats = match handle.runtime_flavor() {
+            RuntimeFlavor::MultiThread => [spare, spare.clamp(1, MOST_OUTSIDE)],
+            _ => [0, 0],
+        };
+        InlineCalls {
+            epoch: Instant::now(),
+            seats: seats.map(AtomicUsize::new),
+            can_wait: seats[0] > 0,
+            seat_freed: Notify::new(),
+            ended: AtomicU64::new(0),
+            slow_until: AtomicU64::new(0),
+        }
+    }
+
+    fn is_slow(&self) -> bool {
+        self.now() < self.slow_until.load(Ordering::Relaxed)
+    }
+
     fn now(&self) -> u64 {
         self.epoch.elapsed().as_millis() as u64
     }
@@ -175,8 +201,11 @@ impl InlineCalls {
         seats
             .fetch_update(Ordering::AcqRel, Ordering::Acquire, take)
             .ok()?;
-        let freed = &self.seat_freed;
-        Some(Seat { seats, freed })
+        Some(Seat {
+            of: self,
+            seats,
+            taken: Instant::now(),
+        })
     }
 
     /// Not a semaphore, which would keep a seat for a caller that is not being polled.
@@ -191,17 +220,6 @@ impl InlineCalls {
         }
     }
 
-    fn time<T>(&self, call: impl FnOnce() -> T) -> T {
-        let begun = Instant::now();
-        let value = call();
-        let took = begun.elapsed();
-        self.ended.fetch_add(1, Ordering::Relaxed);
-        if took > SLOW {
-            self.mark_slow(took);
-        }
-        value
-    }
-
     fn mark_slow(&self, took: Duration) {
         let penalty = (took * PENALTY).min(MAX_PENALTY);
         let until = self.now() + penalty.as_millis() as u64;
@@ -209,15 +227,22 @@ impl InlineCalls {
     }
 }
 
-struct Seat<'a> {
+/// See [`Disk::try_seat`].
+pub struct Seat<'a> {
+    of: &'a InlineCalls,
     seats: &'a AtomicUsize,
-    freed: &'a Notify,
+    taken: Instant,
 }
 
 impl Drop for Seat<'_> {
     fn drop(&mut self) {
+        let took = self.taken.elapsed();
+        self.of.ended.fetch_add(1, Ordering::Relaxed);
+        if took > SLOW {
+            self.of.mark_slow(took);
+        }
         self.seats.fetch_add(1, Ordering::AcqRel);
-        self.freed.notify_one();
+        self.of.seat_freed.notify_one();
     }
 }
 
@@ -264,11 +289,15 @@ mod tests {
     fn stalled_calls_never_hold_all_threads_of_the_runtime() {
         let (runtime, disk) = two_threads();
         let mut stalled = Vec::new();
+        let (begin, begun) = mpsc::channel();
         for _ in 0..8 {
             let (free, wait) = mpsc::channel::<()>();
-            let disk = disk.clone();
-            runtime.spawn(async move { disk.run(move || wait.recv().is_ok()).await });
+            // As the worker and the mounts of one process have them.
+            let (disk, begin) = (Disk::new(disk.handle.clone()), begin.clone());
+            let call = move || begin.send(()).is_ok() && wait.recv().is_ok();
+            runtime.spawn(async move { disk.run(call).await });
             stalled.push(free);
+            begun.recv().unwrap();
         }
         // The runtime still runs other things while all eight calls stall.
         runtime.block_on(async { tokio::spawn(async {}).await.unwrap() });
