@@ -29,7 +29,7 @@ mod throttling;
 mod vfs;
 pub mod volume;
 
-pub use data::Data;
+pub use data::{Data, seems_cached};
 pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
 pub use handle::{ReadHandle, Source};
 pub use locate::Located;

@@ -10,7 +10,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_client::{
     Ensured, Error, HomeReader, LeaseId, LocalWorker, Master, Opened, RemoteReader, Result,
-    SocketWorker,
+    SocketWorker, disk::Disk,
 };
 use forebay_proto::v1::{HostsRequest, HostsResponse};
 use forebay_rpc::Dialer;
@@ -19,12 +19,13 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use std::{
     fmt,
     fs::File,
+    io::ErrorKind,
     ops::Range,
     path::PathBuf,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::time::timeout;
+use tokio::{runtime::Handle, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 /// How long a master may take to name the hosts of a file.
@@ -38,6 +39,7 @@ pub struct Vfs {
     local: Option<Arc<dyn LocalWorker>>,
     remote: Arc<RemoteReader>,
     ahead: Option<Arc<ReadAhead>>,
+    disk: Disk,
 }
 
 /// The worker of this node.
@@ -107,7 +109,7 @@ impl Drop for OpenFile {
 
 impl Vfs {
     /// Names come from `namespace`, bytes from the worker of this node if there is one, else from workers of other
-    /// nodes through `remote`.
+    /// nodes through `remote`. Must be called within a runtime.
     pub fn new(
         namespace: Namespace,
         local: Option<Arc<dyn LocalWorker>>,
@@ -123,6 +125,7 @@ impl Vfs {
             namespace,
             local,
             remote,
+            disk: Disk::new(Handle::current()),
         }
     }
 
@@ -161,6 +164,11 @@ impl Vfs {
     /// Names and attributes.
     pub fn namespace(&self) -> &Namespace {
         &self.namespace
+    }
+
+    /// Runs the calls to the disks of this node.
+    pub fn disk(&self) -> &Disk {
+        &self.disk
     }
 
     /// The worker of this node.
@@ -392,9 +400,11 @@ impl Vfs {
             return self.finish(handle, read);
         }
         if let Some(file) = self.fill(handle, range.clone()).await? {
-            match Buffer::read(file, range.start, (range.end - range.start) as usize) {
-                Ok(buffer) => return Ok(Data::Pooled(buffer)),
-                Err(error) => {
+            let read = Buffer::read(&self.disk, file, range.clone()).await;
+            match read.map(Data::Pooled) {
+                Ok(data) if data.len() as u64 == range.end - range.start => return Ok(data),
+                read => {
+                    let error = read.err().unwrap_or(ErrorKind::UnexpectedEof.into());
                     tracing::warn!(%error, file = %handle.file().id, "cached file cannot be read; reading past the cache");
                 }
             }

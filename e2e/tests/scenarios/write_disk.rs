@@ -5,12 +5,16 @@ use crate::{
     node::{
         in_place::content,
         mappings::{mapping, with_file},
+        program::Program,
     },
     store::Store,
-    world::assert_same,
-    writing::{BACK, THROUGH, noise},
+    world::{assert_same, eventually},
+    writing::{BACK, PATIENCE, THROUGH, noise},
 };
-use forebay_testkit::s3::{Effect, Fault, Op};
+use forebay_testkit::{
+    proc::thread_states,
+    s3::{Effect, Fault, Op},
+};
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
@@ -288,4 +292,63 @@ fn names_in_scratch_survive_a_power_cut_of_the_masters_with_or_without_fsync() {
         assert_eq!(fs::read_dir(world.at(name)).unwrap().count(), 1);
         store.assert_has(&format!("{name}/kept"), "renamed");
     }
+}
+
+/// A disk that takes no write until this is dropped.
+struct Frozen<'a>(&'a Path);
+
+impl Frozen<'_> {
+    fn new(disk: &Disk) -> Frozen<'_> {
+        run(Command::new("fsfreeze").arg("--freeze").arg(&disk.0));
+        Frozen(&disk.0)
+    }
+}
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        let _ = Command::new("fsfreeze")
+            .arg("--unfreeze")
+            .arg(self.0)
+            .status();
+    }
+}
+
+#[test]
+fn a_stalled_disk_stops_only_the_programs_that_need_it() {
+    let store = Store::bucket(["--option", "write=through", "--option", "sync=never"]);
+    let (world, dir) = (&store.world, store.world.dir.path());
+    let disk = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache"));
+    store.put("cached", b"cached");
+    store.put("unlisted/file", b"");
+    let local = world.local("64MiB", &store.options);
+    let start = |line: &str| {
+        let mut program = Program::start(&local.mount_point);
+        program.run(line);
+        program
+    };
+    let mut reader = start("fd = os.open('cached', os.O_DIRECT); os.pread(fd, 6, 0)");
+    let changes = [
+        "write(fd, b'x')",
+        "ftruncate(fd, 9)",
+        "posix_fallocate(fd, 0, 9)",
+    ];
+    let open = |n| start(&format!("fd = os.open('{n}', os.O_WRONLY | os.O_CREAT)"));
+    let mut writers: Vec<_> = (0..4 * changes.len()).map(open).collect();
+
+    let frozen = Frozen::new(&disk);
+    for (writer, change) in writers.iter_mut().zip(changes.iter().cycle()) {
+        writer.send(&format!("os.{change}"));
+    }
+    eventually("all changes wait for the disk", PATIENCE, || {
+        let threads = thread_states(local.process.pid());
+        threads.iter().filter(|state| **state == 'D').count() >= writers.len()
+    });
+    reader.run("assert os.pread(fd, 6, 0) == b'cached' and os.listdir('unlisted') == ['file']");
+    assert!(writers.iter().all(|writer| writer.try_answer().is_none()));
+    drop(frozen);
+    for writer in writers {
+        assert_eq!(writer.answer().as_deref(), Some("ok"));
+        writer.end();
+    }
+    reader.end();
 }

@@ -20,7 +20,7 @@ use crate::{
     inodes::{Backing, Inodes, is_link, is_mutable, master_ino},
     metrics::Metrics,
 };
-use forebay_client::{LocalWorker, LockSession, sharing};
+use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
 use forebay_types::{Attr, Code, FileKind, Ino, Level, Name, Special};
 use forebay_vfs::{Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume};
 use futures::FutureExt as _;
@@ -260,6 +260,11 @@ impl<B: Backing> Fs<B> {
     /// The write path below.
     pub fn volume(&self) -> &Volume {
         &self.drafts.volume
+    }
+
+    /// Runs the calls to the disks of this node.
+    pub(crate) fn disk(&self) -> &Disk {
+        self.vfs.disk()
     }
 
     /// The node's worker below.

@@ -6,7 +6,7 @@
 //! place of the write in the order, the device and inode of its content, its offset, and its length. That is 0 in a free slot.
 
 use super::{
-    disk::{FOLIO, failed, write_at},
+    disk::{FOLIO, failed},
     file::Draft,
     guard::{Changing, Turn},
     now_ns,
@@ -14,7 +14,7 @@ use super::{
 };
 use forebay_client::{Error, Keep, Result};
 use forebay_types::{Code, ContentId, Ino, Name};
-use std::{fs::File, future::ready, io, os::unix::fs::FileExt as _, sync::Arc};
+use std::{fs::File, io, os::unix::fs::FileExt as _, sync::Arc};
 
 const SLOT: u64 = 1 << 20;
 const HEADER: u64 = 5 * size_of::<u64>() as u64;
@@ -56,12 +56,10 @@ pub(crate) async fn apply_queued(queue: &File, drafts: &[Arc<Draft>]) -> Result<
         let Some(draft) = drafts.iter().find(is_meant) else {
             continue;
         };
-        let content = draft.content();
-        let apply = || {
-            let written = write_at(&content, write.offset, &write.bytes, FOLIO);
-            ready(written.map_err(|error| failed("write", &error)))
-        };
-        draft.context.with_room(&content, SLOT, apply).await?;
+        let (context, content) = (&draft.context, draft.content());
+        context
+            .write_into(&content, write.offset, &write.bytes, FOLIO)
+            .await?;
     }
     queue.set_len(0).map_err(|error| failed("resize", &error))
 }

@@ -20,11 +20,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::File,
-    future::ready,
     hash::{BuildHasher as _, RandomState},
-    io,
     ops::Range,
-    os::unix::fs::FileExt as _,
     sync::Arc,
 };
 use tokio::sync::{OnceCell, OwnedRwLockReadGuard};
@@ -109,17 +106,9 @@ impl Draft {
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
-        let (content, length) = (self.content(), (range.end - range.start) as usize);
-        let read = match Buffer::read(&content, range.start, length) {
-            // It was truncated meanwhile.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                let mut rest = vec![0; length];
-                let read = content.read_at(&mut rest, range.start);
-                read.map(|length| Data::Shared(Bytes::from(rest).slice(..length)))
-            }
-            read => read.map(Data::Pooled),
-        };
-        read.map_err(|error| failed("read", &error))
+        let read = Buffer::read(self.context.vfs.disk(), &self.content(), range).await;
+        read.map(Data::Pooled)
+            .map_err(|error| failed("read", &error))
     }
 
     /// Whether its content begins with all the bytes of a published file.
@@ -184,11 +173,9 @@ impl Draft {
         let pieces = stream::iter((0..size).step_by(PIECE as usize));
         let pieces = pieces.map(|offset| async move {
             let piece = original.read_patiently(offset..offset + PIECE).await?;
-            let write = || {
-                let written = write_at(to, offset, &piece, EDITED_FOLIO);
-                ready(written.map_err(|error| failed("write", &error)))
-            };
-            self.context.with_room(to, PIECE, write).await
+            self.context
+                .write_into(to, offset, &piece, EDITED_FOLIO)
+                .await
         });
         pieces.buffer_unordered(PIECES).try_collect::<()>().await?;
         Ok(to.clone())
@@ -207,16 +194,26 @@ impl Draft {
 
 impl Changing<'_> {
     pub(crate) async fn write(self, offset: u64, bytes: &[u8]) -> Result<()> {
-        let writing = self.begin_writing().await?;
+        let writing = &Arc::new(self.begin_writing().await?);
         let range = offset..offset.saturating_add(bytes.len() as u64);
         let context = &self.context;
         context.reserve(&writing.file, &writing.room, range).await?;
-        let write = || ready(self.write_now(&writing, offset, bytes));
+        let write = || async move {
+            if let Some(_seat) = context.vfs.disk().try_seat() {
+                return self.write_now(writing, offset, bytes);
+            }
+            let (writing, bytes) = (writing.clone(), bytes.to_vec());
+            self.on_disk(bytes.len(), move |it| {
+                it.write_now(&writing, offset, &bytes)
+            })
+            .await
+        };
         context
             .with_room(&writing.file, bytes.len() as u64, write)
             .await
     }
 
+    /// Calls the disk on the current thread.
     pub(crate) fn write_now(self, writing: &Writing, offset: u64, bytes: &[u8]) -> Result<()> {
         let is_append = self.is_live()
             && writing
@@ -247,6 +244,11 @@ impl Changing<'_> {
             return self.empty().await;
         }
         let writing = self.begin_writing().await?;
+        self.on_disk(0, move |it| it.resize_now(&writing, size))
+            .await
+    }
+
+    fn resize_now(self, writing: &Writing, size: u64) -> Result<()> {
         let before = writing.file.metadata().map_or(u64::MAX, |file| file.len());
         let resized = writing.file.set_len(size);
         let event = if size == 0 {
@@ -300,30 +302,41 @@ impl Changing<'_> {
         if range.is_empty() {
             return Ok(());
         }
-        let length = range.end - range.start;
+        let (writing, length) = (Arc::new(writing), range.end - range.start);
         let allocate = || {
-            let allocated = fallocate(&writing.file, mode, range.start, length);
-            if allocated.is_err() && range.end > size {
-                // ext4 keeps what it could allocate, which may be all the free space of the disk.
-                let _ = writing.file.set_len(size);
-                writing.room.lock().discarded(size);
-            }
-            ready(allocated.map_err(|errno| failed("allocate space for", &errno.into())))
+            let (writing, range) = (writing.clone(), range.clone());
+            self.on_disk(0, move |it| it.allocate_now(&writing, mode, range))
         };
-        let allocated = context.with_room(&writing.file, length, allocate).await;
+        context.with_room(&writing.file, length, allocate).await
+    }
+
+    fn allocate_now(
+        self,
+        writing: &Writing,
+        mode: FallocateFlags,
+        range: Range<u64>,
+    ) -> Result<()> {
+        let size = self.attr().size;
+        let allocated = fallocate(&writing.file, mode, range.start, range.end - range.start);
+        if allocated.is_err() && range.end > size {
+            // ext4 keeps what it could allocate, which may be all the free space of the disk.
+            let _ = writing.file.set_len(size);
+            writing.room.lock().discarded(size);
+        }
         let has_grown = self.attr().size != size;
+        let zeroes = !(mode - FallocateFlags::KEEP_SIZE).is_empty();
         let mut state = self.edit();
-        if !what.is_empty() {
+        if zeroes {
             state.content.streaming.discarded(range.start);
             state.content.tracker.wrote(range);
         }
-        if !what.is_empty() || has_grown {
+        if zeroes || has_grown {
             state.change(Event::Wrote);
         }
-        allocated
+        allocated.map_err(|errno| failed("allocate space for", &errno.into()))
     }
 
-    /// Waits until the content may writing.
+    /// Waits until the content may change.
     async fn begin_writing(self) -> Result<Writing> {
         loop {
             let changing = self.state.lock().content.changing.clone();
@@ -413,7 +426,7 @@ impl Turn<'_> {
         is_another
     }
 
-    /// Gives the draft a local file that it may writing.
+    /// Gives the draft a local file that it may change.
     async fn own_content(&self) -> Result<()> {
         let (_rest, from) = self.rest().await;
         match self.unfetched() {

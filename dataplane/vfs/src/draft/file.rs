@@ -17,10 +17,14 @@ use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, object::forget_bytes};
 use forebay_types::{Attr, Code, ContentId, Fingerprint, Ino, MountId, Name, Ranges, Xattrs};
 use std::{
-    fs::File,
-    sync::{Arc, Weak, atomic::AtomicBool},
+    fs::{File, Metadata},
+    os::unix::fs::MetadataExt as _,
+    sync::{Arc, LazyLock, Weak, atomic::AtomicBool},
 };
-use tokio::sync::{Mutex, OnceCell, OwnedRwLockWriteGuard, RwLock};
+use tokio::{
+    runtime::Handle,
+    sync::{Mutex, OnceCell, OwnedRwLockWriteGuard, RwLock},
+};
 
 pub(crate) struct Draft {
     pub(crate) id: DraftId,
@@ -80,48 +84,6 @@ pub(super) struct DirtyCopy {
     pub(super) since_ns: i64,
 }
 
-/// What another process needs to continue with a draft.
-#[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub struct Snapshot {
-    pub record: DraftRecord,
-    /// `None`: it equals the published version, and has no local file.
-    pub content: Option<Arc<File>>,
-    pub dirty: Option<DirtySnapshot>,
-    /// The under store may lack something of it.
-    pub is_changed: bool,
-    /// Its name is claimed at the masters.
-    pub is_claimed: bool,
-    /// The kernel writes to the content by itself.
-    pub is_shared: bool,
-    /// Another writer has taken its name.
-    pub is_superseded: bool,
-}
-
-/// The dirty copy in a [`Snapshot`]: the present content, or an earlier one.
-#[derive(Clone, Debug)]
-pub struct DirtySnapshot {
-    pub content: Arc<File>,
-    /// It survives a power cut.
-    pub is_durable: bool,
-    /// Since when the under store has lacked it, nanoseconds since the Unix epoch.
-    pub since_ns: i64,
-}
-
-impl Snapshot {
-    pub(crate) fn unfetched(record: DraftRecord) -> Snapshot {
-        Snapshot {
-            record,
-            content: None,
-            dirty: None,
-            is_changed: false,
-            is_claimed: false,
-            is_shared: false,
-            is_superseded: false,
-        }
-    }
-}
-
 impl Content {
     pub(super) fn new(file: Arc<File>) -> Content {
         Content {
@@ -134,6 +96,25 @@ impl Content {
             original: Arc::default(),
         }
     }
+}
+
+impl Drop for Content {
+    /// The last `close` of a file without a name frees its blocks, which takes long if it is large or the disk stalls.
+    fn drop(&mut self) {
+        static NONE: LazyLock<Option<Arc<File>>> = LazyLock::new(|| no_content().ok());
+        let has_blocks = |file: Metadata| file.nlink() == 0 && file.blocks() > 0;
+        if self.file.metadata().is_ok_and(has_blocks)
+            && let (Ok(runtime), Some(none)) = (Handle::try_current(), NONE.clone())
+        {
+            let file = std::mem::replace(&mut self.file, none);
+            runtime.spawn_blocking(move || drop(file));
+        }
+    }
+}
+
+/// Stands in for the local file of an unfetched draft.
+pub(super) fn no_content() -> std::io::Result<Arc<File>> {
+    File::open("/dev/null").map(Arc::new)
 }
 
 impl Named for State {
@@ -288,68 +269,6 @@ impl Draft {
             reporting: Mutex::default(),
             users: parking_lot::Mutex::default(),
             state: Guarded::new(context.names.clone(), id, state),
-        }
-    }
-
-    /// Continues with the draft of an earlier process.
-    pub(crate) fn resume(
-        context: &Arc<Context>,
-        id: DraftId,
-        snapshot: Snapshot,
-    ) -> std::io::Result<Draft> {
-        let Snapshot { record, dirty, .. } = snapshot;
-        let custody = match (&snapshot.content, snapshot.is_shared, record.adopted) {
-            (None, ..) => Custody::Unfetched,
-            (_, true, _) => Custody::Shared,
-            (_, _, true) => Custody::Frozen,
-            _ => Custody::Own,
-        };
-        let progress = if snapshot.is_changed || dirty.is_some() {
-            Progress::resumed(custody)
-        } else {
-            Progress::unchanged(custody)
-        };
-        let file = match snapshot.content {
-            Some(file) => file,
-            None => Arc::new(File::open("/dev/null")?),
-        };
-        let mut state = State::new(context, record.clone(), file, progress);
-        if snapshot.is_superseded {
-            state.apply(Event::Tied(Tie::Superseded));
-        }
-        state.placed_in = None;
-        // What was announced may have changed.
-        state.content.streaming = Streaming::Off;
-        state.is_claimed = snapshot.is_claimed;
-        if let Some(dirty) = dirty {
-            state.unanswered = record.maybe_stored.then(|| dirty.content.clone());
-            state.dirty = Some(DirtyCopy {
-                id: ContentId::of(&dirty.content)?,
-                file: dirty.content,
-                record,
-                revision: Progress::INHERITED,
-                is_durable: dirty.is_durable,
-                since_ns: dirty.since_ns,
-            });
-        }
-        Ok(Draft::new(context, id, state))
-    }
-
-    pub(crate) fn snapshot(&self) -> Snapshot {
-        let state = self.state.lock();
-        let custody = state.progress.custody;
-        Snapshot {
-            record: state.record.clone(),
-            content: (custody != Custody::Unfetched).then(|| state.content.file.clone()),
-            dirty: state.dirty.as_ref().map(|dirty| DirtySnapshot {
-                content: dirty.file.clone(),
-                is_durable: dirty.is_durable,
-                since_ns: dirty.since_ns,
-            }),
-            is_changed: state.progress.is_changed(),
-            is_claimed: state.is_claimed,
-            is_shared: custody == Custody::Shared,
-            is_superseded: state.progress.tie == Tie::Superseded,
         }
     }
 

@@ -112,6 +112,18 @@ impl<'a> Changing<'a> {
         }
     }
 
+    /// Makes a change that calls the disk for so many `bytes`. It goes on when the caller gives up, so it has to include
+    /// its change of the state.
+    pub(super) async fn on_disk<T: Send + 'static>(
+        self,
+        bytes: usize,
+        change: impl FnOnce(Changing<'_>) -> T + Send + 'static,
+    ) -> T {
+        let draft = self.0.clone();
+        let disk = self.context.vfs.disk();
+        disk.write(bytes, move || change(Changing(&draft))).await
+    }
+
     /// Ends the draft if nobody needs it any more, and tells the front end. A change calls this by itself before a step that
     /// a successor of this process must know of.
     pub(super) async fn report(self) {

@@ -2,6 +2,7 @@
 
 use super::{
     context::Context,
+    disk::{failed, write_at},
     room::{Room, dense_size},
 };
 use forebay_client::{Reservation, Result};
@@ -43,6 +44,33 @@ impl Context {
     pub(super) async fn reserve_copy(&self, content: &Arc<File>, size: u64) -> Result<()> {
         self.reserve(content, &Mutex::new(Room::of(content)), 0..size)
             .await
+    }
+
+    /// Writes to a content that no program has yet, in pieces of `folio` bytes.
+    pub(super) async fn write_into(
+        &self,
+        content: &Arc<File>,
+        offset: u64,
+        bytes: &[u8],
+        folio: usize,
+    ) -> Result<()> {
+        let disk = self.vfs.disk();
+        let write = || async move {
+            let inline = disk
+                .try_seat()
+                .map(|_seat| write_at(content, offset, bytes, folio));
+            let written = if let Some(written) = inline {
+                written
+            } else {
+                let (content, bytes) = (content.clone(), bytes.to_vec());
+                disk.write(bytes.len(), move || {
+                    write_at(&content, offset, &bytes, folio)
+                })
+                .await
+            };
+            written.map_err(|error| failed("write", &error))
+        };
+        self.with_room(content, bytes.len() as u64, write).await
     }
 
     /// Makes a change that needs up to `bytes` of the disk. If that is full, cached files have to give way.

@@ -1,14 +1,10 @@
 //! Content that is written once, from start to end, and has no name until a worker has stored it.
 
-use super::{
-    context::Context,
-    disk::{FOLIO, failed, write_at},
-    room::Room,
-};
+use super::{context::Context, disk::FOLIO, room::Room};
 use forebay_client::Result;
 use forebay_types::MountId;
 use parking_lot::Mutex;
-use std::{fs::File, future::ready, sync::Arc};
+use std::{fs::File, sync::Arc};
 
 /// Nothing is left of it when it is dropped.
 pub(crate) struct Spool {
@@ -33,11 +29,7 @@ impl Spool {
         context
             .reserve(&self.file, &self.room, offset..offset + length)
             .await?;
-        let write = || {
-            let written = write_at(&self.file, offset, bytes, FOLIO);
-            ready(written.map_err(|error| failed("write", &error)))
-        };
-        context.with_room(&self.file, length, write).await?;
+        context.write_into(&self.file, offset, bytes, FOLIO).await?;
         self.size += length;
         Ok(())
     }

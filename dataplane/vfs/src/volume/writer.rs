@@ -99,7 +99,8 @@ impl Writer {
         let draft = self.draft().ok()?;
         let range = offset..offset.saturating_add(bytes.len() as u64);
         let fits = draft.check_locks().is_ok() && self.volume.quotas.try_charge(draft, range.end);
-        let writing = fits.then(|| draft.try_begin_writing(&range))??;
+        let _seat = fits.then(|| self.volume.vfs().disk().try_seat())??;
+        let writing = draft.try_begin_writing(&range)?;
         let guard = draft.guard();
         let written = guard.changing().write_now(&writing, offset, bytes);
         let needs_room = written.as_ref().is_err_and(|it| it.code == Code::NoSpace);

@@ -27,7 +27,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{FileKind, Ino};
-use forebay_vfs::Durability;
+use forebay_vfs::{Durability, seems_cached};
 use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise};
 use std::{
     num::NonZeroU64,
@@ -97,6 +97,10 @@ fn try_splice(
     else {
         return Some(reply);
     };
+    let seat = fs.disk().try_seat();
+    if seat.is_none() && !seems_cached(file, &range) {
+        return Some(reply);
+    }
     let owed = reply.spliced(file, range.clone());
     if owed.is_none() {
         fs.metrics.bytes_read.inc_by(length);
