@@ -104,7 +104,11 @@ fn sync_directory_of(root: &Root, path: &Path) -> Result<()> {
     let synced = root
         .file(directory, OFlags::RDONLY)
         .and_then(|directory| directory.sync_all());
-    synced.map_err(|error| at("write", directory, &error))
+    match synced {
+        // Another process has removed or renamed it since the change, which has happened all the same.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        synced => synced.map_err(|error| at("write", directory, &error)),
+    }
 }
 
 impl LocalStore {
@@ -468,10 +472,12 @@ impl StoreWriter for LocalStore {
             }
             sync_directory_of(&store.root, &target)?;
             sync_directory_of(&store.root, &source)?;
-            // Another process may have replaced either name in between.
-            present(&store.root, &target)?
+            // The rename has happened, even if another process has replaced or removed the file since. The version that was
+            // moved is then outdated, like any that others overwrite.
+            let moved = present(&store.root, &target)?;
+            Ok(moved
                 .filter(|moved| is_same_file(moved, &expected))
-                .ok_or_else(|| changed(&target))
+                .unwrap_or(expected))
         };
         self.change(rename).await
     }
@@ -531,6 +537,28 @@ mod tests {
     use crate::UnderStore as _;
     use std::fs;
     use std::os::unix::fs::symlink;
+
+    #[tokio::test]
+    async fn a_rename_succeeds_although_another_process_follows_it_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = LocalStore::new(dir.path().to_owned());
+        let [old, from, to] = ["old", "old/from", "to"].map(|name| dir.path().join(name));
+        for _ in 0..50 {
+            fs::create_dir(&old).unwrap();
+            fs::write(&from, "x").unwrap();
+            let version = store.stat(b"old/from").await.unwrap().fingerprint;
+            let (old, to) = (old.clone(), to.clone());
+            let follower = std::thread::spawn(move || {
+                while fs::remove_dir(&old).is_err() {
+                    std::thread::yield_now();
+                }
+                fs::remove_file(to).unwrap();
+            });
+            let renamed = store.rename(b"old/from", &version, b"to", &Precondition::Absent);
+            assert!(is_same_file(&renamed.await.unwrap(), &version));
+            follower.join().unwrap();
+        }
+    }
 
     #[tokio::test]
     async fn nothing_is_deleted_through_a_link_that_leaves_the_store() {
