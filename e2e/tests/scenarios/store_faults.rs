@@ -315,3 +315,24 @@ fn a_gateway_that_answers_404_causes_no_conflict_and_fakes_no_deletion() {
     fs::remove_file(world.at("file")).unwrap();
     assert_eq!(store.get("file"), None);
 }
+
+/// MinIO keeps an object in a directory, which it lists as a prefix between the removal of the two.
+#[test]
+fn a_removal_succeeds_although_a_listing_shows_its_object_as_a_directory() {
+    let world = World::new();
+    world.put_bytes("file", b"old");
+    let _local = world.local("64MiB", &["--option", "write=through"]);
+    assert!(world.at("file").is_file());
+    let deletion = world.server.inject(Fault::new(Effect::Hold).on(Op::Delete));
+    std::thread::scope(|scope| {
+        let removal = scope.spawn(|| std::fs::remove_file(world.at("file")));
+        assert!(deletion.wait_for_hits(1, std::time::Duration::from_secs(20)));
+        world.store.delete(BUCKET, "file").unwrap();
+        world.put_bytes("file/", b"");
+        world.fs(&["sync"], "");
+        world.store.delete(BUCKET, "file/").unwrap();
+        deletion.lift();
+        removal.join().unwrap().unwrap();
+    });
+    assert!(!world.at("file").exists());
+}

@@ -389,8 +389,16 @@ impl WriteThrough {
         if let Some(ino) = origin.extends {
             continue_from(&self.meta, ino, &mut op)?;
         }
+        let removed = match (&op, &made) {
+            (Op::Remove { parent, name }, Some(_)) => Some((*parent, name.clone())),
+            _ => None,
+        };
         let command = self.command(op, made.as_ref());
-        let reply = self.commit(request, command).await?;
+        let mut reply = self.commit(request, command).await;
+        if let Some((parent, name)) = removed {
+            reply = self.settle_removal((parent, &name), reply).await;
+        }
+        let reply = reply?;
         drop(changing);
         if let (Some(Change::Renamed(old, _renaming)), Reply::Attr(new)) = (&made, &reply)
             && new.kind == FileKind::Directory

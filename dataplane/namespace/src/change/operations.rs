@@ -10,7 +10,7 @@ use crate::{
     error::{Error, Result},
     sync::renames::Renaming,
 };
-use forebay_meta::{Moved, ObjectCopy, StoreRename};
+use forebay_meta::{Moved, ObjectCopy, Reply, StoreRename};
 use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Op};
 use forebay_ufs::{Copied, MAX_RENAMED};
 use std::sync::Arc;
@@ -157,6 +157,22 @@ impl WriteThrough {
             }
         }
         Err(contended(name))
+    }
+
+    /// Completes the removal of a file whose object is deleted, given the journal's answer. MinIO can list an object as a
+    /// directory while it deletes it, and a comparison may have put that in the place of the file.
+    pub(crate) async fn settle_removal(
+        &self,
+        (parent, name): (Ino, &Name),
+        reply: Result<Reply>,
+    ) -> Result<Reply> {
+        match reply {
+            Err(error) if error.code == Code::IsDirectory => {
+                self.sync.compare_name(parent, name).await?;
+                Ok(Reply::Done)
+            }
+            reply => reply,
+        }
     }
 
     async fn remove_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {

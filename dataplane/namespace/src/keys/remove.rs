@@ -94,20 +94,15 @@ impl KeyChanges {
                 }
                 deleted => deleted?,
             }
-            return match self
+            let made = self
                 .journal
                 .propose(Command::Made { op, moved: None })
+                .await;
+            return self
+                .through
+                .settle_removal((parent, &name), made)
                 .await
-            {
-                // The object is gone. MinIO can list it as a directory while it is deleted.
-                Err(error) if error.code == Code::IsDirectory => self
-                    .namespace
-                    .sync()
-                    .compare_name(parent, &name)
-                    .await
-                    .map(drop),
-                made => made.map(drop),
-            };
+                .map(drop);
         }
         let text = format!("'{name}' changes all the time in the under store");
         Err(Error::new(Code::Busy, text))
