@@ -27,6 +27,8 @@ const GROWTH: u64 = 16 << 20;
 pub(super) struct DirtyLog {
     dir: PathBuf,
     state: Mutex<State>,
+    /// Syncs the log. Tests let it fail.
+    sync_log: fn(&File) -> io::Result<()>,
 }
 
 #[derive(Debug, Default)]
@@ -150,6 +152,7 @@ impl DirtyLog {
         Ok(DirtyLog {
             dir: dir.to_owned(),
             state: Mutex::new(state),
+            sync_log: File::sync_data,
         })
     }
 
@@ -235,7 +238,11 @@ impl DirtyLog {
                 },
             );
             drop(state);
-            let synced = if is_durable { log.sync_data() } else { Ok(()) };
+            let synced = if is_durable {
+                (self.sync_log)(&log)
+            } else {
+                Ok(())
+            };
             if let (Err(_), Some(previous)) = (&synced, previous) {
                 // The caller goes back to the content of that record, so a restart must not find this one.
                 self.keep(content, inode, &previous[HEADER..], false)?;
@@ -344,6 +351,24 @@ mod tests {
         drop(device);
         keep(&Device::open(dir.path()).unwrap(), "d", "3");
         assert_eq!(after_restart(dir.path()), ["a=1", "b=2", "d=3"]);
+    }
+
+    #[test]
+    fn a_record_whose_sync_has_failed_is_not_found_by_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let device = Device::open(dir.path()).unwrap();
+        let (known, new) = (keep(&device, "a", "1"), device.create_unnamed().unwrap());
+        drop(device);
+        let log = DirtyLog {
+            sync_log: |_| Err(io::Error::other("the disk has failed")),
+            ..DirtyLog::open(dir.path()).unwrap()
+        };
+        for content in [known, new] {
+            let inode = content.metadata().unwrap().ino();
+            log.keep(&content, inode, b"2", true).unwrap_err();
+        }
+        assert_eq!(log.all().unwrap().len(), 1);
+        assert_eq!(after_restart(dir.path()), ["a=1"]);
     }
 
     #[test]
