@@ -125,11 +125,10 @@ impl<C: PartialEq> MountSpec<C> {
         self.options.get(COMMIT).map(String::as_str)
     }
 
-    /// Whether `link` makes a copy.
-    pub fn copies_links(&self) -> bool {
-        self.options
-            .get(LINKS)
-            .is_some_and(|value| value == LINKS_COPY)
+    /// Whether `link` makes a copy in a directory. By default it does so in those of tables, whose writers commit that way.
+    pub fn copies_links(&self, is_table: bool) -> bool {
+        let links = self.options.get(LINKS);
+        links.map_or(is_table, |value| value == LINKS_COPY)
     }
 
     /// Whether readers keep the version that they have opened.

@@ -301,7 +301,7 @@ pub(crate) const MARKERS: StoreOption = StoreOption::new(
 pub(crate) const LINKS: StoreOption = StoreOption::new(
     mount_option::LINKS,
     ValueType::OneOf(&["off", mount_option::LINKS_COPY]),
-    DefaultValue::Value("off"),
+    DefaultValue::Described("`copy` in table directories, else `off`"),
     "With `copy`, `link` copies a file in the store, and fails if the new name exists",
 )
 .since(Level::V0_4);

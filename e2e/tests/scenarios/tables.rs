@@ -1,11 +1,17 @@
 //! Strict metadata in a mount, while another program writes to the bucket.
 
-use crate::world::{BUCKET, World};
+use crate::{
+    world::{BUCKET, World, eventually},
+    writing::PATIENCE,
+};
 use forebay_testkit::{
     process::Forebay,
-    s3::{Effect, Fault, Op, Stats},
+    s3::{Backend as _, Effect, Fault, Op, Query, Stats},
 };
-use rustix::io::Errno;
+use rustix::{
+    fs::{CWD, RenameFlags, link, renameat_with},
+    io::Errno,
+};
 use std::{
     fs,
     process::{Command, Stdio},
@@ -282,4 +288,92 @@ fn explain_says_whether_a_path_is_strict_and_why() {
         let told = explain.output().unwrap();
         assert!(told.contains(verdict), "{told}");
     }
+}
+
+const DELTA: [&str; 2] = ["t/_delta_log/0.json", "t/day=1/old.parquet"];
+
+fn keys(world: &World, prefix: &str) -> Vec<String> {
+    let all = Query {
+        prefix: prefix.to_owned(),
+        delimiter: None,
+        after: None,
+        limit: 100,
+    };
+    let objects = world.store.list(BUCKET, &all).unwrap().objects;
+    objects.into_iter().map(|(key, _)| key).collect()
+}
+
+/// The two ways to give a commit a name that must be free.
+fn commit(world: &World, by_link: bool, name: &str) -> Result<(), Errno> {
+    let [from, to] = [&format!("{name}#1"), name].map(|it| world.at(&format!("t/_delta_log/{it}")));
+    fs::write(&from, "commit").unwrap();
+    if by_link {
+        return link(from, to);
+    }
+    renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)
+}
+
+#[test]
+fn a_commit_reaches_the_store_after_the_data_of_its_table_and_waits_for_no_other() {
+    for by_link in [true, false] {
+        let world = with_objects(DELTA);
+        let _local = world.local("64MiB", &["--option", "write=back"]);
+        let hold = |key| Fault::new(Effect::Hold).on(Op::Put).below(key);
+        let [other, data] = ["other", "t/day=1/"].map(|key| world.server.inject(hold(key)));
+        for name in ["other", "t/day=1/new.parquet"] {
+            fs::write(world.at(name), "rows").unwrap();
+        }
+        std::thread::scope(|scope| {
+            let committing = scope.spawn(|| {
+                commit(&world, by_link, "1.json").unwrap();
+                (keys(&world, "t/day=1/n"), keys(&world, "t/_delta_log/1"))
+            });
+            assert!(data.wait_for_hits(1, PATIENCE));
+            eventually("the commit is staged", PATIENCE, || {
+                !keys(&world, "t/_delta_log/1").is_empty()
+            });
+            assert_eq!(keys(&world, "t/_delta_log/1"), ["t/_delta_log/1.json#1"]);
+            data.lift();
+            let (data, log) = committing.join().unwrap();
+            assert_eq!(data, ["t/day=1/new.parquet"]);
+            assert_eq!(log[0], "t/_delta_log/1.json");
+        });
+        other.lift();
+    }
+}
+
+#[test]
+fn the_store_decides_whether_the_name_of_a_commit_is_free() {
+    for by_link in [true, false] {
+        let world = with_objects(DELTA);
+        let _local = world.local(
+            "64MiB",
+            &["--option", "write=back", "--option", "sync=never"],
+        );
+        walk(&world, "t");
+        world.put_bytes("t/_delta_log/1.json", b"outside");
+        assert_eq!(commit(&world, by_link, "1.json"), Err(Errno::EXIST));
+        assert_eq!(
+            fs::read(world.at("t/_delta_log/1.json")).unwrap(),
+            b"outside"
+        );
+    }
+}
+
+#[test]
+fn link_copies_only_in_tables_and_not_where_it_is_switched_off() {
+    let world = with_objects(DELTA.into_iter().chain(["plain/file"]));
+    let local = world.local("64MiB", &["--option", "write=through"]);
+    assert_eq!(commit(&world, true, "1.json"), Ok(()));
+    assert_eq!(
+        link(world.at("plain/file"), world.at("plain/link")),
+        Err(Errno::PERM)
+    );
+    drop(local);
+    let world = with_objects(DELTA);
+    let _local = world.local(
+        "64MiB",
+        &["--option", "write=through", "--option", "links=off"],
+    );
+    assert_eq!(commit(&world, true, "1.json"), Err(Errno::PERM));
 }

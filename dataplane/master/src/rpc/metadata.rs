@@ -288,8 +288,10 @@ impl Metadata for MetadataService {
             return Ok(Response::new(v1::BehaviorResponse::default()));
         };
         let options = &mount.spec.options;
+        let table_prefix = term.namespace.sync().prefix_of_table(ino)?;
         Ok(Response::new(v1::BehaviorResponse {
-            copies_links: mount.spec.copies_links(),
+            copies_links: mount.spec.copies_links(table_prefix.is_some()),
+            table_prefix: table_prefix.map(|length| length as u32),
             shows_symlinks: options
                 .get(SYMLINKS)
                 .is_some_and(|value| value == SYMLINKS_SHOW),

@@ -95,12 +95,13 @@ impl WriteThrough {
         ) else {
             return Ok(None);
         };
+        let is_table = self.sync.prefix_of_table(parent)?.is_some();
         if file.mount != mount
             || self.meta.lookup(parent, name)?.is_some()
             || self
                 .meta
                 .mount(mount)
-                .is_none_or(|it| !it.spec.copies_links())
+                .is_none_or(|it| !it.spec.copies_links(is_table))
         {
             return Ok(None);
         }

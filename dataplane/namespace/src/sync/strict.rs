@@ -146,6 +146,19 @@ impl Sync {
         Some(move |name: &[u8]| markers.contains(&[&prefix, name].concat()))
     }
 
+    /// For a table directory, strict or not: the length of what the keys of the whole table begin with.
+    pub fn prefix_of_table(&self, dir: Ino) -> Result<Option<usize>> {
+        let meta = &self.context.meta;
+        let is_stored = |state: &DirState| {
+            let mount = state.mount.and_then(|mount| meta.mount(mount));
+            mount.is_some_and(|mount| !mount.spec.is_scratch())
+        };
+        match meta.dir_state(dir)?.filter(is_stored) {
+            Some(state) => self.strict.tables.prefix_of_table(dir, &state),
+            None => Ok(None),
+        }
+    }
+
     /// Says whether a directory is strict, and why.
     pub fn explain_strictness(&self, dir: Ino) -> Result<String> {
         let state = self.context.dir_state(dir)?;

@@ -6,7 +6,10 @@
 use super::{context::Context, freshness::Role};
 use crate::error::Result;
 use forebay_meta::{DirState, Invalidated};
-use forebay_types::{FileKind, Ino, Name, strict::is_columnar};
+use forebay_types::{
+    FileKind, Ino, Name,
+    strict::{Scope, is_columnar},
+};
 use quick_cache::sync::Cache;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -162,6 +165,27 @@ impl Tables {
         }
         self.mark_above(&levels);
         Ok(role)
+    }
+
+    /// The length of the key prefix of the table to which a directory belongs.
+    pub(super) fn prefix_of_table(&self, dir: Ino, state: &DirState) -> Result<Option<usize>> {
+        let role = self.role(dir, state)?;
+        if role.scope() != Scope::Everything {
+            return Ok(None);
+        }
+        let mut length = state.prefix.len();
+        for (level, name) in self.levels(dir, state)? {
+            let Some(name) = name else { break };
+            let is_top = match role {
+                Role::Format(_) => self.format(level)?.is_some(),
+                _ => !is_partition(name.as_bytes()),
+            };
+            if is_top {
+                break;
+            }
+            length = length.saturating_sub(name.as_bytes().len() + 1);
+        }
+        Ok(Some(length))
     }
 
     /// A directory and those above it in its mount, the nearest first.

@@ -22,10 +22,15 @@ impl Default for Behaviors {
 impl Namespace {
     /// That of the mount of an inode. Without masters, it is the last answer, or that of a mount without options.
     pub async fn behavior(&self, ino: Ino) -> Result<BehaviorResponse> {
-        let (view, known) = (&self.view, self.view.behaviors.0.get(&ino));
-        if let Some((_, answer)) = known.filter(|(at, _)| at.elapsed() < VALID) {
-            return Ok(answer);
+        match self.view.behaviors.0.get(&ino) {
+            Some((at, answer)) if at.elapsed() < VALID => Ok(answer),
+            _ => self.present_behavior(ino).await,
         }
+    }
+
+    /// The same without the cache, because a directory can become one of a table at any time.
+    pub(crate) async fn present_behavior(&self, ino: Ino) -> Result<BehaviorResponse> {
+        let (view, known) = (&self.view, self.view.behaviors.0.get(&ino));
         let ask = || {
             let mut metadata = view.master.metadata();
             async move { metadata.behavior(BehaviorRequest { ino: ino.0 }).await }

@@ -59,6 +59,7 @@
 //! down. Without a successor, the worker commits the dirty files, and other drafts are lost; nobody was promised more.
 
 mod attributes;
+mod commits;
 mod compat;
 mod files;
 mod holder;

@@ -390,7 +390,12 @@ impl Volume {
         (parent, name): Place,
         at: (MountId, &Bytes),
     ) -> Result<()> {
-        if !self.namespace().behavior(parent).await?.copies_links {
+        if !self
+            .namespace()
+            .present_behavior(parent)
+            .await?
+            .copies_links
+        {
             let text = format!(
                 "cannot link '{name}': stores have no hard links, but the mount option links=copy makes copies instead"
             );
@@ -399,8 +404,13 @@ impl Volume {
         self.context.check_locks(parent)?;
         let mut attr = self.attr(target).await?.value;
         self.quotas.charge_key(at, attr.size, attr.size).await?;
-        if let Target::Draft(id) = target {
-            let draft = self.draft(id)?;
+        // First, because it ends when it is uploaded.
+        let draft = match target {
+            Target::Draft(id) => Some(self.draft(id)?),
+            Target::Inode(_) => None,
+        };
+        self.prepare_commit(parent).await?;
+        if let Some(draft) = draft {
             self.queue.commit_now(&draft).await?;
             attr.ino = draft.ino();
         }

@@ -58,6 +58,9 @@ impl Volume {
             self.retain(&moved).await?;
         }
         self.retain(&replaced).await?;
+        let has_written = || !self.drafts.written().is_empty();
+        // Only the store can say whether another writer has taken the name of a commit.
+        let is_commit = no_replace && has_written() && self.prepare_commit(to.0).await?;
         let changes_directory = from.0 != to.0
             && moved
                 .draft
@@ -67,10 +70,12 @@ impl Volume {
             .await
             .transpose()?;
         if let Some(draft) = &moved.draft {
-            if !draft.is_dirty() && draft.rules().moves == Answerer::Draft {
+            if !is_commit && !draft.is_dirty() && draft.rules().moves == Answerer::Draft {
                 self.make_dirty(draft).await;
             }
-            let is_local = async || self.rename_dirty(draft, to, no_replace, &replaced).await;
+            let is_local = async || {
+                Result::Ok(!is_commit && self.rename_dirty(draft, to, no_replace, &replaced).await?)
+            };
             // The under store can rename only what it has. Its refusal settles an upload that had no answer.
             let is_local = is_local().await?
                 || match self.queue.commit_now(draft).await {
