@@ -83,13 +83,14 @@ impl DraftRecord {
     }
 
     /// The file under the name that it gets after a conflict. `None`: it has no name, or that would be too long.
-    pub fn beside(&self) -> Option<DraftRecord> {
+    pub fn beside(&self, is_in_table: bool) -> Option<DraftRecord> {
         let (parent, name) = self.place.as_ref()?;
-        let suffix = format!(".conflict-{}", self.attr.mtime_ns);
-        let name = Name::new([name.as_bytes(), suffix.as_bytes()].concat()).ok()?;
+        let copy = name.conflict_copy(self.attr.mtime_ns, is_in_table).ok()?;
+        // The key of a scratch file need not end with its name, and is not used again.
+        let dir = self.key.strip_suffix(name.as_bytes()).unwrap_or(&self.key);
         Some(DraftRecord {
-            place: Some((*parent, name)),
-            key: [&self.key[..], suffix.as_bytes()].concat().into(),
+            key: [dir, copy.as_bytes()].concat().into(),
+            place: Some((*parent, copy)),
             stored: None,
             conflict: true,
             ..self.clone()

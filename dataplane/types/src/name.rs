@@ -58,6 +58,13 @@ impl Name {
     pub fn into_bytes(self) -> Bytes {
         self.0
     }
+
+    /// The name of a version that has lost this one at a time. In a table directory it starts with `_`, so that engines skip it.
+    pub fn conflict_copy(&self, time_ns: i64, is_in_table: bool) -> Result<Name, NameError> {
+        let prefix = if is_in_table { "_" } else { "" };
+        let suffix = format!(".conflict-{time_ns}");
+        Name::new([prefix.as_bytes(), self.as_bytes(), suffix.as_bytes()].concat())
+    }
 }
 
 impl TryFrom<Bytes> for Name {

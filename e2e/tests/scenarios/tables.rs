@@ -377,3 +377,18 @@ fn link_copies_only_in_tables_and_not_where_it_is_switched_off() {
     );
     assert_eq!(commit(&world, true, "1.json"), Err(Errno::PERM));
 }
+
+#[test]
+fn engines_skip_the_name_of_a_conflict_copy_in_a_table() {
+    let world = with_objects(DELTA);
+    let _local = world.local("64MiB", &["--option", "write=through"]);
+    let mut file = fs::File::create(world.at(DELTA[1])).unwrap();
+    std::io::Write::write_all(&mut file, b"mine").unwrap();
+    world.put_bytes(DELTA[1], b"outside");
+    assert_eq!(rustix::fs::fsync(&file), Err(Errno::STALE));
+    drop(file);
+    let [copy, winner] = names(&world, "t/day=1").try_into().unwrap();
+    assert!(copy.starts_with("_old.parquet.conflict-"), "{copy}");
+    let read = |name| fs::read(world.at(&format!("t/day=1/{name}"))).unwrap();
+    assert_eq!([copy, winner].map(read), [&b"mine"[..], b"outside"]);
+}

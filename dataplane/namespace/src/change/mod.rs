@@ -109,7 +109,7 @@ impl WriteThrough {
     pub fn concerns(&self, op: &Op, origin: Origin) -> bool {
         self.mounts.is_writable(self.mount_of(op)) || origin.extends.is_some()
             || self.keys.is_locked(&self.subtrees(&names(op))) || target(op).and_then(|name| self.key_of(name)).is_some_and(|(mount, key)| self.runner.doubts(mount, &key, origin.since))
-            || target(op).is_some_and(|(dir, name)| self.require_in_tree(dir).is_err() || publication::winner_of(name).is_some())
+            || target(op).is_some_and(|(dir, name)| self.require_in_tree(dir).is_err() || publication::winners_of(name).next().is_some())
 // Last, because a rename holds its lock until the tree has the new keys.
             || self.check_published(op).is_err()
     }

@@ -8,13 +8,17 @@ use crate::{
 use forebay_meta::Command;
 use forebay_types::{Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs};
 
-/// The name that a conflict copy has lost.
-pub(super) fn winner_of(name: &Name) -> Option<Name> {
-    let (name, rest) = name
-        .as_bytes()
-        .split_at(name.as_bytes().iter().rposition(|byte| *byte == b'.')?);
-    rest.starts_with(b".conflict-")
-        .then(|| Name::new(name.to_vec()).ok())?
+/// The names that a conflict copy may have lost. In a table directory, it has got a `_` in front.
+pub(super) fn winners_of(name: &Name) -> impl Iterator<Item = Name> {
+    let name = name.as_bytes();
+    let parts = name
+        .iter()
+        .rposition(|byte| *byte == b'.')
+        .map(|at| name.split_at(at));
+    let plain = parts.and_then(|(plain, rest)| rest.starts_with(b".conflict-").then_some(plain));
+    let both = [plain, plain.and_then(|plain| plain.strip_prefix(b"_"))];
+    both.into_iter()
+        .filter_map(|name| Name::new(name?.to_vec()).ok())
 }
 
 impl WriteThrough {
@@ -60,10 +64,10 @@ impl WriteThrough {
             }
             return Ok(());
         }
-        if let Some(winner) = winner_of(name)
-            && let Err(error) = self.sync.compare_surprising(*parent, &winner).await
-        {
-            tracing::debug!(%error, "the other version of a conflict shows after the sync interval");
+        for winner in winners_of(name) {
+            if let Err(error) = self.sync.compare_surprising(*parent, &winner).await {
+                tracing::debug!(%error, "the other version of a conflict shows after the sync interval");
+            }
         }
         let replaced = replaces
             .clone()

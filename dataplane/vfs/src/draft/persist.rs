@@ -466,7 +466,9 @@ impl Turn<'_> {
         }
         match first {
             Err(error) if error.code == Code::Stale && !record.conflict => {
-                let beside = record.beside().ok_or(error)?;
+                let dir = self.context.vfs.namespace().present_behavior(self.within());
+                let is_in_table = dir.await.is_ok_and(|dir| dir.table_prefix.is_some());
+                let beside = record.beside(is_in_table).ok_or(error)?;
                 let content = upload(&written, &beside.key, None).await?;
                 self.set_conflict(record, beside);
                 Ok(content)

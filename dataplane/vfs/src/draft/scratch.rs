@@ -111,7 +111,7 @@ impl Turn<'_> {
         if published
             .as_ref()
             .is_err_and(|error| error.code == Code::AlreadyExists)
-            && let Some(beside) = record.beside()
+            && let Some(beside) = record.beside(false)
         {
             published = self.publish(&beside, content.clone(), None, 0).await;
             if published.is_ok() {

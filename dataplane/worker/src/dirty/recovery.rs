@@ -224,7 +224,7 @@ impl Recovery {
                     }
                     engine
                         .uploads
-                        .upload_beside(&content, &record, conflict)
+                        .upload_beside(&content, &record, (conflict, &self.master))
                         .await?
                 }
                 stored => stored?,

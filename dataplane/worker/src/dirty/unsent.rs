@@ -186,7 +186,7 @@ impl UnsentService {
             Err(conflict) if conflict.code == Code::Stale => {
                 engine
                     .uploads
-                    .upload_beside(&content, &record, conflict)
+                    .upload_beside(&content, &record, (conflict, &self.master))
                     .await?
             }
             stored => stored?,

@@ -17,9 +17,10 @@ use crate::{
 use bytes::Bytes;
 use early::EarlyPuts;
 use forebay_cache::Store;
-use forebay_client::{DraftRecord, Error, Result, Upload, disk::Disk};
+use forebay_client::{DraftRecord, Error, Master, Result, Upload, disk::Disk};
+use forebay_proto::v1::BehaviorRequest;
 use forebay_service::Shutdown;
-use forebay_types::{Code, Fingerprint, Ranges, ShownMount};
+use forebay_types::{Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
 use forebay_ufs::{Limits, PART_SIZE, Part, Precondition, StoreWriter, UnderStore, UploadId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
@@ -68,6 +69,21 @@ pub(crate) struct Uploads {
 struct Multipart {
     started: Incomplete,
     parts: Vec<Part>,
+}
+
+/// Whether a file is in a table directory. If the masters do not say, as to a node without a volume there, its name decides.
+async fn is_in_table(master: &Master, record: &DraftRecord) -> bool {
+    let Some((dir, name)) = &record.place else {
+        return false;
+    };
+    let ask = || {
+        let mut metadata = master.metadata();
+        async move { metadata.behavior(BehaviorRequest { ino: dir.0 }).await }
+    };
+    match master.retrying("options", ask).await {
+        Ok(answer) => answer.get_ref().table_prefix.is_some(),
+        Err(_) => is_columnar(name.as_bytes()),
+    }
 }
 
 impl Uploads {
@@ -186,9 +202,10 @@ impl Uploads {
         &self,
         content: &Arc<File>,
         record: &DraftRecord,
-        conflict: Error,
+        (conflict, master): (Error, &Master),
     ) -> Result<DraftRecord> {
-        let beside = record.beside().ok_or(conflict)?;
+        let beside = record.beside(is_in_table(master, record).await);
+        let beside = beside.ok_or(conflict)?;
         tracing::warn!(kept = %beside.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
         self.upload_record(content, beside).await
     }

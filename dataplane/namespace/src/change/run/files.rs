@@ -11,6 +11,7 @@ use crate::{
 use forebay_meta::{Command, Relocate, Relocation, RelocationState};
 use forebay_types::{
     Code, ContentVersion, FileId, FileRef, Fingerprint, Ino, MountId, MovePolicy, Name, Side,
+    strict::is_columnar,
 };
 use forebay_ufs::{
     Object, PART_SIZE, Request, UnderStore, copy_object, create_parent, has_same_bytes,
@@ -257,11 +258,12 @@ impl Runner {
                     }
                 }
                 Step::Preserve(version) => {
-                    let kept = [
-                        key,
-                        format!(".conflict-{}", self.journal.now_ns()).as_bytes(),
-                    ]
-                    .concat();
+                    let start = key.iter().rposition(|byte| *byte == b'/');
+                    let (dir, name) = key.split_at(start.map_or(0, |at| at + 1));
+                    // Only its key is known here, so its name decides whether it belongs to a table.
+                    let copy = Name::new(name.to_vec())?
+                        .conflict_copy(self.journal.now_ns(), is_columnar(name))?;
+                    let kept = [dir, copy.as_bytes()].concat();
                     scope
                         .send(
                             missed,

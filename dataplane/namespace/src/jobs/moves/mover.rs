@@ -382,9 +382,11 @@ impl Mover<'_> {
     /// Copies the version of the secondary store to a conflict name in the target store.
     async fn keep_beside(&self, subject: &Subject, version: &Fingerprint) -> Result<Fingerprint> {
         self.require_unlinked(&subject.source.key).await?;
-        let suffix = format!(".conflict-{}", self.route.context.journal.now_ns());
-        let name = Name::new([subject.place.1.as_bytes(), suffix.as_bytes()].concat())?;
-        let key = Bytes::from([&subject.source.key, suffix.as_bytes()].concat());
+        let (context, (dir, own)) = (&self.route.context, &subject.place);
+        let is_in_table = context.namespace.sync().prefix_of_table(*dir)?.is_some();
+        let name = own.conflict_copy(context.journal.now_ns(), is_in_table)?;
+        let prefix = &subject.source.key[..subject.source.key.len() - own.as_bytes().len()];
+        let key = Bytes::from([prefix, name.as_bytes()].concat());
         let copy = self
             .crew
             .copy(self.task(subject, (Side::Secondary, version), key.clone(), None))
