@@ -7,7 +7,7 @@
 pub(crate) mod bed;
 mod ledger;
 pub(crate) mod one_node;
-mod processes;
+pub(crate) mod processes;
 mod promises;
 pub(crate) mod steps;
 pub(crate) mod two_nodes;

@@ -15,7 +15,7 @@ use std::{
 };
 use walkdir::WalkDir;
 
-pub(crate) const CALLS: [(Call, usize); 32] = [
+pub(crate) const CALLS: [(Call, usize); 33] = [
     (Call::Save, 6),
     (Call::Append, 3),
     (Call::Cat, 3),
@@ -37,7 +37,8 @@ pub(crate) const CALLS: [(Call, usize); 32] = [
     (Call::Read, 6),
     (Call::Resize, 5),
     (Call::Map, 1),
-    (Call::Sync, 6),
+    (Call::Sync, 4),
+    (Call::Restart, 4),
     (Call::Fstat, 4),
     (Call::Fchmod, 1),
     (Call::Duplicate, 1),
@@ -279,6 +280,18 @@ impl Run<'_> {
             Open => self.open(number, step)?,
             Write | Read | Resize | Map | Sync | Fstat | Fchmod | Duplicate | Flock | Fcntl
             | Close | Park | Fork => effects = self.by_descriptor(number, step)?,
+            Restart => {
+                for call in [Sync, Resize] {
+                    self.take(
+                        number,
+                        Step {
+                            call,
+                            offset: 0,
+                            ..step
+                        },
+                    )?;
+                }
+            }
             Unpark => drop(self.call(step.process, "unpark()")?),
             EndHeir => {
                 drop(self.call(step.process, "end_heir()")?);

@@ -7,15 +7,15 @@ use std::{path::Path, time::Duration};
 const HANG: Duration = Duration::from_secs(40);
 
 /// The process that makes the calls by path. It keeps no descriptor, so each `close` of it saves a file.
-pub(super) const BY_PATH: usize = 2;
+pub(crate) const BY_PATH: usize = 2;
 
 /// What a call has returned, or the name of its errno.
-pub(super) type Outcome = Result<String, String>;
+pub(crate) type Outcome = Result<String, String>;
 
-pub(super) struct Processes([Program; 3]);
+pub(crate) struct Processes([Program; 3]);
 
 impl Processes {
-    pub(super) fn start(at: &Path) -> Processes {
+    pub(crate) fn start(at: &Path) -> Processes {
         let calls = serde_json::to_string(include_str!("calls.py")).unwrap();
         let mut programs = [(); 3].map(|()| Program::start(at));
         for program in &mut programs {
@@ -25,7 +25,7 @@ impl Processes {
     }
 
     /// Evaluates an expression with the functions of `calls.py`.
-    pub(super) fn call(&mut self, process: usize, expression: &str) -> Outcome {
+    pub(crate) fn call(&mut self, process: usize, expression: &str) -> Outcome {
         let program = &mut self.0[process];
         program.send(&format!("print('=', {expression}, sep='')"));
         let answer = program.answer_within(HANG).ok_or("no answer")?;

@@ -30,6 +30,8 @@ pub(crate) enum Call {
     /// Writes through a mapping, and syncs it.
     Map,
     Sync,
+    /// Syncs a file, and then empties it.
+    Restart,
     Fstat,
     Fchmod,
     Duplicate,

@@ -9,7 +9,7 @@ use super::{
 };
 use std::time::Duration;
 
-pub(crate) const CALLS: [(Call, usize); 21] = [
+pub(crate) const CALLS: [(Call, usize); 22] = [
     (Call::Save, 8),
     (Call::Append, 3),
     (Call::Cat, 6),
@@ -27,7 +27,8 @@ pub(crate) const CALLS: [(Call, usize); 21] = [
     (Call::Write, 22),
     (Call::Read, 5),
     (Call::Resize, 4),
-    (Call::Sync, 4),
+    (Call::Sync, 3),
+    (Call::Restart, 4),
     (Call::Fstat, 3),
     (Call::Close, 7),
     (Call::Rest, 1),
@@ -262,6 +263,18 @@ impl Run<'_> {
                 let fit = self.open.iter().filter(|it| it.flags.allow(step.call));
                 if let Some(used) = Step::pick(step.descriptor, fit).copied() {
                     self.by_descriptor(number, step.call, used, step.offset % 3)?;
+                }
+            }
+            Restart => {
+                for call in [Sync, Resize] {
+                    self.take(
+                        number,
+                        Step {
+                            call,
+                            offset: 0,
+                            ..step
+                        },
+                    )?;
                 }
             }
             Rename | RenameDirectory | Exchange | Link => self.rename(step)?,
