@@ -168,7 +168,14 @@ impl WriteThrough {
         reply: Result<Reply>,
     ) -> Result<Reply> {
         match reply {
-            Err(error) if error.code == Code::IsDirectory => {
+            Ok(Reply::Refused {
+                code: Code::IsDirectory,
+                ..
+            })
+            | Err(Error {
+                code: Code::IsDirectory,
+                ..
+            }) => {
                 self.sync.compare_name(parent, name).await?;
                 Ok(Reply::Done)
             }
