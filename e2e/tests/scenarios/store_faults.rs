@@ -2,12 +2,12 @@
 
 use crate::{
     store::Store,
-    world::{World, assert_same, eventually, read_range},
+    world::{BUCKET, World, assert_same, eventually, read_range},
 };
 use forebay_client::Master;
 use forebay_proto::v1::PathRequest;
 use forebay_rpc::Dialer;
-use forebay_testkit::s3::{Effect, Fault, Op};
+use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
 use forebay_types::Address;
 use std::{
     fs,
@@ -325,7 +325,7 @@ fn a_removal_succeeds_although_a_listing_shows_its_object_as_a_directory() {
     assert!(world.at("file").is_file());
     let deletion = world.server.inject(Fault::new(Effect::Hold).on(Op::Delete));
     std::thread::scope(|scope| {
-        let removal = scope.spawn(|| std::fs::remove_file(world.at("file")));
+        let removal = scope.spawn(|| fs::remove_file(world.at("file")));
         assert!(deletion.wait_for_hits(1, std::time::Duration::from_secs(20)));
         world.store.delete(BUCKET, "file").unwrap();
         world.put_bytes("file/", b"");

@@ -5,7 +5,10 @@ use crate::{
     world::{BUCKET, eventually},
     writing::{BACK, PATIENCE, noise},
 };
-use forebay_testkit::s3::{Effect, Fault, Op};
+use forebay_testkit::{
+    http, port,
+    s3::{Effect, Fault, Op},
+};
 use std::{
     fs::{self, File, OpenOptions},
     io::Write as _,
@@ -210,4 +213,24 @@ fn what_waits_finds_its_bucket_again() {
     assert_eq!(store.get("one/file"), None);
     let _local = mount("one");
     store.assert_has("one/file", "waits");
+}
+
+#[test]
+fn a_refused_rename_of_its_directory_leaves_no_file_counted_as_dirty() {
+    let store = Store::bucket(BACK);
+    let (world, address) = (&store.world, port::reserve().unwrap().to_string());
+    store.put("full/file", b"");
+    let _local = store.mount_with(&["--http", &address]);
+    fs::create_dir(world.at("dir")).unwrap();
+    // The queue waits for a while after this failure, so the rename uploads the file.
+    let refusal = Fault::new(Effect::AccessDenied).on(Op::Put).times(1);
+    let refusal = world.server.inject(refusal);
+    fs::write(world.at("dir/file"), "data").unwrap();
+    assert!(refusal.wait_for_hits(1, PATIENCE));
+    fs::rename(world.at("dir"), world.at("full")).unwrap_err();
+    assert_eq!(store.get("dir/file").unwrap(), b"data");
+    eventually("no file is counted", PATIENCE, || {
+        let (_, metrics) = http::get(&address, "/metrics").unwrap();
+        http::metric(&metrics, "forebay_fuse_pending_files") as u64 == 0
+    });
 }

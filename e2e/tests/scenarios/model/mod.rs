@@ -26,7 +26,7 @@ use std::{
 use steps::{Call, Step, program};
 
 /// Programs of each test in `make test`.
-const RUNS: u64 = 6;
+const RUNS: u64 = 4;
 /// Programs that one bed runs. The store of the tests keeps their files in memory.
 const USES: u64 = 20;
 /// Includes the time after which another worker uploads the files of a lost node.

@@ -24,6 +24,7 @@ mod restore;
 mod scratch;
 mod settings;
 mod sub_paths;
+mod ties;
 mod training;
 mod write_back;
 mod writers;
