@@ -250,7 +250,8 @@ impl Turn<'_> {
         self.edit().apply(Event::Superseded);
     }
 
-    async fn set_key(&self, place: Place, key: Bytes) {
+    /// Gives it another name and key, but leaves its base.
+    pub(crate) async fn set_key(&self, place: Place, key: Bytes) {
         {
             let record = &mut self.edit().record;
             (record.place, record.key) = (Some(place), key);

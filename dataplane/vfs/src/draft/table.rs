@@ -1,7 +1,11 @@
 //! The drafts of a volume, by id and by name. A draft gets and loses its users while the table is locked.
 
 use super::{
-    context::DraftId, file::Draft, name_index::NameIndex, progress::Answerer, users::Role,
+    context::{DraftId, Place},
+    file::Draft,
+    name_index::NameIndex,
+    progress::Answerer,
+    users::Role,
 };
 use forebay_types::{Ino, Name};
 use parking_lot::Mutex;
@@ -114,6 +118,15 @@ impl Drafts {
     /// The draft with a name, even if it is only read.
     pub(crate) fn at(&self, dir: Ino, name: &Name) -> Option<Arc<Draft>> {
         self.find(name, true, |draft| draft.is_at(dir, name))
+    }
+
+    /// The drafts that have left a name to another writer.
+    pub(crate) fn superseded_at(&self, (dir, name): &Place) -> Vec<Arc<Draft>> {
+        let ids = self.names.get(name).into_iter();
+        let named = ids.filter_map(|id| self.get(id));
+        named
+            .filter(|it| it.is_at(*dir, name) && !it.has_name())
+            .collect()
     }
 
     /// The drafts in a directory that are written.

@@ -31,6 +31,12 @@ impl Volume {
 
     /// Renames a file or a directory. With `no_replace`, at most one of several nodes gets the new name.
     pub async fn rename(&self, from: &Place, to: &Place, no_replace: bool) -> Result<()> {
+        self.move_name(from, to, no_replace).await?;
+        self.carry_superseded(&[(from, to)]).await;
+        Ok(())
+    }
+
+    async fn move_name(&self, from: &Place, to: &Place, no_replace: bool) -> Result<()> {
         self.context.check_locks(from.0)?;
         self.context.check_locks(to.0)?;
         let moved = self.named(from.0, &from.1).await?;
@@ -308,6 +314,8 @@ impl Volume {
         self.change_links(&dirs, || swap, &both, None).await?;
         self.follow_name(&both[0], &one, &other).await;
         self.follow_name(&both[1], &other, &one).await;
+        self.carry_superseded(&[(&one, &other), (&other, &one)])
+            .await;
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Finds out when another writer has taken the name of a file that is open for writing here, but has no changes.
 
 use super::shared::Volume;
-use crate::draft::{Draft, Turn};
+use crate::draft::{Draft, Place, Save, Turn};
 use forebay_client::Result;
 use forebay_types::{Attr, Ino, Name};
 use std::sync::Arc;
@@ -47,6 +47,27 @@ impl Volume {
             tracing::debug!(%error, %name, "cannot compare an open file with what has its name");
         }
         Some(draft).filter(|draft| draft.has_name())
+    }
+
+    /// Lets superseded drafts follow the renames of their names, so that their conflict copies end up beside the other version.
+    /// If that fails, they end up at the old name.
+    pub(super) async fn carry_superseded(&self, renames: &[(&Place, &Place)]) {
+        let drafts = renames.iter().flat_map(|(from, to)| {
+            let drafts = self.drafts.superseded_at(from).into_iter();
+            drafts.map(move |draft| (draft, *to))
+        });
+        let drafts: Vec<_> = drafts.collect();
+        for (draft, to) in drafts {
+            if let Ok((_, prefix)) = self.vfs().keys_in(to.0).await {
+                let key = [&prefix, to.1.as_bytes()].concat().into();
+                let carry = draft.in_turn(|it| async move {
+                    if it.rules().save == Save::AtOnce {
+                        it.set_key(to.clone(), key).await;
+                    }
+                });
+                carry.await;
+            }
+        }
     }
 
     async fn compare(&self, draft: Turn<'_>, dir: Ino, name: &Name) -> Result<()> {

@@ -51,7 +51,7 @@ const WRITE: &str = "os.pwrite(fds[0], b'1', 0) and None";
 const REPLACE: &str = ">save('f', 'wb', b'2')";
 /// The files that the other node sees, with `c` for the name of a conflict copy.
 const FILES: &str =
-    ">','.join(re.sub('f.conflict-.*', 'c', it[0][2:]) + '=' + it[2] for it in walk()) or '-'";
+    ">','.join(re.sub('.[.]conflict-.*', 'c', it[0][2:]) + '=' + it[2] for it in walk()) or '-'";
 
 #[test]
 fn each_call_does_what_the_tie_of_its_file_says() {
@@ -91,7 +91,7 @@ fn each_call_does_what_the_tie_of_its_file_says() {
         ),
         (
             &format!("os.rename('f', 'g'); {close}"),
-            ["g=1", "g=1", "ESTALE c=1,g=2", "ESTALE c=1,g=2", "ENOENT -"],
+            ["g=1", "g=1", "ESTALE g=2,c=1", "ESTALE c=1,g=2", "ENOENT -"],
         ),
     ];
     let (_node, volumes) = start("through");
