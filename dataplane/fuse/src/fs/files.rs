@@ -86,15 +86,15 @@ impl<B: Backing> Fs<B> {
         if self.drafts.done(request).is_some() {
             keep_cache = false;
         } else if flags.intersects(OFlags::ACCMODE) {
-            let looked_up = self.writing.as_ref().and_then(|it| it.lookups.get(&node));
+            let edited = self.edit(node, flags).await;
+            if edited
+                .as_ref()
+                .is_err_and(|it| it.errno == Code::Stale.errno())
+            {
+                self.expect_second_open(access.thread, flags).await;
+            }
             let writer;
-            (writer, keep_cache) = self.edit(node, flags).await.inspect_err(|failure| {
-                if let Some(((_, name), _)) = &looked_up
-                    && failure.errno == Code::Stale.errno()
-                {
-                    self.expect_second_open(access.thread, name.as_bytes(), flags);
-                }
-            })?;
+            (writer, keep_cache) = edited?;
             let writer = Some((access.process, writer));
             if !self.drafts.open(node, writer, request).await {
                 return Err(stale(node));
@@ -207,8 +207,8 @@ impl<B: Backing> Fs<B> {
         };
         let writer = match (created, racing) {
             // Somebody was faster: the kernel looks the name up again, and opens what is there.
-            (Err(failure), Some(name)) if failure.errno == Code::AlreadyExists.errno() => {
-                self.expect_second_open(access.thread, name, access.flags);
+            (Err(failure), Some(_)) if failure.errno == Code::AlreadyExists.errno() => {
+                self.expect_second_open(access.thread, access.flags).await;
                 return Err(Failure::of(Code::Stale, failure.message));
             }
             (created, _) => created?,

@@ -26,61 +26,60 @@ const ATTEMPTS: usize = 32;
 pub(super) struct SecondOpens(Arc<Mutex<HashMap<u32, SecondOpen>>>);
 
 struct SecondOpen {
-    name: Vec<u8>,
     flags: OFlags,
     since: Instant,
-    /// What its lookup has opened.
-    writer: Option<Writer>,
+    /// What its lookup has opened. The kernel may look that name up once more.
+    opened: Option<(Vec<u8>, Writer)>,
 }
 
-impl SecondOpen {
-    async fn end(self) {
-        if let Some(writer) = self.writer {
-            // It has written nothing, so what it saves or fails to save is the business of others.
-            writer.set_finished(true);
-            let _ = writer.close().await;
-        }
+async fn close(opened: Option<(Vec<u8>, Writer)>) {
+    if let Some((_, writer)) = opened {
+        // It has written nothing, so what it saves or fails to save is the business of others.
+        writer.set_finished(true);
+        let _ = writer.close().await;
     }
 }
 
 impl SecondOpens {
-    /// Remembers an open for the [`GAP`].
-    fn insert(&self, thread: u32, open: SecondOpen) {
-        let (all, since) = (self.0.clone(), open.since);
-        let earlier = all.lock().insert(thread, open);
-        tokio::spawn(async move {
-            if let Some(earlier) = earlier {
-                earlier.end().await;
-            }
-            sleep(GAP).await;
-            let is_it = |it: &u32, open: &mut SecondOpen| (*it, open.since) == (thread, since);
-            let left = all.lock().extract_if(is_it).next();
-            if let Some((_, open)) = left {
-                open.end().await;
+    /// Remembers an open for the [`GAP`], unless it is known. Returns what it had opened before.
+    fn note(
+        &self,
+        thread: u32,
+        flags: OFlags,
+        opened: Option<(Vec<u8>, Writer)>,
+    ) -> Option<(Vec<u8>, Writer)> {
+        let mut all = self.0.lock();
+        let open = all.entry(thread).or_insert_with(|| {
+            let (all, since) = (self.0.clone(), Instant::now());
+            tokio::spawn(async move {
+                sleep(GAP).await;
+                let is_it = |it: &u32, open: &mut SecondOpen| (*it, open.since) == (thread, since);
+                let left = all.lock().extract_if(is_it).next();
+                close(left.and_then(|(_, open)| open.opened)).await;
+            });
+            SecondOpen {
+                flags,
+                since,
+                opened: None,
             }
         });
+        open.flags = flags;
+        std::mem::replace(&mut open.opened, opened)
     }
 
+    /// The first file that the thread looks up is the one that it opens again. A rename may have changed its name since the
+    /// kernel has last asked for it.
     fn flags(&self, thread: u32, name: &[u8]) -> Option<OFlags> {
         let all = self.0.lock();
-        Some(all.get(&thread).filter(|open| open.name == name)?.flags)
+        let is_meant = |open: &&SecondOpen| open.opened.as_ref().is_none_or(|it| it.0 == name);
+        Some(all.get(&thread).filter(is_meant)?.flags)
     }
 }
 
 impl<B: Backing> Fs<B> {
-    /// Notes that a thread gets `ESTALE` for a name, and will open it again.
-    pub(super) fn expect_second_open(&self, thread: u32, name: &[u8], flags: OFlags) {
-        self.remember(thread, name, flags, None);
-    }
-
-    fn remember(&self, thread: u32, name: &[u8], flags: OFlags, writer: Option<Writer>) {
-        let open = SecondOpen {
-            name: name.to_vec(),
-            flags,
-            since: Instant::now(),
-            writer,
-        };
-        self.second_opens.insert(thread, open);
+    /// Notes that a thread gets `ESTALE`, and will open its path again.
+    pub(crate) async fn expect_second_open(&self, thread: u32, flags: OFlags) {
+        close(self.second_opens.note(thread, flags, None)).await;
     }
 
     pub(super) fn is_second_open(&self, thread: u32, name: &[u8]) -> bool {
@@ -91,7 +90,7 @@ impl<B: Backing> Fs<B> {
     pub(super) async fn end_second_open(&self, thread: u32) {
         let open = self.second_opens.0.lock().remove(&thread);
         if let Some(open) = open {
-            Box::pin(open.end()).await;
+            Box::pin(close(open.opened)).await;
         }
     }
 
@@ -105,7 +104,8 @@ impl<B: Backing> Fs<B> {
             // Boxed, because it would enlarge the future of every lookup.
             let opened = Box::pin(self.open_ahead((parent, name), flags)).await?;
             if let Some((node, writer)) = opened {
-                self.remember(thread, name, flags, Some(writer));
+                let opened = Some((name.to_vec(), writer));
+                Box::pin(close(self.second_opens.note(thread, flags, opened))).await;
                 let Leased { value: attr, valid } = self.getattr(node).await?;
                 let value = Some(Found {
                     attr,

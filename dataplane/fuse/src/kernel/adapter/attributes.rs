@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     fs::{CURRENT_XATTR, Failure, Fs, usage::waiting},
+    inodes::is_mutable,
     kernel::{
         backing::BackingFile,
         protocol::{
@@ -19,7 +20,7 @@ use crate::{
 };
 use forebay_types::{Access, Name, SetAttr, XattrChange};
 use forebay_vfs::{Leased, now_ns};
-use rustix::fs::XattrFlags;
+use rustix::fs::{OFlags, XattrFlags};
 use std::time::Duration;
 
 /// Free blocks (1 PiB) and inodes of mounts that can be written.
@@ -79,7 +80,13 @@ impl Adapter {
                     let (stat, valid) = leased_stat(&fs, &value, valid);
                     reply.value(&AttrOut::new(stat, valid));
                 }
-                Err(failure) => fail(&fs, Op::GetAttr, &failure, reply),
+                Err(failure) => {
+                    // The kernel checks the permissions between the lookup and the `open`.
+                    if failure.errno == libc::ESTALE && is_mutable(request.ino) {
+                        fs.expect_second_open(request.thread, OFlags::WRONLY).await;
+                    }
+                    fail(&fs, Op::GetAttr, &failure, reply);
+                }
             }
         });
     }
