@@ -21,8 +21,11 @@ impl Vfs {
         let pauses = backoff().with_max_delay(LONGEST_PAUSE).without_max_times();
         let mut pauses = pauses.build();
         loop {
+            let last = Instant::now();
+            // An attempt may wait for a worker or the masters by itself, and the next one would take as long.
+            let has_time = || begun.elapsed() + last.elapsed() < LONG_LIMIT;
             let error = match attempt().await {
-                Err(error) if error.code.is_transient() && begun.elapsed() < LONG_LIMIT => error,
+                Err(error) if error.code.is_transient() && has_time() => error,
                 ended => return ended,
             };
             let mount = Box::pin(self.namespace().behavior(within)).await;
