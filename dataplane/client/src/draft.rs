@@ -82,10 +82,11 @@ impl DraftRecord {
         self.key.starts_with(SCRATCH_PREFIX)
     }
 
-    /// The file under the name that it gets after a conflict. `None`: it has no name, or that would be too long.
+    /// The file under the name that it gets after a conflict. `None`: it has no name.
     pub fn beside(&self, is_in_table: bool) -> Option<DraftRecord> {
         let (parent, name) = self.place.as_ref()?;
-        let copy = name.conflict_copy(self.attr.mtime_ns, is_in_table).ok()?;
+        // Each attempt finds the same name, and programs cannot give two versions the same time, as they can with `mtime`.
+        let copy = name.conflict_copy(self.attr.ctime_ns, is_in_table);
         // The key of a scratch file need not end with its name, and is not used again.
         let dir = self.key.strip_suffix(name.as_bytes()).unwrap_or(&self.key);
         Some(DraftRecord {

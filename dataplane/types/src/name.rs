@@ -60,10 +60,21 @@ impl Name {
     }
 
     /// The name of a version that has lost this one at a time. In a table directory it starts with `_`, so that engines skip it.
-    pub fn conflict_copy(&self, time_ns: i64, is_in_table: bool) -> Result<Name, NameError> {
+    /// A name that would be too long loses its end.
+    #[must_use]
+    pub fn conflict_copy(&self, time_ns: i64, is_in_table: bool) -> Name {
         let prefix = if is_in_table { "_" } else { "" };
         let suffix = format!(".conflict-{time_ns}");
-        Name::new([prefix.as_bytes(), self.as_bytes(), suffix.as_bytes()].concat())
+        let room = Name::MAX - prefix.len() - suffix.len();
+        let name = self.as_bytes();
+        // Stores want UTF-8.
+        let end =
+            str::from_utf8(name).map_or(room.min(name.len()), |it| it.floor_char_boundary(room));
+        Name(
+            [prefix.as_bytes(), &name[..end], suffix.as_bytes()]
+                .concat()
+                .into(),
+        )
     }
 }
 

@@ -150,3 +150,19 @@ fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
         store.assert_has(&name, "content");
     }
 }
+
+#[test]
+fn each_conflict_gets_a_copy_although_the_name_is_long_and_the_time_is_set() {
+    let store = Store::bucket(THROUGH);
+    let (_local, name) = (store.mount(), "\u{e4}".repeat(127));
+    for version in ["first", "second"] {
+        let mut file = File::create(store.world.at(&name)).unwrap();
+        file.write_all(version.as_bytes()).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        store.put(&name, format!("before the {version}").as_bytes());
+        assert_eq!(rustix::fs::fsync(file), Err(Errno::STALE));
+    }
+    let contents = store.keys().into_iter().map(|key| store.get(&key).unwrap());
+    let expected = ["first", "second", "before the second"].map(str::as_bytes);
+    assert_eq!(contents.collect::<Vec<_>>(), expected);
+}

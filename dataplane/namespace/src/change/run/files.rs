@@ -262,7 +262,7 @@ impl Runner {
                     let (dir, name) = key.split_at(start.map_or(0, |at| at + 1));
                     // Only its key is known here, so its name decides whether it belongs to a table.
                     let copy = Name::new(name.to_vec())?
-                        .conflict_copy(self.journal.now_ns(), is_columnar(name))?;
+                        .conflict_copy(self.journal.now_ns(), is_columnar(name));
                     let kept = [dir, copy.as_bytes()].concat();
                     scope
                         .send(

@@ -384,7 +384,7 @@ impl Mover<'_> {
         self.require_unlinked(&subject.source.key).await?;
         let (context, (dir, own)) = (&self.route.context, &subject.place);
         let is_in_table = context.namespace.sync().prefix_of_table(*dir)?.is_some();
-        let name = own.conflict_copy(context.journal.now_ns(), is_in_table)?;
+        let name = own.conflict_copy(context.journal.now_ns(), is_in_table);
         let prefix = &subject.source.key[..subject.source.key.len() - own.as_bytes().len()];
         let key = Bytes::from([prefix, name.as_bytes()].concat());
         let copy = self
