@@ -392,3 +392,34 @@ fn engines_skip_the_name_of_a_conflict_copy_in_a_table() {
     let read = |name| fs::read(world.at(&format!("t/day=1/{name}"))).unwrap();
     assert_eq!([copy, winner].map(read), [&b"mine"[..], b"outside"]);
 }
+
+/// The store makes the copy, but answers with errors for longer than one attempt lasts.
+#[test]
+fn a_commit_is_not_told_that_its_own_copy_has_taken_the_name() {
+    let world = with_objects(DELTA);
+    let _local = world.local(
+        "64MiB",
+        &["--option", "write=through", "--option", "retries=0"],
+    );
+    let [from, to] = ["t/_delta_log/tmp", "t/_delta_log/1.json"];
+    fs::write(world.at(from), "commit").unwrap();
+    let outage = world
+        .server
+        .inject(Fault::new(Effect::InternalError).on(Op::Put));
+    std::thread::scope(|scope| {
+        let rename = || {
+            renameat_with(
+                CWD,
+                world.at(from),
+                CWD,
+                world.at(to),
+                RenameFlags::NOREPLACE,
+            )
+        };
+        let committing = scope.spawn(rename);
+        assert!(outage.wait_for_hits(1, PATIENCE));
+        world.put_bytes(to, b"commit");
+        outage.lift();
+        assert_eq!(committing.join().unwrap(), Err(Errno::TIMEDOUT));
+    });
+}

@@ -2,7 +2,7 @@
 
 use crate::error::{Error, Result};
 use forebay_meta::{Meta, Reply};
-use forebay_types::{Code, Ino, Name, Op};
+use forebay_types::{Attr, Code, Ino, Name, Op};
 
 /// What a client says about an operation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,6 +57,7 @@ pub(super) fn names(op: &Op) -> Vec<(Ino, &Name)> {
 /// ended before the change was replicated. A comparison has found it since.
 pub(super) fn made_before(meta: &Meta, op: &Op) -> Result<Option<Reply>> {
     let find = |parent, name| meta.lookup(parent, name);
+    let may_be_copy = |old: &Attr, new: &Attr| (old.kind, old.size) == (new.kind, new.size);
     Ok(match op {
         Op::Remove { parent, name } | Op::RemoveDir { parent, name } => {
             let found = find(*parent, name)?;
@@ -67,10 +68,17 @@ pub(super) fn made_before(meta: &Meta, op: &Op) -> Result<Option<Reply>> {
             name,
             new_parent,
             new_name,
-            ..
-        } => match find(*parent, name)? {
-            Some(_) => None,
-            None => find(*new_parent, new_name)?.map(Reply::Attr),
+            no_replace,
+        } => match (find(*parent, name)?, find(*new_parent, new_name)?) {
+            // A writer that is told that the name is taken commits the same again under the next one.
+            (Some(old), Some(new)) if *no_replace && may_be_copy(&old, &new) => {
+                let text = format!(
+                    "'{new_name}' exists, and may be the copy that an earlier attempt has made"
+                );
+                return Err(Error::new(Code::Unconfirmed, text));
+            }
+            (Some(_), _) => None,
+            (None, new) => new.map(Reply::Attr),
         },
         Op::Link { parent, name, .. } if find(*parent, name)?.is_some() => {
             let text =
