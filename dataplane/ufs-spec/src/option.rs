@@ -170,7 +170,7 @@ pub(crate) const RETRIES: StoreOption = StoreOption::new(
     mount_option::RETRIES,
     ValueType::Number(0, 100),
     DefaultValue::Value("6"),
-    "Maximum number of retries of a request after transient failures",
+    "Maximum number of retries of a request after transient failures. If it is set, reads and uploads in mounts do not wait any longer",
 );
 
 pub(crate) const IDLE_TIMEOUT: StoreOption = StoreOption::new(

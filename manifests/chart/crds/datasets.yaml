@@ -586,7 +586,7 @@ spec:
                         links:
                           description: >-
                             With `copy`, `link` copies a file in the store, and fails if the new name
-                            exists. Defaults to `off`. Only for s3, gs, az, hdfs and pvc.
+                            exists. Only for s3, gs, az, hdfs and pvc.
                           enum:
                           - "off"
                           - copy
@@ -633,8 +633,9 @@ spec:
                           - {}
                           - {}
                           description: >-
-                            Maximum number of retries of a request after transient failures. Defaults to
-                            `6`. Only for s3, gs, az, hdfs and hf.
+                            Maximum number of retries of a request after transient failures. If it is set,
+                            reads and uploads in mounts do not wait any longer. Defaults to `6`. Only for s3,
+                            gs, az, hdfs and hf.
                           maximum: 100.0
                           minimum: 0.0
                           pattern: ^[0-9]{1,7}$
@@ -889,7 +890,7 @@ spec:
                             links:
                               description: >-
                                 With `copy`, `link` copies a file in the store, and fails if the new name
-                                exists. Defaults to `off`. Only for s3, gs, az, hdfs and pvc.
+                                exists. Only for s3, gs, az, hdfs and pvc.
                               enum:
                               - "off"
                               - copy
@@ -936,8 +937,9 @@ spec:
                               - {}
                               - {}
                               description: >-
-                                Maximum number of retries of a request after transient failures. Defaults to
-                                `6`. Only for s3, gs, az, hdfs and hf.
+                                Maximum number of retries of a request after transient failures. If it is set,
+                                reads and uploads in mounts do not wait any longer. Defaults to `6`. Only for s3,
+                                gs, az, hdfs and hf.
                               maximum: 100.0
                               minimum: 0.0
                               pattern: ^[0-9]{1,7}$
