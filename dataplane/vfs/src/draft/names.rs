@@ -26,7 +26,8 @@ fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
 impl Draft {
     /// What the under store has under a name that has no draft. `None`: not what the masters have `found`.
     async fn target(&self, to: &Place, found: Option<Attr>) -> Result<Option<DraftRecord>> {
-        let (namespace, own) = (self.context.vfs.namespace(), self.record());
+        let namespace = self.context.vfs.namespace();
+        let own = self.record();
         let Some(attr) = found else {
             return match namespace.new_file(to.0, &to.1).await {
                 Ok(file) => Ok(Some(DraftRecord::new(file, own.attr, own.xattrs, None))),
@@ -150,7 +151,8 @@ impl Turn<'_> {
         if (replaced.is_some() || found.is_some()) && (no_replace || !found.is_none_or(is_file)) {
             return Ok(false);
         }
-        let target = match replaced {
+        // One that is only read has no lease, so its key and its version may be outdated.
+        let target = match replaced.filter(|replaced| replaced.is_written()) {
             Some(replaced) => Some(replaced.record()),
             None => self.target(to, found).await?,
         };
