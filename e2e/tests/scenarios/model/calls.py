@@ -77,8 +77,12 @@ def byte_lock(name, command, kind, byte):
 
 
 def same_file(name, kind, others):
-    """One of the other descriptors whose locks exclude this one. Each locks the byte with its number."""
-    locked = (it for it in others if byte_lock(name, fcntl.F_OFD_GETLK, fcntl.F_WRLCK, it) != fcntl.F_UNLCK)
+    """Another descriptor whose locks exclude this one. Each locks the byte with its number."""
+    locked = (
+        it
+        for it in others
+        if byte_lock(name, fcntl.F_OFD_GETLK, fcntl.F_WRLCK, it) != fcntl.F_UNLCK
+    )
     same = next(locked, "")
     byte_lock(name, fcntl.F_OFD_SETLK, kind, name)
     return same
@@ -89,12 +93,12 @@ def read(name, offset, size):
 
 
 def write_mapped(name, offset, data):
-    with mmap.mmap(fds[name], 0) if os.fstat(fds[name]).st_size else memoryview(bytearray()) as bytes_of_file:
-        data = data[: max(0, len(bytes_of_file) - offset)]
-        if data:
-            bytes_of_file[offset : offset + len(data)] = data
-            bytes_of_file.flush()
-        return len(data)
+    data = data[: max(0, os.fstat(fds[name]).st_size - offset)]
+    if data:
+        with mmap.mmap(fds[name], 0) as mapping:
+            mapping[offset : offset + len(data)] = data
+            mapping.flush()
+    return len(data)
 
 
 def duplicate(name, new):
@@ -118,7 +122,7 @@ def unpark():
 
 
 def fork(name, data):
-    """Starts a child that inherits all descriptors. When it is told to, it writes to one of them and ends."""
+    """Starts a child that inherits all descriptors. On request, it writes to one and ends."""
     listen, tell = os.pipe()
     child = os.fork()
     if child == 0:

@@ -105,17 +105,20 @@ pub(crate) fn search<B: Bed>(
     calls: &[(Call, usize)],
     run: Runner,
 ) -> Option<Found> {
-    let (mut kept, mut number) = (None, 0);
+    let mut kept = None;
+    let mut number = 0;
     let mut attempt = |steps: Vec<Step>| {
         number += 1;
         let reused = kept.take().filter(|_| number % USES != 0);
-        let (mut bed, history) = (reused.unwrap_or_else(&start), History::default());
+        let mut bed = reused.unwrap_or_else(&start);
+        let history = History::default();
         let verdict = run(&mut bed, &format!("run{number}"), &steps, &history);
         kept = Some(bed).filter(Bed::is_usable);
         let report = format!("{}\nbut {}", history.0.take().join("\n"), verdict.err()?);
         Some(Found { steps, report })
     };
-    let (first, begun) = (setting("SEED").unwrap_or(0), Instant::now());
+    let first = setting("SEED").unwrap_or(0);
+    let begun = Instant::now();
     let limit = setting("SECONDS").map(Duration::from_secs);
     let runs = setting("RUNS").or(limit.map(|_| u64::MAX)).unwrap_or(RUNS);
     let seeds = (first..first.saturating_add(runs))

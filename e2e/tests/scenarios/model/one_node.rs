@@ -84,7 +84,8 @@ struct Run<'a> {
 fn tree(root: &Path) -> Tree {
     let entries = WalkDir::new(root).min_depth(1).into_iter();
     let entries = entries.map(Result::unwrap).map(|entry| {
-        let (path, kind) = (entry.path(), entry.file_type());
+        let path = entry.path();
+        let kind = entry.file_type();
         let (suffix, content) = if kind.is_dir() {
             ("/", Vec::new())
         } else if kind.is_symlink() {
@@ -219,7 +220,8 @@ impl Run<'_> {
         let Some(used) = Step::pick(step.descriptor, fit).copied() else {
             return Ok(Effects::default());
         };
-        let (name, data) = (used.name, format!("noise({number}, {size})"));
+        let name = used.name;
+        let data = format!("noise({number}, {size})");
         let kind = LOCKS[size % LOCKS.len()];
         let expression = match step.call {
             Call::Write => format!("os.pwrite(fds[{name}], {data}, {offset})"),

@@ -134,7 +134,8 @@ impl Run<'_> {
         words: usize,
     ) -> Verdict {
         let Descriptor { name, file, .. } = used;
-        let (word, offset) = (format!("{number:03},"), words * WORD);
+        let word = format!("{number:03},");
+        let offset = words * WORD;
         let expression = match call {
             Call::Write => format!("os.pwrite(fds[{name}], b'{word}', {offset})"),
             Call::Resize => format!("os.ftruncate(fds[{name}], {offset})"),
@@ -195,7 +196,9 @@ impl Run<'_> {
     }
 
     fn by_path(&mut self, step: Step) -> Verdict {
-        let (node, path, size) = (step.node, path(step.paths[0]), step.offset % 3 * WORD);
+        let node = step.node;
+        let path = path(step.paths[0]);
+        let size = step.offset % 3 * WORD;
         let dir = DIRECTORIES[step.paths[0] % 2];
         let (expression, errors) = match step.call {
             Call::Truncate => (
@@ -238,7 +241,8 @@ impl Run<'_> {
         };
         let outcome = self.call(step.node, BY_PATH, &expression)?;
         allow(&outcome, &["ENOENT", "ESTALE", "ENOTEMPTY", "EEXIST"])?;
-        let (promises, node) = (&mut self.promises, step.node);
+        let promises = &mut self.promises;
+        let node = step.node;
         match step.call {
             Call::Rename if outcome.is_ok() => promises.unlink(node, to),
             Call::Exchange => promises.rename(node, [to, from], outcome.is_ok()),
@@ -252,6 +256,7 @@ impl Run<'_> {
     fn take(&mut self, number: usize, step: Step) -> Verdict {
         use Call::*;
         match step.call {
+            Rmdir | RenameDirectory if self.may_remove_under_writer(step) => {}
             Save => self.briefly(number, step, "WRONLY CREAT TRUNC", Write)?,
             Append => self.briefly(number, step, "WRONLY CREAT APPEND", Write)?,
             Cat => self.briefly(number, step, "RDONLY", Read)?,
@@ -292,6 +297,16 @@ impl Run<'_> {
             _ => self.by_path(step)?,
         }
         Ok(())
+    }
+
+    /// A scratch mount has no write leases, so it does not promise to keep the directory of a file that another node writes.
+    fn may_remove_under_writer(&self, step: Step) -> bool {
+        let is_other_writer = |it: &Descriptor| it.node != step.node && it.flags.writes();
+        let target = step.paths[0] + usize::from(step.call == Call::RenameDirectory);
+        let target = format!("{}/", DIRECTORIES[target % 2]);
+        self.bed.mode() == Mode::Scratch
+            && self.open.iter().any(is_other_writer)
+            && self.bed.stored(self.dir).unwrap().contains_key(&target)
     }
 
     fn check_clean(&self) -> Verdict {
