@@ -293,7 +293,8 @@ mod tests {
         for _ in 0..8 {
             let (free, wait) = mpsc::channel::<()>();
             // As the worker and the mounts of one process have them.
-            let (disk, begin) = (Disk::new(disk.handle.clone()), begin.clone());
+            let disk = Disk::new(disk.handle.clone());
+            let begin = begin.clone();
             let call = move || begin.send(()).is_ok() && wait.recv().is_ok();
             runtime.spawn(async move { disk.run(call).await });
             stalled.push(free);

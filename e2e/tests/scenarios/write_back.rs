@@ -218,7 +218,8 @@ fn what_waits_finds_its_bucket_again() {
 #[test]
 fn a_refused_rename_of_its_directory_leaves_no_file_counted_as_dirty() {
     let store = Store::bucket(BACK);
-    let (world, address) = (&store.world, port::reserve().unwrap().to_string());
+    let world = &store.world;
+    let address = port::reserve().unwrap().to_string();
     store.put("full/file", b"");
     let _local = store.mount_with(&["--http", &address]);
     fs::create_dir(world.at("dir")).unwrap();

@@ -69,7 +69,8 @@ impl Drop for Disk {
 #[test]
 fn cached_files_give_way_before_a_writer_gets_enospc() {
     for [store, _] in [THROUGH, BACK].map(Store::both) {
-        let (world, dir) = (&store.world, store.world.dir.path());
+        let world = &store.world;
+        let dir = store.world.dir.path();
         let _disk = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache"));
         let cached: Vec<_> = (0..18)
             .map(|n| world.put(&format!("in/{n}"), n, 4 * MIB))
@@ -132,7 +133,8 @@ fn sync_records_as_of_another_boot(path: &Path) {
 #[test]
 fn what_was_synced_survives_a_power_cut() {
     let [store, _] = Store::both(BACK);
-    let (world, dir) = (&store.world, store.world.dir.path());
+    let world = &store.world;
+    let dir = store.world.dir.path();
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
     let disk = Disk::new(&image, 512 * MIB, dir.join("disk"));
     for name in ["cache", "state"] {
@@ -192,7 +194,8 @@ fn what_was_synced_survives_a_power_cut() {
 fn what_msync_has_synced_survives_a_power_cut() {
     let [[through, _], [back, _]] = [THROUGH, BACK].map(Store::both);
     for store in [through, back, Store::scratch()] {
-        let (world, dir) = (&store.world, store.world.dir.path());
+        let world = &store.world;
+        let dir = store.world.dir.path();
         let [image, after] = ["image", "after"].map(|name| dir.join(name));
         let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
         let mount = || {
@@ -222,7 +225,8 @@ fn what_msync_has_synced_survives_a_power_cut() {
 #[test]
 fn what_was_synced_in_scratch_survives_a_power_cut() {
     let store = Store::scratch();
-    let (world, dir) = (&store.world, store.world.dir.path());
+    let world = &store.world;
+    let dir = store.world.dir.path();
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
     // Only the cache: the journal of the masters would flush their disk with each change.
     let disk = Disk::new(&image, 512 * MIB, dir.join("cache"));
@@ -263,7 +267,8 @@ fn what_was_synced_in_scratch_survives_a_power_cut() {
 #[test]
 fn names_in_scratch_survive_a_power_cut_of_the_masters_with_or_without_fsync() {
     let store = Store::scratch();
-    let (world, dir) = (&store.world, store.world.dir.path());
+    let world = &store.world;
+    let dir = store.world.dir.path();
     let [image, after] = ["image", "after"].map(|name| dir.join(name));
     let disk = Disk::new(&image, 512 * MIB, dir.join("disk"));
     fs::create_dir(disk.0.join("state")).unwrap();
@@ -316,7 +321,8 @@ impl Drop for Frozen<'_> {
 #[test]
 fn a_stalled_disk_stops_only_the_programs_that_need_it() {
     let store = Store::bucket(["--option", "write=through", "--option", "sync=never"]);
-    let (world, dir) = (&store.world, store.world.dir.path());
+    let world = &store.world;
+    let dir = store.world.dir.path();
     let disk = Disk::new(&dir.join("image"), 128 * MIB, dir.join("cache"));
     store.put("cached", b"cached");
     store.put("unlisted/file", b"");

@@ -154,7 +154,8 @@ fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
 #[test]
 fn each_conflict_gets_a_copy_although_the_name_is_long_and_the_time_is_set() {
     let store = Store::bucket(THROUGH);
-    let (_local, name) = (store.mount(), "\u{e4}".repeat(127));
+    let _local = store.mount();
+    let name = "\u{e4}".repeat(127);
     for version in ["first", "second"] {
         let mut file = File::create(store.world.at(&name)).unwrap();
         file.write_all(version.as_bytes()).unwrap();

@@ -50,7 +50,8 @@ impl SecondOpens {
     ) -> Option<(Vec<u8>, Writer)> {
         let mut all = self.0.lock();
         let open = all.entry(thread).or_insert_with(|| {
-            let (all, since) = (self.0.clone(), Instant::now());
+            let all = self.0.clone();
+            let since = Instant::now();
             tokio::spawn(async move {
                 sleep(GAP).await;
                 let is_it = |it: &u32, open: &mut SecondOpen| (*it, open.since) == (thread, since);

@@ -93,7 +93,8 @@ impl Changing<'_> {
         mut record: DraftRecord,
         change: impl Fn(&mut DraftRecord) -> Result<Op>,
     ) -> Result<()> {
-        let (vfs, own) = (&self.context.vfs, record.attr);
+        let vfs = &self.context.vfs;
+        let own = record.attr;
         let changed = async {
             match vfs.change(own.ino, change(&mut record.clone())?).await {
                 Err(error) if error.code == Code::Stale => {}

@@ -56,7 +56,8 @@ pub(crate) async fn apply_queued(queue: &File, drafts: &[Arc<Draft>]) -> Result<
         let Some(draft) = drafts.iter().find(is_meant) else {
             continue;
         };
-        let (context, content) = (&draft.context, draft.content());
+        let context = &draft.context;
+        let content = draft.content();
         context
             .write_into(&content, write.offset, &write.bytes, FOLIO)
             .await?;

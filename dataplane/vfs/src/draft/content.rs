@@ -168,7 +168,8 @@ impl Draft {
     }
 
     async fn download(&self, original: &OpenFile) -> Result<Arc<File>> {
-        let (to, size) = (&self.new_content().await?, original.size());
+        let to = &self.new_content().await?;
+        let size = original.size();
         self.context.reserve_copy(to, size).await?;
         let pieces = stream::iter((0..size).step_by(PIECE as usize));
         let pieces = pieces.map(|offset| async move {
@@ -184,7 +185,8 @@ impl Draft {
     /// Copies a content of the draft to a new file.
     pub(super) async fn copy_of(&self, from: &Arc<File>) -> Result<Arc<File>> {
         debug_assert!(self.stands_still(from));
-        let (to, size) = (self.new_content().await?, self.attr().size);
+        let to = self.new_content().await?;
+        let size = self.attr().size;
         self.context.reserve_copy(&to, size).await?;
         let copy = || disk::copy(from.clone(), to.clone());
         self.context.with_room(&to, size, copy).await?;
@@ -202,7 +204,8 @@ impl Changing<'_> {
             if let Some(_seat) = context.vfs.disk().try_seat() {
                 return self.write_now(writing, offset, bytes);
             }
-            let (writing, bytes) = (writing.clone(), bytes.to_vec());
+            let writing = writing.clone();
+            let bytes = bytes.to_vec();
             self.on_disk(bytes.len(), move |it| {
                 it.write_now(&writing, offset, &bytes)
             })
@@ -302,9 +305,11 @@ impl Changing<'_> {
         if range.is_empty() {
             return Ok(());
         }
-        let (writing, length) = (Arc::new(writing), range.end - range.start);
+        let writing = Arc::new(writing);
+        let length = range.end - range.start;
         let allocate = || {
-            let (writing, range) = (writing.clone(), range.clone());
+            let writing = writing.clone();
+            let range = range.clone();
             self.on_disk(0, move |it| it.allocate_now(&writing, mode, range))
         };
         context.with_room(&writing.file, length, allocate).await

@@ -51,7 +51,8 @@ impl Draft {
 
     /// Makes an unsent file of the content, because nobody will persist it. Logs where it is, and returns whether it is safe.
     pub(crate) async fn set_aside(&self, failure: &Error) -> bool {
-        let (record, content) = (self.record(), self.content());
+        let record = self.record();
+        let content = self.content();
         if self.rules().save == Save::Never {
             return true;
         }
@@ -222,7 +223,8 @@ impl Changing<'_> {
         }
         let done = {
             let state = &mut *self.edit();
-            let (progress, is_removed) = (&state.progress, state.rules().save == Save::Never);
+            let progress = &state.progress;
+            let is_removed = state.rules().save == Save::Never;
             let is_done = |it: &mut DirtyCopy| is_removed || progress.has_published(it.revision);
             state.dirty.take_if(is_done)
         };

@@ -101,7 +101,8 @@ impl Draft {
         replaces: Option<Fingerprint>,
         since: u64,
     ) -> Result<Ino> {
-        let (namespace, times) = (self.context.vfs.namespace(), &self.context.times);
+        let namespace = self.context.vfs.namespace();
+        let times = &self.context.times;
         let publish = publication(record, content, replaces)?;
         let dir = record.place.as_ref().map_or(Ino::ROOT, |(dir, _)| *dir);
         let before = namespace.attr(dir).await.ok();
@@ -134,7 +135,8 @@ impl Draft {
 
     /// Failures are ignored: the directory then shows when it got the file.
     async fn keep_directory_time(&self, dir: Ino, is_published: bool) {
-        let (namespace, times) = (self.context.vfs.namespace(), &self.context.times);
+        let namespace = self.context.vfs.namespace();
+        let times = &self.context.times;
         if !is_published {
             return times.published(dir, None);
         }

@@ -62,7 +62,8 @@ impl Context {
             let written = if let Some(written) = inline {
                 written
             } else {
-                let (content, bytes) = (content.clone(), bytes.to_vec());
+                let content = content.clone();
+                let bytes = bytes.to_vec();
                 disk.write(bytes.len(), move || {
                     write_at(&content, offset, &bytes, folio)
                 })

@@ -30,7 +30,8 @@ impl Namespace {
 
     /// The same without the cache, because a directory can become one of a table at any time.
     pub(crate) async fn present_behavior(&self, ino: Ino) -> Result<BehaviorResponse> {
-        let (view, known) = (&self.view, self.view.behaviors.0.get(&ino));
+        let view = &self.view;
+        let known = self.view.behaviors.0.get(&ino);
         let ask = || {
             let mut metadata = view.master.metadata();
             async move { metadata.behavior(BehaviorRequest { ino: ino.0 }).await }

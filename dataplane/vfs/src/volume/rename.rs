@@ -96,7 +96,8 @@ impl Volume {
                 return Ok(());
             }
         }
-        let (old, new) = (replaced.draft.as_ref(), moved.draft.as_ref());
+        let old = replaced.draft.as_ref();
+        let new = moved.draft.as_ref();
         let renamed = in_turns(old.into_iter().chain(new).collect(), |turns| async move {
             let renamed = self.apply_in(&dirs, rename).await?;
             self.report_new_name(to);

@@ -357,7 +357,8 @@ mod tests {
     fn a_record_whose_sync_has_failed_is_not_found_by_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let device = Device::open(dir.path()).unwrap();
-        let (known, new) = (keep(&device, "a", "1"), device.create_unnamed().unwrap());
+        let known = keep(&device, "a", "1");
+        let new = device.create_unnamed().unwrap();
         drop(device);
         let log = DirtyLog {
             sync_log: |_| Err(io::Error::other("the disk has failed")),

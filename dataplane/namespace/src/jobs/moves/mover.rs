@@ -382,7 +382,8 @@ impl Mover<'_> {
     /// Copies the version of the secondary store to a conflict name in the target store.
     async fn keep_beside(&self, subject: &Subject, version: &Fingerprint) -> Result<Fingerprint> {
         self.require_unlinked(&subject.source.key).await?;
-        let (context, (dir, own)) = (&self.route.context, &subject.place);
+        let context = &self.route.context;
+        let (dir, own) = &subject.place;
         let is_in_table = context.namespace.sync().prefix_of_table(*dir)?.is_some();
         let name = own.conflict_copy(context.journal.now_ns(), is_in_table);
         let prefix = &subject.source.key[..subject.source.key.len() - own.as_bytes().len()];

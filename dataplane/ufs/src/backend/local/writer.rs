@@ -547,7 +547,8 @@ mod tests {
             fs::create_dir(&old).unwrap();
             fs::write(&from, "x").unwrap();
             let version = store.stat(b"old/from").await.unwrap().fingerprint;
-            let (old, to) = (old.clone(), to.clone());
+            let old = old.clone();
+            let to = to.clone();
             let follower = std::thread::spawn(move || {
                 while fs::remove_dir(&old).is_err() {
                     std::thread::yield_now();
