@@ -32,7 +32,7 @@ impl<B: Backing> Fs<B> {
             }
             return Ok(found);
         }
-        if file.links < 2 && volume.is_written_elsewhere(id(node), dir, name) {
+        if volume.has_parted(id(node), (dir, name), &file) {
             nodes.part(file.ino, node);
         }
         Ok(found)

@@ -132,6 +132,19 @@ fn an_idle_writer_leaves_the_name_to_the_new_version_also_after_a_kill() {
 }
 
 #[test]
+fn a_renamed_file_is_not_taken_for_the_unlinked_one_that_a_reader_keeps() {
+    let (_node, volumes) = start("through");
+    let mut pair = Pair::start(&volumes);
+    let reader = "open_as(1, 'f', os.O_RDONLY)";
+    let part = ">os.rename('f', 'g'); os.unlink('f'); close(0)";
+    pair.run(&[OLD, reader, OPEN, WRITE, part].join("; "));
+    // The kernel reports the end of the writer in the background, ahead of these calls.
+    pair.run("save('h', 'wb', b''); os.unlink('h')");
+    let calls = format!("cat('g'); save('g', 'ab', b'4'); read(1, 0, 9); {FILES}");
+    assert_eq!(pair.run(&calls), "3 1 g=34");
+}
+
+#[test]
 fn close_reports_a_known_conflict_also_when_writing_back() {
     let (node, volumes) = start("back");
     let mut pair = Pair::start(&volumes);
