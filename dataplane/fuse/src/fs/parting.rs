@@ -32,7 +32,9 @@ impl<B: Backing> Fs<B> {
             }
             return Ok(found);
         }
-        if volume.has_parted(id(node), (dir, name), &file) {
+        if volume.has_lost_name(id(node))
+            || (file.links < 2 && volume.is_written_elsewhere(id(node), dir, name))
+        {
             nodes.part(file.ino, node);
         }
         Ok(found)

@@ -31,12 +31,15 @@ impl Volume {
         Some(self.drafts.get(id)?.attr())
     }
 
-    /// Whether a draft has parted from its inode, which the masters have under a name: it has lost its own name, or is written
-    /// under another one that is no hard link.
-    pub fn has_parted(&self, id: DraftId, (dir, name): (Ino, &Name), found: &Attr) -> bool {
-        self.drafts.get(id).is_some_and(|draft| {
-            !draft.has_name() || (found.links < 2 && draft.is_written() && !draft.is_at(dir, name))
-        })
+    /// Whether it is being written or dirty, and not under this name.
+    pub fn is_written_elsewhere(&self, id: DraftId, dir: Ino, name: &Name) -> bool {
+        let draft = self.drafts.get(id);
+        draft.is_some_and(|draft| draft.is_written() && !draft.is_at(dir, name))
+    }
+
+    /// Whether it is unlinked or superseded, so that no name leads to it.
+    pub fn has_lost_name(&self, id: DraftId) -> bool {
+        self.drafts.get(id).is_some_and(|draft| !draft.has_name())
     }
 
     /// Its permission bits, without a call to the disk.
