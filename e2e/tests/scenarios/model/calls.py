@@ -1,4 +1,4 @@
-"""The calls of a random program. A descriptor is named by the number of the step that has opened it."""
+"""The calls of a random program. A descriptor has the number of the step that has opened it."""
 
 import ctypes
 import fcntl
