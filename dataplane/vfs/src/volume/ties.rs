@@ -58,7 +58,10 @@ impl Volume {
         });
         let drafts: Vec<_> = drafts.collect();
         for (draft, to) in drafts {
-            if let Ok((_, prefix)) = self.vfs().keys_in(to.0).await {
+            // Without a lease, another node could rename the new directory under the draft.
+            if let Ok(_asking) = self.lease(to.0).await
+                && let Ok((_, prefix)) = self.vfs().keys_in(to.0).await
+            {
                 let key = [&prefix, to.1.as_bytes()].concat().into();
                 let carry = draft.in_turn(|it| async move {
                     if it.rules().save == Save::AtOnce {

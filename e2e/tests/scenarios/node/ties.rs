@@ -145,6 +145,27 @@ fn a_renamed_file_is_not_taken_for_the_unlinked_one_that_a_reader_keeps() {
 }
 
 #[test]
+fn a_superseded_file_follows_its_name_into_a_directory_that_another_node_renames() {
+    let (_node, volumes) = start("through");
+    let mut pair = Pair::start(&volumes);
+    let moves = "os.rename('f', 'd/f'); >os.rename('d', 'e')";
+    pair.run(
+        &[
+            "os.mkdir('d')",
+            OLD,
+            OPEN,
+            REPLACE,
+            "os.stat('f')",
+            moves,
+            WRITE,
+        ]
+        .join("; "),
+    );
+    let calls = "close(0); >len(os.listdir('e')); >os.listdir()";
+    assert_eq!(pair.run(calls), "ESTALE 2 ['e']");
+}
+
+#[test]
 fn close_reports_a_known_conflict_also_when_writing_back() {
     let (node, volumes) = start("back");
     let mut pair = Pair::start(&volumes);
