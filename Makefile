@@ -39,12 +39,12 @@ endif
 # Without root, the tests that need it are skipped (.config/nextest.toml).
 UNPRIVILEGED := $(if $(filter 0,$(shell id -u)),,--profile unprivileged)
 NEXTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_CARGO) nextest run $(TEST_PROFILE) $(UNPRIVILEGED)
-# The benchmarks have a target of their own, test-bench.
+# The benchmarks are a suite of their own: make tests SUITE=bench.
 TESTED := --workspace --exclude forebay-bench
 
-.PHONY: help deps deps-quick deps-optimized build demo package image sbom reproducible test t test-tools test-build tests test-bench unit-tests \
-	integration-tests manifests references interfaces record-interfaces interfaces-tools links fmt lint \
-	lint-programs lint-scripts check-build doc deny advisories fix checks test-clients test-ci
+.PHONY: help deps deps-quick deps-optimized build demo package image sbom reproducible test \
+	test-clients t test-build tests manifests checks test-ci references interfaces links fmt lint \
+	record-interfaces lint-scripts check-build doc deny fix
 
 help:
 	@sed -n 's/^# \{0,1\}//p;/^$$/q' Makefile
@@ -60,6 +60,22 @@ deps-optimized:
 	@scripts/install-deps
 	@scripts/build-rocksdb $(ROCKSDB_LIB_DIR)
 	@scripts/expire-builds $(CARGO_TARGET_DIR) $(ROCKSDB_LIB_DIR)
+
+## Tools
+
+# The prerequisite tool-NAME runs the commands of tool.NAME, which install only what is missing.
+# The included files add their own tools.
+tool-%:
+	@$(or $(tool.$*),$(error there is no tool '$*'))
+
+tool.nextest = scripts/install-tool cargo-nextest 0.9.132 $(TOOLS)
+tool.deny = scripts/install-tool cargo-deny 0.19.0 $(TOOLS)
+
+define tool.interfaces
+scripts/install-deps lint
+[ -x $(TOOLS)/interfaces/bin/pip ] || python3 -m venv $(TOOLS)/interfaces
+$(TOOLS)/interfaces/bin/pip install --quiet --disable-pip-version-check -r scripts/interfaces/requirements.txt
+endef
 
 ## What ships
 
@@ -110,36 +126,34 @@ test-clients:
 	@MAKE="$(MAKE)" scripts/steps --keep-going test-python hadoop test-s3
 
 # With forebay-features, the dependencies are those that `make test` has built. Scenarios start the program.
-t: deps test-tools
+t: deps tool-nextest
 	$(if $(CRATE),,$(error name a crate, such as: make t CRATE=master))
 	$(if $(filter e2e bench,$(CRATE)),$(TEST_CARGO) build $(TEST_PROFILE) --workspace --bin forebay)
 	$(NEXTEST) --package forebay-$(CRATE:forebay-%=%) --package forebay-features $(TEST)
 
-test-tools:
-	@scripts/install-tool cargo-nextest 0.9.132 $(TOOLS)
-
 # Programs and tests in one run of Cargo, which keeps all cores busy.
-test-build: deps test-tools
+test-build: deps tool-nextest
 	$(TEST_CARGO) build $(TEST_PROFILE) $(TESTED) --bins --tests
 
+# The tests without the steps before them: make tests SUITE=unit.
+SUITE := all
+tests.all = $(TESTED)
+tests.unit = $(TESTED) --lib --bins
+tests.integration = $(TESTED) --test '*'
+# The programs of e2e/bench, each at a small size.
+tests.bench = --package forebay-bench --package forebay-features
+$(if $(tests.$(SUITE)),,$(error SUITE is '$(SUITE)': use all, unit, integration or bench))
+
 tests: test-build
-	$(NEXTEST) $(TESTED)
-ifdef UNPRIVILEGED
+	$(NEXTEST) $(tests.$(SUITE))
+ifneq ($(and $(UNPRIVILEGED),$(filter all,$(SUITE))),)
 	@echo "Skipped, because they need root:"
 	@$(TEST_CARGO) nextest list $(TEST_PROFILE) $(UNPRIVILEGED) $(TESTED) --cargo-quiet \
 		--ignore-default-filter --filterset 'not default()'
 endif
-unit-tests: test-build
-	$(NEXTEST) $(TESTED) --lib --bins
-integration-tests: test-build
-	$(NEXTEST) $(TESTED) --test '*'
-
-# The programs of e2e/bench, each at a small size.
-test-bench: test-build
-	$(NEXTEST) --package forebay-bench --package forebay-features
 
 # Manifests, examples and Helm chart: they build, and the chart says what the manifests say. After a change: scripts/chart.
-manifests: deps test-tools
+manifests: deps tool-nextest
 	scripts/install-helm $(TOOLS)
 	$(NEXTEST) --workspace --test it --run-ignored only manifests::
 
@@ -153,28 +167,23 @@ include clients/s3/s3.mk
 checks:
 	@MAKE="$(MAKE)" scripts/steps --keep-going lint links lint-scripts check-build deny test-ci test-against references interfaces manifests
 
-# How CI chooses its suites.
+# How CI chooses its suites, and that the targets of CI and of all releases exist.
 test-ci:
 	PYTHONPATH=scripts python3 -B -m unittest discover --quiet --start-directory scripts/ci/tests
 
 # The pages that scripts/references generates are up to date. UPDATE_DOCS=1 writes them again.
-references: test-build interfaces-tools
+references: test-build tool-interfaces
 	$(INTERFACES) references $(TEST_BIN) $(if $(UPDATE_DOCS),--write)
 
 # Programs and sources keep every interface that e2e/releases records (docs/internals/contributing.md).
 INTERFACES := PYTHONPATH=scripts $(TOOLS)/interfaces/bin/python -B -m
-interfaces: test-build interfaces-tools
+interfaces: test-build tool-interfaces
 	$(INTERFACES) unittest discover --quiet --start-directory scripts/interfaces/tests
 	$(INTERFACES) interfaces $(TEST_BIN)
 
 # Records the interfaces of the working tree as those of the version in Cargo.toml.
-record-interfaces: test-build interfaces-tools
+record-interfaces: test-build tool-interfaces
 	$(INTERFACES) interfaces $(TEST_BIN) --record .
-
-interfaces-tools:
-	@scripts/install-deps lint
-	@[ -x $(TOOLS)/interfaces/bin/pip ] || python3 -m venv $(TOOLS)/interfaces
-	@$(TOOLS)/interfaces/bin/pip install --quiet --disable-pip-version-check -r scripts/interfaces/requirements.txt
 
 # Links between the pages of the documentation.
 links:
@@ -183,12 +192,12 @@ links:
 fmt:
 	$(CARGO) fmt --all --check
 
+# LINTED=--bins checks the programs as `build` and `demo` compile them: without the features that
+# tests enable.
+LINTED := --all-targets
+CLIPPY = $(TEST_CARGO) clippy $(TEST_PROFILE) --workspace
 lint: deps
-	$(TEST_CARGO) clippy $(TEST_PROFILE) --workspace --all-targets -- -D warnings
-
-# As `build` and `demo` compile them: without the features that tests enable.
-lint-programs: deps
-	$(TEST_CARGO) clippy $(TEST_PROFILE) --workspace --bins -- -D warnings
+	$(CLIPPY) $(LINTED) -- -D warnings
 
 # ruff, mypy and shellcheck.
 lint-scripts:
@@ -203,17 +212,15 @@ doc: deps
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
 	$(TEST_CARGO) doc $(TEST_PROFILE) --workspace --no-deps --document-private-items --keep-going
 
-DENY = scripts/install-tool cargo-deny 0.19.0 $(TOOLS) && $(CARGO) deny --all-features check --hide-inclusion-graph
-
-# Which crate may depend on what, licences, sources (deny.toml).
-deny:
-	$(DENY) bans licenses sources
-
-# Known vulnerabilities of dependencies; exceptions with their reasons are in deny.toml. Needs the advisories of
-# https://rustsec.org from a network, so CI does not run it.
-advisories:
-	$(DENY) advisories
+# Which crate may depend on what, licences, sources (deny.toml). CHECKS=advisories looks for known
+# vulnerabilities instead. That needs https://rustsec.org, so CI does not run it.
+CHECKS := bans licenses sources
+DENY = $(CARGO) deny --all-features check --hide-inclusion-graph
+deny: tool-deny
+	$(DENY) $(CHECKS)
 
 fix: deps
 	$(CARGO) fmt --all
-	$(TEST_CARGO) clippy $(TEST_PROFILE) --workspace --all-targets --fix --allow-dirty
+	$(CLIPPY) --all-targets --fix --allow-dirty
+
+include aliases.mk

@@ -1,8 +1,8 @@
 # The suites that `make test` leaves out, because they take long or need other servers. Part of the Makefile.
 
-.PHONY: test-all ci story operator-tests scenarios e2e e2e-upgrade kubernetes soak field fsx pjdfstest model outages \
-	fuzz programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes releases upgrades fixtures \
-	test-hub ipv6 old-kernel spark-locality upgrade-processes upgrade-kubernetes
+.PHONY: test-all ci story operator-tests scenarios e2e soak field fsx pjdfstest model outages fuzz \
+	programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes releases \
+	upgrades fixtures old-kernel upgrade-processes upgrade-kubernetes
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
 SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
@@ -18,18 +18,19 @@ ci:
 ## On Kubernetes. These need root, Go, micromamba and kubectl.
 
 # What every test cluster needs. Suites and scenarios install the rest themselves (e2e/cluster/build.sh).
-kubernetes:
-	scripts/install-kubernetes
-	scripts/install-helm $(TOOLS)
+define tool.kubernetes
+scripts/install-kubernetes
+scripts/install-helm $(TOOLS)
+endef
 
 # The oldest supported Kubernetes accepts manifests, chart and examples, and runs the story of the README and the webhook.
-story: test-build kubernetes
+story: test-build tool-kubernetes
 	e2e/cluster/build.sh oldest
 	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it oldest::
 	KUBERNETES=oldest $(SCENARIOS) --only story --only examples --only locality
 
 # The operator against a real API server without nodes.
-operator-tests: test-build kubernetes
+operator-tests: test-build tool-kubernetes
 	e2e/cluster/build.sh newest gitops
 	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it --test-threads=1 story:: locality::
 
@@ -37,32 +38,40 @@ operator-tests: test-build kubernetes
 # On the cluster of KUBECONFIG: E2E=--existing.
 NODES ?= 2
 E2E ?=
-scenarios: test-build kubernetes
-	HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" $(SCENARIOS) $(E2E)
+VARIANT := plain
+scenarios.needs = test-build tool-kubernetes
+scenarios.plain = HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" $(SCENARIOS) $(E2E)
 
-# Spark's executors on two nodes of such a cluster run their tasks where the files are cached.
-spark-locality: test-build kubernetes hadoop-jar
-	FOREBAY_JAR=$(HADOOP_JAR) $(SCENARIOS) --only spark
+# The other variants select their scenarios themselves: make scenarios VARIANT=ipv6.
 
-# The official client accepts the hub of the tests, and pods on two nodes load a real model from it. Downloads that once.
-test-hub: test-build kubernetes
-	e2e/cluster/build.sh torch
-	test -f $(CACHE)/model/model.safetensors || $(CACHE)/kubernetes/torch/bin/hf download sentence-transformers/all-MiniLM-L6-v2 \
-		config.json tokenizer.json tokenizer_config.json 1_Pooling/config.json model.safetensors --local-dir $(CACHE)/model
-	rm -rf $(CACHE)/model/.cache
-	MODEL=$(CACHE)/model $(SCENARIOS) --only model
+# The story, and writing, on a cluster without IPv4.
+scenarios.ipv6 = IP_FAMILY=6 $(SCENARIOS) --only story --only writing
 
-# The story, and writing, on such a cluster without IPv4.
-ipv6: test-build kubernetes
-	IP_FAMILY=6 $(SCENARIOS) --only story --only writing
+# Spark's executors on two nodes run their tasks where the files are cached.
+scenarios.spark = FOREBAY_JAR=$(HADOOP_JAR) $(SCENARIOS) --only spark
+
+# The official client accepts the hub of the tests, and pods on two nodes load a real model from it.
+# Downloads the model once.
+define scenarios.hub
+e2e/cluster/build.sh torch
+test -f $(CACHE)/model/model.safetensors || $(CACHE)/kubernetes/torch/bin/hf download sentence-transformers/all-MiniLM-L6-v2 \
+	config.json tokenizer.json tokenizer_config.json 1_Pooling/config.json model.safetensors --local-dir $(CACHE)/model
+rm -rf $(CACHE)/model/.cache
+MODEL=$(CACHE)/model $(SCENARIOS) --only model
+endef
+
+# The upgrade from the last commit without certificates. The first run builds that commit.
+define scenarios.clear-text
+$(QUICK) scripts/build-revision 22311e7 $(CACHE)/clear-text
+$(SCENARIOS) --upgrade-from $(CACHE)/clear-text
+endef
+
+$(if $(scenarios.$(VARIANT)),,$(error VARIANT is '$(VARIANT)': use plain, ipv6, spark, hub or clear-text))
+scenarios: $(scenarios.needs) $(if $(filter spark,$(VARIANT)),hadoop-jar)
+	$(scenarios.$(VARIANT))
 
 e2e:
 	@MAKE="$(MAKE)" scripts/steps --keep-going manifests operator-tests scenarios
-
-# The upgrade from the last commit without certificates, on such a cluster. The first run builds that commit.
-e2e-upgrade: test-build kubernetes
-	$(QUICK) scripts/build-revision 22311e7 $(CACHE)/clear-text
-	$(SCENARIOS) --upgrade-from $(CACHE)/clear-text
 
 ## Releases (docs/internals/contributing.md)
 
@@ -82,7 +91,7 @@ release-%: deps-quick
 # From the last release and back under load: process by process, and on Kubernetes.
 upgrade-processes: test-build release-$(LAST_RELEASE)
 	RELEASES=$(RELEASES) $(IGNORED) --test scenarios mixed_versions::last_release::
-upgrade-kubernetes: test-build kubernetes release-$(LAST_RELEASE)
+upgrade-kubernetes: test-build tool-kubernetes release-$(LAST_RELEASE)
 	$(SCENARIOS) --release $(RELEASES)/$(LAST_RELEASE)
 
 # Those, and the same for the earlier releases; also their objects and charts on an API server.
@@ -167,7 +176,7 @@ test-pubsub: test-build
 # The web pages in Chromium, and dashboards and alerts in Prometheus. Needs micromamba.
 .PHONY: test-console test-moves
 SCREENSHOTS ?= $(CACHE)/screenshots
-test-console: test-build s3-clients
+test-console: test-build tool-s3-clients
 	@scripts/install-deps console
 	$(TOOLS)/s3-clients/bin/pip install --quiet --disable-pip-version-check -r e2e/tests/console/requirements.txt
 	SCREENSHOTS=$(SCREENSHOTS) $(S3_PYTEST) -p no:cacheprovider e2e/tests/console

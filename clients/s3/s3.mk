@@ -1,6 +1,6 @@
 # Real clients of the S3 gateway (docs/clients/engines.md). Part of the Makefile.
 
-.PHONY: s3-clients s3a test-s3 test-s3-spark test-s3-trino
+.PHONY: test-s3
 
 S3_SPARK := $(TOOLS)/spark-4.0.1
 # Spark's directory comes first, because its jobs need the Python that has PySpark.
@@ -9,25 +9,38 @@ S3_PYTHON = PATH="$(S3_SPARK)/bin:$(TOOLS)/s3-clients/bin:$$PATH:/usr/sbin" \
 	S3A=$(TOOLS)/s3a/jars TABLE_FORMATS=$(S3_SPARK)/formats TRINO_HOME=$(TOOLS)/trino $(TOOLS)/s3-clients/bin/python
 S3_PYTEST = FOREBAY_BIN=$(TEST_BIN)/forebay $(S3_PYTHON) $(PYTEST)
 
-s3-clients:
-	@clients/s3/install $(TOOLS) clients
+tool.s3-clients = clients/s3/install $(TOOLS) clients
+tool.s3-commands = clients/s3/install $(TOOLS) commands
+tool.s3-peers = clients/s3/install $(TOOLS) peers
+tool.tpcds = clients/s3/install $(TOOLS) tpcds
 
-s3a:
-	@scripts/install-deps hadoop
-	@clients/hadoop/install-spark $(S3_SPARK) 4.0.1
-	@clients/s3/install $(TOOLS) s3a
+define tool.s3a
+scripts/install-deps hadoop
+clients/hadoop/install-spark $(S3_SPARK) 4.0.1
+clients/s3/install $(TOOLS) s3a
+endef
 
-# Python libraries and command-line clients, with MinIO as the under store. TEST=name selects tests.
-test-s3: test-build s3-clients rclone
-	@clients/s3/install $(TOOLS) commands
-	$(S3_PYTEST) clients/s3/tests --ignore clients/s3/tests/engines
+define tool.trino
+scripts/install-deps hadoop
+clients/s3/install $(TOOLS) trino
+endef
+
+# Clients on the gateway, with MinIO as the under store: make test-s3 ENGINE=spark.
+# TEST=name selects tests.
+ENGINE := none
+
+# Python libraries and command-line clients.
+test-s3.none.needs = test-build tool-s3-clients tool-rclone tool-s3-commands
+test-s3.none.run = $(S3_PYTEST) clients/s3/tests --ignore clients/s3/tests/engines
 
 # Spark with S3A: Parquet, the magic committer, Delta Lake and Iceberg.
-test-s3-spark: test-build s3-clients s3a
-	$(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_spark.py
+test-s3.spark.needs = test-build tool-s3-clients tool-s3a
+test-s3.spark.run = $(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_spark.py
 
 # Trino with its connectors for Hive and Iceberg.
-test-s3-trino: test-build s3-clients
-	@scripts/install-deps hadoop
-	@clients/s3/install $(TOOLS) trino
-	$(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_trino.py
+test-s3.trino.needs = test-build tool-s3-clients tool-trino
+test-s3.trino.run = $(S3_PYTEST) --timeout=1800 clients/s3/tests/engines/test_trino.py
+
+$(if $(test-s3.$(ENGINE).run),,$(error ENGINE is '$(ENGINE)': use none, spark or trino))
+test-s3: $(test-s3.$(ENGINE).needs)
+	$(test-s3.$(ENGINE).run)

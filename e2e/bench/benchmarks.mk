@@ -1,22 +1,20 @@
 # Measurements and long runs (e2e/bench/README.md). Part of the Makefile.
-# A line `#: NAME  TEXT` declares the benchmark WHAT=NAME, whose target is bench-NAME.
+#
+# The line `#: NAME  TEXT` declares the benchmark WHAT=NAME. `make bench` makes the targets in
+# bench.NAME.needs, and then runs the commands in bench.NAME.run.
 
 LIST_BENCHMARKS := sed -n 's/^\#: /  /p' e2e/bench/benchmarks.mk
 BENCHMARKS := $(shell $(LIST_BENCHMARKS) | awk '{print $$1}')
 UNKNOWN_BENCHMARKS := $(filter-out list $(BENCHMARKS),$(WHAT))
 
-.PHONY: bench bench-list bench-build bench-program bench-other bench-this-tree rclone $(BENCHMARKS:%=bench-%) \
-	policies compare-masters scale chaos fleet operator-scale test-against
+.PHONY: bench bench-build bench-this-tree test-against
 
-bench: $(addprefix bench-,$(if $(UNKNOWN_BENCHMARKS),list,$(or $(WHAT),gateway local)))
-policies scale chaos fleet operator-scale: %: bench-%
-compare-masters: bench-masters
-
-bench-list:
-	@echo 'make bench WHAT=NAME [AGAINST=$(LAST_RELEASE)] [PROGRAM=/path/to/forebay] [BENCH="ARGUMENTS"]'
-	@$(LIST_BENCHMARKS)
-	@echo 'Without WHAT, it runs gateway and local. See e2e/bench/README.md.'
-	@$(if $(UNKNOWN_BENCHMARKS),echo "there is no benchmark '$(UNKNOWN_BENCHMARKS)': choose one of the above" >&2; exit 2)
+define bench.list.run
+@echo 'make bench WHAT=NAME [AGAINST=$(LAST_RELEASE)] [PROGRAM=/path/to/forebay] [BENCH="ARGUMENTS"]'
+@$(LIST_BENCHMARKS)
+@echo 'Without WHAT, it runs gateway and local. See e2e/bench/README.md.'
+@$(if $(UNKNOWN_BENCHMARKS),echo "there is no benchmark '$(UNKNOWN_BENCHMARKS)': choose one of the above" >&2; exit 2)
+endef
 
 ## The programs
 
@@ -29,8 +27,9 @@ TURNS ?= 3
 MEASURE = FOREBAY_BIN=$(MEASURED) PYTHONPATH=clients/tests:e2e/tests/benchmarks \
 	$(if $(AGAINST),python3 -B -m against --turns=$(TURNS) $(if $(AGAINST_PATH),other,$(AGAINST)) $(AGAINST_PROGRAM) env)
 
-bench-other: $(AGAINST_PROGRAM)
-bench-program: bench-other $(if $(PROGRAM),$(MEASURED),build)
+# The prerequisites of benchmarks in Python, and of those in Rust.
+FOR_PYTHON = $(AGAINST_PROGRAM) $(if $(PROGRAM),$(MEASURED),build)
+FOR_RUST = $(AGAINST_PROGRAM) bench-build
 
 bench-build: deps-optimized
 	$(CARGO) build $(PROFILE) --workspace --bins
@@ -46,127 +45,142 @@ bench-this-tree:
 test-against:
 	PYTHONPATH=clients/tests:e2e/tests/benchmarks python3 -B -m unittest --quiet test_against
 
-rclone:
-	@if command -v micromamba >/dev/null; then scripts/install-tool rclone 1.73.3 $(TOOLS); \
+tool.rclone = if command -v micromamba >/dev/null; then scripts/install-tool rclone 1.73.3 $(TOOLS); \
 	else command -v rclone >/dev/null || echo "not measured: rclone (install it, or micromamba)"; fi
 
 ## Data
 
 #: local           a mount against a native directory and rclone; BENCH="--only small"
 RCLONE = $$(command -v rclone | sed 's/^/--rclone=/')
-bench-local: bench-other bench-build rclone
-	$(MEASURE) $(BIN)/forebay-bench $(RCLONE) $(BENCH)
+bench.local.needs = $(FOR_RUST) tool-rclone
+bench.local.run = $(MEASURE) $(BIN)/forebay-bench $(RCLONE) $(BENCH)
 
 #: quick           a small sample of local, which only shows that it works
-bench-quick: bench-other bench-build rclone
-	$(MEASURE) $(BIN)/forebay-bench $(RCLONE) --quick
+bench.quick.needs = $(FOR_RUST) tool-rclone
+bench.quick.run = $(MEASURE) $(BIN)/forebay-bench $(RCLONE) --quick
 
 #: nodes           reads and writes between nodes, beside their floors; ROWS, SCALE
 SCALE ?= 1
 SELECTION = --rows="$(ROWS)" --scale=$(SCALE) $(BENCH)
-bench-nodes: bench-program s3-clients
-	$(MEASURE) $(S3_PYTHON) -B -m nodes $(SELECTION)
+bench.nodes.needs = $(FOR_PYTHON) tool-s3-clients
+bench.nodes.run = $(MEASURE) $(S3_PYTHON) -B -m nodes $(SELECTION)
 
 #: training        how busy simulated accelerators stay; ROWS, SCALE, BENCH=--gigabytes=4
-bench-training: bench-program rclone
-	$(MEASURE) python3 -B -m training $(SELECTION)
+bench.training.needs = $(FOR_PYTHON) tool-rclone
+bench.training.run = $(MEASURE) python3 -B -m training $(SELECTION)
 
 #: sizes           real sizes under the default memory limits; ROWS, SCALE
-bench-sizes: bench-program
-	$(MEASURE) python3 -B -m sizes $(SELECTION)
+bench.sizes.needs = $(FOR_PYTHON)
+bench.sizes.run = $(MEASURE) python3 -B -m sizes $(SELECTION)
 
 #: many            warm reads of 200,000 small files against 20,000
-bench-many: bench-program
-	$(MEASURE) python3 -B -m many_files $(BENCH)
+bench.many.needs = $(FOR_PYTHON)
+bench.many.run = $(MEASURE) python3 -B -m many_files $(BENCH)
 
 #: pods            a Dataset against an emptyDir, in a pod; BENCH="--only create,large"
-bench-pods: bench-this-tree deps-optimized
-	scripts/install-kubernetes
-	$(CARGO) build $(PROFILE) --workspace $(TARGETS) --bin forebay-bench-pods
-	$(BIN)/forebay-bench-pods $(BENCH)
+bench.pods.needs = bench-this-tree deps-optimized
+define bench.pods.run
+scripts/install-kubernetes
+$(CARGO) build $(PROFILE) --workspace $(TARGETS) --bin forebay-bench-pods
+$(BIN)/forebay-bench-pods $(BENCH)
+endef
 
 #: policies        hit ratios of the eviction policies beside the optimum; TRACES
-bench-policies: bench-this-tree bench-build
-	$(BIN)/forebay-policies $(TRACES) $(BENCH)
+bench.policies.needs = bench-this-tree bench-build
+bench.policies.run = $(BIN)/forebay-policies $(TRACES) $(BENCH)
 
 #: copy            fs cp beside rclone copy, between two stores; BENCH=--delay-ms=20
-bench-copy: bench-program s3-clients rclone
-	$(MEASURE) $(S3_PYTHON) -B -m copies $(BENCH)
+bench.copy.needs = $(FOR_PYTHON) tool-s3-clients tool-rclone
+bench.copy.run = $(MEASURE) $(S3_PYTHON) -B -m copies $(BENCH)
 
 ## Clients
 
 #: gateway         the gateway beside MinIO, versitygw and nginx; GATEWAY="--only get"
 # Without WHAT, BENCH belongs to local.
-bench-gateway: bench-program s3-clients
-	@clients/s3/install $(TOOLS) peers
-	$(MEASURE) $(S3_PYTHON) -B clients/s3/tests/benchmarks/gateway.py $(GATEWAY) $(if $(WHAT),$(BENCH))
+bench.gateway.needs = $(FOR_PYTHON) tool-s3-clients tool-s3-peers
+bench.gateway.run = $(MEASURE) $(S3_PYTHON) -B clients/s3/tests/benchmarks/gateway.py $(GATEWAY) $(if $(WHAT),$(BENCH))
 
 #: tpch            TPC-H with DuckDB and Spark; DUCKDB_SCALE, SPARK_SCALE (0 leaves one out)
 DUCKDB_SCALE ?= 1
 SPARK_SCALE ?= 0.1
 TPC = $(S3_PYTHON) -B clients/s3/tests/benchmarks/tpc.py --duckdb $(DUCKDB_SCALE)
-bench-tpch: bench-program s3-clients $(if $(filter 0,$(SPARK_SCALE)),,s3a hadoop-jar)
-	$(MEASURE) FOREBAY_JAR=$(HADOOP_JAR) $(TPC) --spark $(SPARK_SCALE) $(BENCH)
+bench.tpch.needs = $(FOR_PYTHON) tool-s3-clients $(if $(filter 0,$(SPARK_SCALE)),,tool-s3a hadoop-jar)
+bench.tpch.run = $(MEASURE) FOREBAY_JAR=$(HADOOP_JAR) $(TPC) --spark $(SPARK_SCALE) $(BENCH)
 
 #: tpcds           TPC-DS with DuckDB; DUCKDB_SCALE
-bench-tpcds: bench-program s3-clients
-	@clients/s3/install $(TOOLS) tpcds
-	$(MEASURE) TPCDS_GENERATOR=$(TOOLS)/tpcds $(TPC) --suite TPC-DS --warm-passes 1 $(BENCH)
+bench.tpcds.needs = $(FOR_PYTHON) tool-s3-clients tool-tpcds
+bench.tpcds.run = $(MEASURE) TPCDS_GENERATOR=$(TOOLS)/tpcds $(TPC) --suite TPC-DS --warm-passes 1 $(BENCH)
 
 #: tables          strict metadata: answers during commits, TPC-H and Spark; BENCH="--only commits"
 # The other program runs in the same process, so TURNS does not apply.
-bench-tables: bench-program s3-clients s3a hadoop-jar
-	FOREBAY_BIN=$(MEASURED) FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B clients/s3/tests/benchmarks/tables.py \
-		$(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST))) $(BENCH)
+bench.tables.needs = $(FOR_PYTHON) tool-s3-clients tool-s3a hadoop-jar
+bench.tables.run = FOREBAY_BIN=$(MEASURED) FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B clients/s3/tests/benchmarks/tables.py \
+	$(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST))) $(BENCH)
 
 #: python          the sampler against no hints, and fsspec against open
-bench-python: bench-program python-env
-	$(MEASURE) $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
+bench.python.needs = $(FOR_PYTHON) python-env
+bench.python.run = $(MEASURE) $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
 
 ## Metadata
 
 #: masters         metadata operations against another program; needs AGAINST or OTHER
-bench-masters: bench-program
-	$(if $(OTHER)$(AGAINST),,$(error name the other program, such as: AGAINST=$(LAST_RELEASE)))
-	scripts/compare-masters $(or $(OTHER),$(AGAINST_PROGRAM)) $(MEASURED) $(BENCH)
+bench.masters.needs = $(FOR_PYTHON)
+define bench.masters.run
+$(if $(OTHER)$(AGAINST),,$(error name the other program, such as: AGAINST=$(LAST_RELEASE)))
+scripts/compare-masters $(or $(OTHER),$(AGAINST_PROGRAM)) $(MEASURED) $(BENCH)
+endef
 
 #: events          the time from an event, or a write in another cluster, until mounts show it
-bench-events: bench-program
-	$(MEASURE) python3 -B -m events $(BENCH)
+bench.events.needs = $(FOR_PYTHON)
+bench.events.run = $(MEASURE) python3 -B -m events $(BENCH)
 
 #: console         pages with 5,000 Datasets, and a search in 10 million files
-bench-console: bench-program
-	$(MEASURE) python3 -B -m console $(BENCH)
+bench.console.needs = $(FOR_PYTHON)
+bench.console.run = $(MEASURE) python3 -B -m console $(BENCH)
 
 #: scale           a master with very many files; FILES=100000000,1000000000
 FILES ?= 1000000
-bench-scale: bench-this-tree bench-build
-	$(BIN)/forebay-scale --files $(FILES) $(BENCH)
+bench.scale.needs = bench-this-tree bench-build
+bench.scale.run = $(BIN)/forebay-scale --files $(FILES) $(BENCH)
 
 ## Stress
 
 #: chaos           three masters, killed and stopped under clients; ROUNDS
 ROUNDS ?= 100
-bench-chaos: bench-other bench-build
-	$(MEASURE) $(BIN)/forebay-chaos --rounds $(ROUNDS) $(BENCH)
+bench.chaos.needs = $(FOR_RUST)
+bench.chaos.run = $(MEASURE) $(BIN)/forebay-chaos --rounds $(ROUNDS) $(BENCH)
 
 #: soak            readers and writers during faults, built as for tests; SECONDS
-bench-soak: bench-this-tree soak
+bench.soak.needs = bench-this-tree soak
 
 #: fleet           simulated workers and clients on real masters; WORKERS, CLIENTS, MASTERS
 # WORKERS=5000 CLIENTS=5000 needs 12 GB of memory and 16,000 open files.
 WORKERS ?= 500
 CLIENTS ?= 500
 MASTERS ?= 1
-bench-fleet: bench-other bench-build
-	$(MEASURE) $(BIN)/forebay-fleet --workers $(WORKERS) --clients $(CLIENTS) --masters $(MASTERS) $(BENCH)
+bench.fleet.needs = $(FOR_RUST)
+bench.fleet.run = $(MEASURE) $(BIN)/forebay-fleet --workers $(WORKERS) --clients $(CLIENTS) --masters $(MASTERS) $(BENCH)
 
 #: operator-scale  the operator with many fake nodes and Datasets; NODES, DATASETS, REST
 # It takes a quarter of an hour. For a try: NODES=20 DATASETS=50 REST=30.
-bench-operator-scale: NODES = 1000
+bench: NODES = 1000
 DATASETS ?= 2000
 REST ?= 300
-bench-operator-scale: bench-this-tree bench-build
-	scripts/install-kubernetes
-	scripts/install-kwok $(CACHE)/kubernetes
-	$(BIN)/forebay-operator-scale --nodes $(NODES) --datasets $(DATASETS) --rest $(REST) $(BENCH)
+bench.operator-scale.needs = bench-this-tree bench-build
+define bench.operator-scale.run
+scripts/install-kubernetes
+scripts/install-kwok $(CACHE)/kubernetes
+$(BIN)/forebay-operator-scale --nodes $(NODES) --datasets $(DATASETS) --rest $(REST) $(BENCH)
+endef
+
+## The rule
+
+# Ends the last command of a benchmark, so that each command gets a shell of its own.
+define NEWLINE
+
+
+endef
+
+CHOSEN := $(if $(UNKNOWN_BENCHMARKS),list,$(or $(WHAT),gateway local))
+bench: $(foreach name,$(CHOSEN),$(bench.$(name).needs))
+	$(foreach name,$(CHOSEN),$(bench.$(name).run)$(NEWLINE))

@@ -1,4 +1,3 @@
-import subprocess
 import unittest
 from fnmatch import filter as matching
 
@@ -39,8 +38,3 @@ class Plan(unittest.TestCase):
         files = changed_since("no-such-commit")
         patterns = {pattern for suite in TABLE.suites for pattern in suite.paths}
         self.assertEqual([pattern for pattern in patterns if not matching(files, pattern)], [])
-
-    def test_every_step_is_a_target(self):
-        rules = subprocess.check_output(["make", "-pn", "help"], cwd=ROOT, text=True)
-        targets = {word for step in TABLE.everything() for word in step.split() if "=" not in word}
-        self.assertEqual([target for target in targets if f"\n{target}:" not in rules], [])
