@@ -1,4 +1,4 @@
-"""Spark with S3A, unmodified, on the gateway (`make test-s3-spark`)."""
+"""Spark with S3A, unmodified, on the gateway (`make test-s3 ENGINE=spark`)."""
 
 import json
 import os

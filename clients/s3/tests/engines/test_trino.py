@@ -1,4 +1,4 @@
-"""Trino with its own S3 client, unmodified, on the gateway (`make test-s3-trino`)."""
+"""Trino with its own S3 client, unmodified, on the gateway (`make test-s3 ENGINE=trino`)."""
 
 import http.client
 import json
