@@ -23,13 +23,15 @@ test-python: lint-scripts test-build python-env
 	FOREBAY_BIN=$(TEST_BIN)/forebay FOREBAY_WHEELS=$(PYTHON_ENV)/wheels \
 	$(PYTHON_ENV)/bin/python $(PYTEST) clients/python/tests --ignore clients/python/tests/training
 
-# PyTorch and TensorFlow on real mounts. Needs micromamba, because the PyTorch of PyPI brings gigabytes of CUDA.
-# Each runs in a process of its own: the threads of TensorFlow do not survive the fork of a DataLoader.
+# PyTorch, Lightning, Accelerate and TensorFlow on real mounts. Needs micromamba, because the
+# PyTorch of PyPI brings gigabytes of CUDA. TensorFlow runs in a process of its own, because its
+# threads do not survive the fork of a DataLoader.
 test-python-training: test-build
 	@[ -x $(TRAINING_ENV)/bin/pip ] || micromamba create --quiet --yes --prefix $(TRAINING_ENV) --channel conda-forge \
 		python=3.13 pip pytorch-cpu=2.14.1
 	@$(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c clients/python/requirements.txt \
-		flit_core fsspec numpy pytest pytest-timeout tensorflow-cpu==2.22.1
+		flit_core fsspec numpy pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1
 	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore
-	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_pytorch.py
+	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training \
+		--ignore clients/python/tests/training/test_tensorflow.py
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_tensorflow.py
