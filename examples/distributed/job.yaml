@@ -40,11 +40,19 @@ spec:
         - {name: MASTER_ADDR, value: ranks-0.ranks}
         - {name: MASTER_PORT, value: "29500"}
         - {name: OMP_NUM_THREADS, value: "1"}
+        - {name: PYTHONPATH, value: /packages}
         - {name: USER, value: trainer}
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
         volumeMounts:
         - {name: data, mountPath: /data}
         - {name: job, mountPath: /job}
+        # The package `forebay`. An image of your own would have it installed.
+        - {name: package, mountPath: /packages/forebay}
+        - {name: package-gateway, mountPath: /packages/forebay/gateway}
+        - {name: package-torch, mountPath: /packages/forebay/torch}
       volumes:
       - {name: data, persistentVolumeClaim: {claimName: runs}}
       - {name: job, configMap: {name: distributed}}
+      - {name: package, configMap: {name: forebay-python}}
+      - {name: package-gateway, configMap: {name: forebay-python-gateway}}
+      - {name: package-torch, configMap: {name: forebay-python-torch}}

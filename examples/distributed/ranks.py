@@ -1,18 +1,53 @@
 """One rank of a small transformer that learns to count: ranks.py DIRECTORY."""
 
 import hashlib
+import itertools
 import os
+import random
 import shutil
 import sys
 import time
+from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
 
 import torch
+from forebay.torch import DistributedSampler
 from torch import distributed, nn
 from torch.distributed import checkpoint
+from torch.utils.data import DataLoader
 
 STEPS, KEPT, TOKENS, WIDTH = 24, 2, 256, 128
+SAMPLES, BATCH, LENGTH = 256, 16, 32
+
+
+class Sequences:
+    """A dataset with one file for each sample. The ranks create the files that are missing."""
+
+    def __init__(self, directory: Path) -> None:
+        self.paths = [directory / f"{index:03}" for index in range(SAMPLES)]
+        directory.mkdir(exist_ok=True)
+        for path in self.paths[distributed.get_rank() :: distributed.get_world_size()]:
+            if not path.exists():
+                path.write_bytes(bytes(random.choices(range(TOKENS - 1), k=LENGTH)))
+        distributed.barrier()
+
+    def __len__(self) -> int:
+        return len(self.paths)
+
+    def __getitem__(self, index: int) -> torch.Tensor:
+        return torch.tensor(list(self.paths[index].read_bytes()))
+
+
+def batches(dataset: Sequences, finished_steps: int) -> Iterator[torch.Tensor]:
+    """Each rank gets the samples of a step that its node caches, as far as they divide evenly."""
+    sampler = DistributedSampler(dataset, paths=dataset.paths, batch_size=BATCH)
+    loader = DataLoader(dataset, batch_size=BATCH, sampler=sampler)
+    first, steps = divmod(finished_steps, len(loader))
+    sampler.resume(first, steps * BATCH * distributed.get_world_size())
+    for epoch in itertools.count(first):
+        sampler.set_epoch(epoch)
+        yield from loader
 
 
 def digest(model: nn.Module) -> str:
@@ -45,6 +80,7 @@ def main(root: Path) -> None:
     agreed = [max(done, default=0), int(time.time())]
     distributed.broadcast_object_list(agreed)
     last, attempt = agreed
+    dataset = Sequences(root / "samples")
     (root / "logs").mkdir(exist_ok=True)
     log = (root / f"logs/{attempt}-{rank}.log").open("a", buffering=1)
 
@@ -59,8 +95,8 @@ def main(root: Path) -> None:
         say(f"resumed step {last} with weights {digest(model)}")
     parallel = nn.parallel.DistributedDataParallel(model)
     optimizer = torch.optim.SGD(model.parameters(), lr=1)
-    for step in range(last + 1, STEPS + 1):
-        tokens = torch.randint(TOKENS - 1, (16, 32))
+    remaining = itertools.islice(batches(dataset, last), STEPS - last)
+    for step, tokens in enumerate(remaining, last + 1):
         loss = nn.functional.cross_entropy(parallel(tokens).transpose(1, 2), tokens + 1)
         optimizer.zero_grad()
         loss.backward()
