@@ -8,28 +8,20 @@ import json
 import os
 import re
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
-import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import daemons
+from daemons import Server, StartError
+
 REPOSITORY = Path(__file__).resolve().parents[2]
 KEY, SECRET = "test-key", "test-secret"
 KMS_KEY = "test-kms-key"
-TIMEOUT_SECONDS = 120
-
-
-@dataclass
-class Server:
-    process: subprocess.Popen[str]
-    # The text of its output that said that it is ready, and all output up to there.
-    found: str
-    output: str
 
 
 @dataclass
@@ -93,8 +85,8 @@ class Testbed:
         self.cleanup = cleanup
 
     def memory_s3(self) -> str:
-        """Starts the S3 server of the field trials, with the bucket `b`. Returns its endpoint."""
-        server = self.start([sys.executable, REPOSITORY / "e2e/field/s3server.py"], r"^\d+")
+        """Starts the S3 server of store_server.py, with the bucket `b`. Returns its endpoint."""
+        server = self.start([sys.executable, Path(__file__).with_name("store_server.py")], r"^\d+")
         return f"http://127.0.0.1:{server.found}"
 
     def minio(self, *, kms: bool = False) -> str:
@@ -187,11 +179,13 @@ class Testbed:
         return point
 
     def reserve_port(self) -> int:
-        """Returns a port for a server that cannot choose one. Linux gives it to no other socket."""
-        holder = self.cleanup.enter_context(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return holder.getsockname()[1]
+        return daemons.reserve_port(self.cleanup)
+
+    def config(self, role: str, settings: dict[str, object]) -> Path:
+        """Writes a configuration file into a new directory."""
+        config = self.directory(role) / "config.toml"
+        config.write_text("".join(f"{key} = {toml(value)}\n" for key, value in settings.items()))
+        return config
 
     def _local(self, arguments: list[str | Path], options: tuple[str, ...], cache: str) -> Server:
         state = self.directory("state")
@@ -210,39 +204,28 @@ class Testbed:
         return master, [{"master": master["address"], "worker_socket": path} for path in sockets]
 
     def _role(self, role: str, **settings: object) -> Server:
-        config = self.directory(role) / "config.toml"
-        config.write_text("".join(f"{k} = {json.dumps(v)}\n" for k, v in settings.items()))
+        config = self.config(role, settings)
         return self.start([self._forebay, role, "--config", config], r"^ready\b.*")
 
     def start(self, command: list[str | Path], ready: str, **variables: str) -> Server:
         """Starts a server, and waits for a line of its output that matches `ready`."""
-        process = subprocess.Popen(
-            command,
-            env=self.environment | variables,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            errors="replace",
-            # Ctrl-C must not stop the store before the mounts that still write to it.
-            start_new_session=True,
-        )
-        self.cleanup.callback(stop, process)
-        watchdog = threading.Timer(TIMEOUT_SECONDS, process.terminate)
-        watchdog.start()
-        output = []
         try:
-            for line in process.stdout:
-                output.append(line)
-                if found := re.search(ready, line):
-                    server = Server(process, found[0], "".join(output))
-                    # A full pipe would block the server.
-                    threading.Thread(target=drain, args=[process, output]).start()
-                    self.cleanup.push(lambda failure, *_: failure and show(command, output))
-                    return server
-        finally:
-            watchdog.cancel()
-        show(command, output)
-        raise RuntimeError(f"{command[0]} did not start")
+            server = daemons.start(self.cleanup, command, ready, self.environment | variables)
+        except StartError as error:
+            show(command, error.lines)
+            raise
+        self.cleanup.push(lambda failure, *_: failure and show(command, server.lines))
+        return server
+
+
+def toml(value: object) -> str:
+    match value:
+        case dict():
+            return "{" + ",".join(f"{key}={toml(value[key])}" for key in value) + "}"
+        case list():
+            return "[" + ",".join(map(toml, value)) + "]"
+        case _:
+            return json.dumps(value, default=str)
 
 
 def key_in(text: str) -> tuple[str, str]:
@@ -250,23 +233,9 @@ def key_in(text: str) -> tuple[str, str]:
     return variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"]
 
 
-def drain(process: subprocess.Popen[str], output: list[str]) -> None:
-    with process.stdout as lines:
-        output.extend(lines)
-
-
 def show(command: list[str | Path], output: list[str]) -> None:
     print("== last output of", *command, file=sys.stderr)
     sys.stderr.writelines(output[-20:])
-
-
-def stop(process: subprocess.Popen[str]) -> None:
-    process.terminate()
-    try:
-        process.wait(TIMEOUT_SECONDS)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        raise
 
 
 @contextmanager

@@ -5,9 +5,14 @@ Each case mounts a bucket of a small S3 server with `forebay local`, and prints 
 was seen. Needs root. A case takes seconds.
 """
 
-import json, os, re, shutil, signal, subprocess, sys, tempfile, time, urllib.parse as up, urllib.request as ur
+import json, os, re, signal, subprocess, sys, time, urllib.parse as up, urllib.request as ur
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path.insert(0, HERE + "/../../clients/tests")
+import daemons
+from testbed import testbed
+
 FB = sys.argv[1]
 ONLY = set(sys.argv[2:])
 CASES = []
@@ -48,29 +53,17 @@ while True: threading.Thread(target=serve, args=(s.accept()[0],), daemon=True).s
 class Bed:
     """One S3 server and one mount, taken down at the end."""
 
-    def __init__(self):
-        self.t = tempfile.mkdtemp(prefix="field.")
+    def __init__(self, bed):
+        self.bed = bed
+        self.t = str(bed.work)
         self.m = self.t + "/m"
         os.mkdir(self.m)
-        self.procs = []
+        bed.cleanup.callback(self.unmount)
+        self.mounts = 0
         self.p = None
-        self.s = subprocess.Popen(
-            [sys.executable, HERE + "/s3server.py"],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            text=True,
-        )
-        self.port = int(self.s.stdout.readline())
-        self.url = f"http://127.0.0.1:{self.port}"
-        self.env = dict(
-            os.environ,
-            AWS_ACCESS_KEY_ID="ONE",
-            AWS_SECRET_ACCESS_KEY="secretsecret",
-            AWS_REGION="us-east-1",
-            HOME=self.t,
-        )
-        for k in ("http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "no_proxy", "NO_PROXY"):
-            self.env.pop(k, None)
+        self.url = bed.memory_s3()
+        self.port = up.urlsplit(self.url).port
+        self.env = dict(bed.environment, AWS_ACCESS_KEY_ID="ONE", AWS_SECRET_ACCESS_KEY="secretsecret")
 
     def ctl(self, **k):
         return json.loads(
@@ -90,52 +83,40 @@ class Bed:
         self, uri="s3://b", *extra, opts=None, env=None, wait=30, must=True, m=None, tier=True, program=(FB,)
     ):
         m = m or self.m
-        d = self.t + "/d" + str(len(self.procs))
+        d = self.t + "/d" + str(self.mounts)
+        self.mounts += 1
         o = {"endpoint": self.url, "path_style": "true"} if opts is None else opts
         a = [*program, "local", m, *([uri] if isinstance(uri, str) else uri), "--data-dir", d]
         if tier:
             a += ["--tier", f"SSD={d}/ssd:2GiB"]
         for k, v in o.items():
             a += ["--option", f"{k}={v}"]
-        out, err = open(self.t + "/out", "w"), open(self.t + "/err", "w")
-        p = subprocess.Popen(a + list(extra), stdout=out, stderr=err, env=env or self.env)
-        self.procs.append(p)
-        self.p = p
-        for _ in range(wait * 10):
-            if "ready " in open(self.t + "/out").read():
-                return True
-            if p.poll() is not None:
-                break
-            time.sleep(0.1)
+        if self.start(a + list(extra), env or self.env, wait):
+            return True
         if must:
             raise Fail("does not mount: " + self.said())
         return False
 
+    def start(self, command, env, wait):
+        """Whether `forebay local` is ready within `wait` seconds."""
+        with open(self.t + "/err", "w") as err:
+            try:
+                self.p = daemons.start(self.bed.cleanup, command, "ready ", env, errors=err, seconds=wait).process
+            except daemons.StartError:
+                return False
+        return True
+
     def serve(self, code):
         """Runs `serve(connection)` of `code` for each connection, in a process of its own; returns the port."""
-        p = subprocess.Popen(
-            [sys.executable, "-c", SERVE + code + LISTEN], stdout=subprocess.PIPE, text=True
-        )
-        self.procs.append(p)
-        return p.stdout.readline().strip()
+        return self.bed.start([sys.executable, "-c", SERVE + code + LISTEN], r"^\d+").found
 
     def said(self, n=220):
         return " ".join(open(self.t + "/err").read().split())[-n:]
 
-    def end(self):
-        for p in self.procs:
-            if p.poll() is None:
-                p.terminate()
-        for p in self.procs:
-            try:
-                p.wait(10)
-            except subprocess.TimeoutExpired:
-                p.kill()
+    def unmount(self):
         for l in open("/proc/mounts").read().splitlines()[::-1]:
             if self.t in l.split()[1]:
                 subprocess.run(["umount", "-l", l.split()[1]], stderr=subprocess.DEVNULL)
-        self.s.kill()
-        shutil.rmtree(self.t, ignore_errors=True)
 
 
 def sh(c, **k):
@@ -205,13 +186,7 @@ def proxy(b):
     """S3 behind HTTP_PROXY"""
     b.put("a/f", 1000)
     open(b.t + "/p.py", "w").write(PROXY)
-    p = subprocess.Popen(
-        [sys.executable, b.t + "/p.py", str(b.port), b.t + "/plog"],
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    b.procs.append(p)
-    port = p.stdout.readline().strip()
+    port = b.bed.start([sys.executable, b.t + "/p.py", str(b.port), b.t + "/plog"], r"^\d+").found
     e = dict(b.env, HTTP_PROXY=f"http://127.0.0.1:{port}", http_proxy=f"http://127.0.0.1:{port}")
     ok = b.mount(opts={"endpoint": "http://s3.corp.test", "path_style": "true"}, env=e, must=False)
     check(
@@ -381,29 +356,8 @@ def container(b):
     )
     check(r.returncode == 0, "bed: " + r.stderr)
     e = dict(b.env, HOME=b.t + "/home")
-    e.pop("XDG_CACHE_HOME", None)
-    err = open(b.t + "/err", "w")
-    p = subprocess.Popen(
-        [
-            FB,
-            "local",
-            b.m,
-            "s3://b",
-            "--option",
-            f"endpoint={b.url}",
-            "--option",
-            "path_style=true",
-        ],
-        env=e,
-        stdout=open(b.t + "/out", "w"),
-        stderr=err,
-    )
-    b.procs.append(p)
-    for _ in range(100):
-        if "ready" in open(b.t + "/out").read() or p.poll() is not None:
-            break
-        time.sleep(0.1)
-    check("ready" in open(b.t + "/out").read(), "refused: " + b.said(200))
+    command = [FB, "local", b.m, "s3://b", "--option", f"endpoint={b.url}", "--option", "path_style=true"]
+    check(b.start(command, e, 10), "refused: " + b.said(200))
 
 
 @case
@@ -448,7 +402,7 @@ def credential_process(b):
         f"[profile dev]\nregion = us-east-1\ncredential_process = {b.t}/c.sh\n"
     )
     e = {k: v for k, v in b.env.items() if not k.startswith("AWS_")}
-    e["AWS_PROFILE"] = "dev"
+    e.update(AWS_PROFILE="dev", AWS_EC2_METADATA_DISABLED="true")
     check(b.mount(env=e, must=False), b.said(200))
 
 
@@ -502,7 +456,6 @@ def prefix_only(b):
     b.ctl(op="set", allow_list="team/data/")
     b.mount("s3://b/team/data")
     check(os.listdir(b.m) == ["f"], str(os.listdir(b.m)))
-    b.end_ = None
 
 
 @case
@@ -686,9 +639,9 @@ def requests(b):
 chosen = [f for f in CASES if not ONLY or f.__name__ in ONLY]
 bad = 0
 for f in chosen:
-    b = Bed()
     try:
-        f(b)
+        with testbed(program=FB) as bed:
+            f(Bed(bed))
         print(f"PASS  {f.__name__}: {f.__doc__}", flush=True)
     except Fail as e:
         bad += 1
@@ -696,7 +649,5 @@ for f in chosen:
     except Exception as e:
         bad += 1
         print(f"FAIL  {f.__name__}: {f.__doc__}: {type(e).__name__}: {str(e)[:200]}", flush=True)
-    finally:
-        b.end()
 print(f"{len(chosen) - bad} passed, {bad} failed")
 sys.exit(bool(bad))

@@ -2,10 +2,8 @@
 
 import http.client
 import json
-import sys
 from contextlib import closing, contextmanager
-from pathlib import Path
-from urllib.parse import quote, urlencode
+from urllib.parse import quote, urlencode, urlsplit
 
 import pytest
 import testbed
@@ -58,8 +56,7 @@ def _is_health_check(request):
 @contextmanager
 def serve_bucket():
     with testbed.testbed() as bed:
-        server = bed.start([sys.executable, Path(__file__).with_name("store_server.py")], r"^\d+")
-        bucket = Bucket(int(server.found))
+        bucket = Bucket(urlsplit(bed.memory_s3()).port)
         bucket.put(FIRST_KEY, b"")
         yield bucket
 

@@ -18,8 +18,9 @@ from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from pathlib import Path
 
+from daemons import get, stop
 from results import header, row
-from testbed import Testbed, stop, testbed
+from testbed import Testbed, testbed
 
 RATE = 1_000
 EVENTS_PER_POST = 10
@@ -39,9 +40,7 @@ class Cluster:
     webhook: str
 
     def listings(self) -> int:
-        with closing(HTTPConnection(self.http)) as connection:
-            connection.request("GET", "/metrics")
-            metrics = connection.getresponse().read().decode()
+        metrics = get(self.http, "/metrics")
         return int(metrics.split("\nforebay_master_listings_total ")[1].split()[0])
 
     def post(self, names: list[str]) -> None:

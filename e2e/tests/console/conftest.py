@@ -5,8 +5,9 @@ import random
 from types import SimpleNamespace
 
 import pytest
+from api import fetch
+from daemons import until
 from testbed import testbed
-from waiting import fetch, until
 
 HOSTILE = "<img src=x onerror=alert(1)>\"'&amp; ?#%2F+\u202e\x1b[2J.jpg"
 FILES = {

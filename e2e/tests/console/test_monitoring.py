@@ -7,8 +7,9 @@ from urllib.parse import quote
 
 import pytest
 import yaml
+from api import fetch
+from daemons import until
 from testbed import REPOSITORY
-from waiting import fetch, until
 
 MONITORING = REPOSITORY / "manifests/components/monitoring"
 RULES = yaml.safe_load((MONITORING / "alerts.yaml").read_text())["spec"]

@@ -7,8 +7,9 @@ from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
 import pytest
+from api import fetch
+from daemons import until
 from playwright.sync_api import expect, sync_playwright
-from waiting import fetch, until
 
 FILE = "/warehouse/orders/part-000.parquet"
 COMMON = ["", "datasets", "workers", "jobs", "usage", "search?q=*.parquet"]

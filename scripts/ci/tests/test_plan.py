@@ -26,7 +26,7 @@ class Plan(unittest.TestCase):
 
     def test_what_was_left_out_comes_first_next_time(self):
         steps = due("clients/tests/bed.py", ["test-s3", "test-python"])
-        self.assertEqual(steps, ["hadoop", "test-s3", "test-python"])
+        self.assertEqual(steps, ["hadoop", "field", "test-console", "test-s3", "test-python"])
 
     def test_a_suite_starts_only_if_it_fits(self):
         suites = [plan.Suite(str(minutes), minutes, []) for minutes in (6, 5, 4, 1)]

@@ -13,12 +13,13 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from daemons import get, kill, spawn
 from testbed import Proxy, Testbed
 
 from . import store
 from .certificates import Authority
 from .machine import GIB, MIB, Cgroup
-from .process import PATIENCE_SECONDS, Process, get, kill, until
+from .process import PATIENCE_SECONDS, Process, until
 from .store import Bucket, is_content
 from .table import Table, progress
 
@@ -32,9 +33,7 @@ class Command:
 
     def __init__(self, bed: Testbed, *arguments: str) -> None:
         self._log = bed.directory("command") / "output"
-        command = [os.environ["FOREBAY_BIN"], *arguments]
-        with self._log.open("w") as log:
-            self.child = subprocess.Popen(command, env=bed.environment, stdout=log, stderr=log)
+        self.child = spawn([os.environ["FOREBAY_BIN"], *arguments], bed.environment, self._log)
         bed.cleanup.callback(kill, self.child)
 
     def ends_within(self, seconds: float) -> bool:

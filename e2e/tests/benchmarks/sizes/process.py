@@ -1,15 +1,14 @@
 """Runs one Forebay process, optionally under a memory limit, and observes it."""
 
-import json
 import os
 import re
 import subprocess
-import time
 from collections.abc import Callable
-from contextlib import closing, suppress
-from http.client import HTTPConnection
+from contextlib import suppress
 from pathlib import Path
 
+import daemons
+from daemons import get, kill, spawn
 from testbed import Testbed
 
 from .machine import Cgroup, cpu_seconds
@@ -20,37 +19,12 @@ PATIENCE_SECONDS = 600
 
 def until(what: str, holds: Callable[[], object], interval: float = 0.05) -> None:
     """Waits for a condition. An OSError means that it does not hold yet."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < deadline:
+
+    def attempt() -> object:
         with suppress(OSError):
-            if holds():
-                return
-        time.sleep(interval)
-    raise RuntimeError(f"not within {PATIENCE_SECONDS} s: {what}")
+            return holds()
 
-
-def get(address: str, target: str) -> str:
-    with closing(HTTPConnection(address, timeout=60)) as connection:
-        connection.request("GET", target)
-        response = connection.getresponse()
-        if response.status != 200:
-            raise OSError(f"GET {target}: status {response.status}")
-        return response.read().decode()
-
-
-def toml(value: object) -> str:
-    match value:
-        case dict():
-            return "{" + ",".join(f"{key}={toml(value[key])}" for key in value) + "}"
-        case list():
-            return "[" + ",".join(map(toml, value)) + "]"
-        case _:
-            return json.dumps(value, default=str)
-
-
-def kill(child: subprocess.Popen[bytes]) -> None:
-    child.kill()
-    child.wait()
+    daemons.until(attempt, what, seconds=PATIENCE_SECONDS, interval=interval)
 
 
 class Process:
@@ -62,23 +36,16 @@ class Process:
         self.cgroup = cgroup
         self._bed = bed
         self._http = f"127.0.0.1:{bed.reserve_port()}"
-        self._config = bed.directory(role) / "config.toml"
+        self._config = bed.config(role, settings | {"http": self._http, "memory": MEMORY_BUDGET})
         self._log = self._config.with_name("log")
-        settings = settings | {"http": self._http, "memory": MEMORY_BUDGET}
-        self._config.write_text("".join(f"{k} = {toml(v)}\n" for k, v in settings.items()))
         self.start()
         bed.cleanup.callback(self.kill)
 
     def start(self) -> None:
         command = [os.environ["FOREBAY_BIN"], self.role, "--config", self._config]
-        with self._log.open("a") as log:
-            self._child = subprocess.Popen(
-                self.cgroup.wrap(*command) if self.cgroup else command,
-                env=self._bed.environment,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
+        if self.cgroup:
+            command = self.cgroup.wrap(*command)
+        self._child = spawn(command, self._bed.environment, self._log)
         self._stopped = False
 
     def await_ready(self) -> None:

@@ -5,12 +5,12 @@ import subprocess
 import sys
 import time
 
+from daemons import kill
 from testbed import Testbed
 
 from .. import lister
 from ..cluster import LimitedCluster
 from ..machine import Cgroup, require_disk
-from ..process import kill
 from ..scale import Scale
 from ..store import Bucket
 from ..table import Table, progress

@@ -4,11 +4,11 @@ import shutil
 import time
 from pathlib import Path
 
+from daemons import kill
 from testbed import Testbed
 
 from ..cluster import LimitedCluster
 from ..machine import MIB, file_system
-from ..process import kill
 from ..scale import Scale
 from ..store import Bucket
 from ..table import Table

@@ -11,7 +11,7 @@ from http.server import ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs
 
-FIELD = runpy.run_path(str(Path(__file__).parents[3] / "e2e/field/s3server.py"))
+FIELD = runpy.run_path(str(Path(__file__).resolve().parents[2] / "e2e/field/s3server.py"))
 requests = []
 arrival = threading.Condition()
 
