@@ -176,7 +176,7 @@ references: test-build tool-interfaces
 	$(INTERFACES) references $(TEST_BIN) $(if $(UPDATE_DOCS),--write)
 
 # Programs and sources keep every interface that e2e/releases records (docs/internals/contributing.md).
-INTERFACES := PYTHONPATH=scripts $(TOOLS)/interfaces/bin/python -B -m
+INTERFACES := PYTHONPATH=scripts:clients/tests $(TOOLS)/interfaces/bin/python -B -m
 interfaces: test-build tool-interfaces
 	$(INTERFACES) unittest discover --quiet --start-directory scripts/interfaces/tests
 	$(INTERFACES) interfaces $(TEST_BIN)

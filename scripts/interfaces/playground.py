@@ -2,15 +2,13 @@
 
 import json
 import os
-import select
-import subprocess
-import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from daemons import StartError, WaitError, last_line, start, until
 from references.sources import ENVIRONMENT, TIMEOUT_SECONDS, GenerationError, run
 
 # The objects that a command printed.
@@ -34,27 +32,17 @@ class Playground:
     def daemon(self, *arguments: str | Path, **variables: str) -> Iterator[str]:
         """Runs `forebay` during the block, and gives the line that it prints when it is ready."""
         log = self.directory / f"{arguments[0]}.log"
-        with (
-            log.open("w") as errors,
-            subprocess.Popen(
-                [self.programs / "forebay", *arguments],
-                env=self.environment | variables,
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=errors,
-                encoding="utf-8",
-            ) as process,
-        ):
+        command = [self.programs / "forebay", *arguments]
+        environment = self.environment | variables
+        with log.open("w") as errors, ExitStack() as cleanup:
             try:
-                assert process.stdout, "it is a pipe"
-                is_readable = select.select([process.stdout], [], [], TIMEOUT_SECONDS)[0]
-                if not (line := is_readable and process.stdout.readline()):
-                    last_line = log.read_text("utf-8").strip().rpartition("\n")[2]
-                    raise GenerationError(f"`forebay {arguments[0]}` does not start: {last_line}")
-                yield line
-            finally:
-                # Unlike SIGKILL, this makes it unmount and stop its children.
-                process.terminate()
+                server = start(
+                    cleanup, command, ".+", environment, errors=errors, seconds=TIMEOUT_SECONDS
+                )
+            except StartError:
+                message = f"`forebay {arguments[0]}` does not start: {last_line(log)}"
+                raise GenerationError(message) from None
+            yield server.found
 
     @contextmanager
     def running(self, name: str, *arguments: str) -> Iterator[Lines]:
@@ -83,12 +71,17 @@ class Playground:
 
     def run_until(self, what: str, holds: Callable[[Lines], bool], *command: str) -> None:
         """Repeats a command, and keeps only the output that shows `what`."""
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while not holds(lines := self.ask(*command)):
-            if time.monotonic() > deadline:
-                raise GenerationError(f"the JSON of `forebay {command[0]}` never shows {what}")
+
+        def showing() -> Lines | None:
+            lines = self.ask(*command)
+            return lines if holds(lines) else None
+
+        try:
             # Workers report with their heartbeats, which nothing announces.
-            time.sleep(0.05)
+            lines = until(showing, seconds=TIMEOUT_SECONDS, interval=0.05)
+        except WaitError:
+            message = f"the JSON of `forebay {command[0]}` never shows {what}"
+            raise GenerationError(message) from None
         self.keep(command[0], lines)
 
     def keep(self, command: str, lines: Lines) -> None:

@@ -9,12 +9,12 @@ import re
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
-from http.client import HTTPConnection
 from pathlib import Path
+
+from daemons import WaitError, get, kill, last_line, reserve_port, spawn, until
 
 from references.markup import code, escape, table
 from references.sources import ENVIRONMENT, TIMEOUT_SECONDS, GenerationError, rust_files
@@ -206,8 +206,7 @@ def scrape(programs: Path) -> dict[str, dict[str, Metric]]:
         api_server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         served = {}
         for command, template in CONFIGS.items():
-            with socket.create_server(("127.0.0.1", 0)) as free:
-                http = address(free)
+            http = f"127.0.0.1:{reserve_port(stack)}"
             config, log = directory / f"{command}.config", directory / f"{command}.log"
             config.write_text(
                 template.format(dir=directory, http=http, api_server=address(api_server))
@@ -222,18 +221,13 @@ def scrape(programs: Path) -> dict[str, dict[str, Metric]]:
                 arguments += ["--webhook=127.0.0.1:0"]
             else:
                 arguments += ["--config", str(config)]
-            output = stack.enter_context(log.open("w"))
-            daemon = subprocess.Popen(
-                [programs / program, *arguments], env=environment, stdout=output, stderr=output
-            )
-            stack.enter_context(daemon)
+            daemon = spawn([programs / program, *arguments], environment, log)
             # It has no mount and no data to save.
-            stack.callback(daemon.kill)
-            exposition = wait_for_metrics(daemon, http)
-            if exposition is None:
-                last_line = log.read_text("utf-8").strip().rpartition("\n")[2]
-                raise GenerationError(f"`{command}` serves no metrics: {last_line}")
-            served[command] = parse(exposition)
+            stack.callback(kill, daemon)
+            try:
+                served[command] = parse(wait_for_metrics(daemon, http))
+            except (OSError, WaitError):
+                raise GenerationError(f"`{command}` serves no metrics: {last_line(log)}") from None
         return served
 
 
@@ -241,19 +235,15 @@ def address(listener: socket.socket) -> str:
     return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
-def wait_for_metrics(daemon: subprocess.Popen[bytes], http: str) -> str | None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while daemon.poll() is None and time.monotonic() < deadline:
-        connection = HTTPConnection(http, timeout=TIMEOUT_SECONDS)
-        try:
-            connection.request("GET", "/metrics")
-            response = connection.getresponse()
-            return response.read().decode() if response.status == 200 else None
-        except ConnectionError:
-            time.sleep(0.05)
-        finally:
-            connection.close()
-    return None
+def wait_for_metrics(daemon: subprocess.Popen[bytes], http: str) -> str:
+    def attempt() -> str | None:
+        if daemon.poll() is not None:
+            raise ChildProcessError
+        with suppress(ConnectionError):
+            return get(http, "/metrics")
+        return None
+
+    return until(attempt, seconds=TIMEOUT_SECONDS, interval=0.05)
 
 
 def page(programs: Path) -> Iterator[str]:
