@@ -1,12 +1,8 @@
 //! One operation per volume at a time.
 
 use crate::{error::Error, volume::VolumeId};
-use parking_lot::Mutex;
-use std::{
-    collections::{HashMap, hash_map::Entry},
-    sync::Arc,
-};
-use tokio::sync::Notify;
+use std::sync::Arc;
+use tokio::sync::OwnedRwLockWriteGuard;
 
 /// Who has started an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,15 +17,16 @@ pub struct Locks(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    holders: Mutex<HashMap<VolumeId, Caller>>,
-    released: Notify,
+    /// Held by a call of the kubelet, also while it waits.
+    calls: forebay_concurrency::Locks<VolumeId>,
+    volumes: forebay_concurrency::Locks<VolumeId>,
 }
 
 /// Ends with the operation.
 #[derive(Debug)]
 pub struct Guard {
-    locks: Locks,
-    id: VolumeId,
+    _volume: OwnedRwLockWriteGuard<()>,
+    _call: Option<OwnedRwLockWriteGuard<()>>,
 }
 
 impl Locks {
@@ -38,30 +35,19 @@ impl Locks {
     /// The kubelet waits for the reconciler instead: it cannot know of that operation, and would
     /// report a failed mount and back off.
     pub async fn take(&self, id: &VolumeId, caller: Caller) -> Result<Guard, Error> {
-        loop {
-            let released = self.0.released.notified();
-            let holder = match self.0.holders.lock().entry(id.clone()) {
-                Entry::Occupied(holder) => *holder.get(),
-                Entry::Vacant(free) => {
-                    free.insert(caller);
-                    return Ok(Guard {
-                        locks: self.clone(),
-                        id: id.clone(),
-                    });
-                }
-            };
-            if (caller, holder) != (Caller::Kubelet, Caller::Reconciler) {
-                return Err(Error::Busy(id.clone()));
-            }
-            released.await;
+        let busy = |_| Error::Busy(id.clone());
+        let volume = self.0.volumes.of(id.clone());
+        if caller == Caller::Reconciler {
+            return Ok(Guard {
+                _volume: volume.try_write_owned().map_err(busy)?,
+                _call: None,
+            });
         }
-    }
-}
-
-impl Drop for Guard {
-    fn drop(&mut self) {
-        self.locks.0.holders.lock().remove(&self.id);
-        self.locks.0.released.notify_waiters();
+        let call = self.0.calls.of(id.clone()).try_write_owned();
+        Ok(Guard {
+            _call: Some(call.map_err(busy)?),
+            _volume: volume.write_owned().await,
+        })
     }
 }
 

@@ -16,7 +16,6 @@ pub mod jobs;
 pub mod keys;
 pub mod listing;
 mod live;
-mod locks;
 pub mod metrics;
 mod moments;
 pub mod mounts;

@@ -14,7 +14,6 @@ use self::{
     walks::Walks,
 };
 use super::{
-    locks::Locks,
     mounts::Mounts,
     single_flight::{Flight, Join},
 };
@@ -26,6 +25,7 @@ use crate::{
     ports::Journal,
 };
 use comparisons::PAGE;
+use forebay_concurrency::Locks;
 use forebay_meta::{Command, DirState, Meta};
 use forebay_service::Shutdown;
 use forebay_types::{Ino, MountId, Name, SyncPolicy};

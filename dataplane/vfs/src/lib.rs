@@ -24,7 +24,6 @@ mod inodes;
 mod locate;
 pub mod namespace;
 mod outage;
-mod single_flight;
 mod throttling;
 mod vfs;
 pub mod volume;

@@ -5,12 +5,12 @@ use super::run::Runner;
 use crate::{
     error::{Error, Result, blocking},
     jobs::table::{Job, Jobs, Kind, Spec, Work},
-    locks::Locks,
     mounts::Mounts,
     ports::{Journal, Levels},
     sync::Sync,
     tree::DIR_BATCH,
 };
+use forebay_concurrency::Locks;
 use forebay_meta::{BackgroundRename, Command, Meta, ObjectCopy, RenameStep};
 use forebay_types::{Code, Ino, MountId};
 use forebay_ufs::{Depth, Object, UnderStore, earlier_copy, is_marker};
@@ -104,7 +104,7 @@ impl Work for Following {
     async fn run(&self, job: &Job) -> Result<()> {
         let Following { renamer, dir, .. } = self;
         sleep(HEAD_START).await;
-        let _turn = renamer.turns.of(*dir).write_owned().await;
+        let _turn = renamer.turns.take(*dir).await;
         let Some(rename) = renamer.rename_of(*dir) else {
             return Ok(());
         };

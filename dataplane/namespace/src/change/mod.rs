@@ -18,6 +18,7 @@ pub(crate) mod run;
 mod undo_rename;
 
 pub use fence::LATE;
+use forebay_concurrency::Locks;
 pub use intent::Origin;
 pub use run::{BackupWriter, MARKS, max_file_size};
 
@@ -35,10 +36,9 @@ use crate::{
     error::{Error, Result},
     jobs::table::Jobs,
     live::continue_from,
-    locks::Locks,
     mounts::Mounts,
     ports::Journal,
-    single_flight::{Join, SingleFlight},
+    single_flight::{self, Join, SingleFlight},
     sync::{Sync, events::require_outside_feed},
     term::Start,
 };
@@ -58,7 +58,7 @@ pub struct WriteThrough {
     sync: Sync,
     journal: Arc<dyn Journal>,
     /// A client repeats a request whose answer it did not get, also while it is under way.
-    running: Arc<SingleFlight<(SessionId, u64), Reply>>,
+    running: SingleFlight<(SessionId, u64), Reply>,
     /// Held from the checks of an operation to its commit, because many stores ignore the conditions of a copy. Also keeps
     /// a request that the successor of a FUSE host repeats from overtaking the first attempt. Taken before `changing`.
     keys: Arc<KeyLocks>,
@@ -96,7 +96,7 @@ impl WriteThrough {
             mounts: mounts.clone(),
             sync,
             journal: journal.clone(),
-            running: SingleFlight::new(shutdown.clone()),
+            running: single_flight::owned_by(shutdown),
             keys: Arc::default(),
             changing: Arc::default(),
             renamer,
@@ -418,7 +418,7 @@ impl WriteThrough {
 
     /// Renames a large directory in the tree. An under store that can rename it with one request does so first.
     async fn begin_rename(&self, mount: MountId, request: RequestId, op: Op) -> Result<Reply> {
-        let _alone = self.changing.of(mount).write_owned().await;
+        let _alone = self.changing.take(mount).await;
         self.check_renamed(&op)?;
         let Op::Rename {
             parent,

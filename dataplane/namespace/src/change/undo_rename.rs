@@ -50,7 +50,7 @@ impl Renamer {
         raised.map_err(|error| {
             Error::new(Code::Busy, format!("cannot undo the rename yet: {error}"))
         })?;
-        let _turn = self.turns.of(dir).write_owned().await;
+        let _turn = self.turns.take(dir).await;
         let Some(rename) = self.rename_of(dir).filter(|rename| !rename.is_switched) else {
             return Err(Error::new(
                 Code::Renaming,

@@ -3,7 +3,7 @@
 use super::walk::{Filter, Found, Unlisted, walk};
 use crate::{
     error::Result,
-    single_flight::{Join, SingleFlight},
+    single_flight::{self, Join, SingleFlight},
     tree::Namespace,
 };
 use bytes::Bytes;
@@ -49,7 +49,7 @@ pub(crate) struct Room {
 /// Concurrent requests share a count, and pauses limit the load that writers at their quota cause.
 pub struct QuotaCounter {
     namespace: Namespace,
-    running: Arc<SingleFlight<Directory, u64>>,
+    running: SingleFlight<Directory, u64>,
     last: Arc<Cache<Directory, Count>>,
 }
 
@@ -57,7 +57,7 @@ impl QuotaCounter {
     pub fn new(namespace: Namespace, shutdown: &Shutdown) -> QuotaCounter {
         QuotaCounter {
             namespace,
-            running: SingleFlight::new(shutdown.clone()),
+            running: single_flight::owned_by(shutdown),
             last: Arc::new(Cache::new(REMEMBERED)),
         }
     }

@@ -13,7 +13,7 @@ use crate::{
     error::Result,
     moments::{Moment, as_of, check},
     pipeline::EntryChanges,
-    single_flight::{Flight, Join, Progress, SingleFlight},
+    single_flight::{self, Flight, Join, Progress, SingleFlight},
 };
 use forebay_meta::{Command, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
@@ -28,7 +28,7 @@ pub(super) struct Names {
     comparisons: Arc<Comparisons>,
     listings: Listings,
     locks: Arc<DirectoryLocks>,
-    running: Arc<SingleFlight<Key, EntryChanges>>,
+    running: SingleFlight<Key, EntryChanges>,
 }
 
 impl Names {
@@ -44,7 +44,7 @@ impl Names {
             comparisons,
             listings,
             locks,
-            running: SingleFlight::new(shutdown.clone()),
+            running: single_flight::owned_by(shutdown),
         }
     }
 

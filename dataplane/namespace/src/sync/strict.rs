@@ -18,7 +18,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     pipeline::EntryChanges,
-    single_flight::{Join, Progress, SingleFlight},
+    single_flight::{self, Join, Progress, SingleFlight},
 };
 use forebay_meta::DirState;
 use forebay_service::Shutdown;
@@ -77,7 +77,7 @@ pub(super) struct Strict {
     tables: Tables,
     walks: Cache<u64, Arc<Mutex<Walk>>>,
     markers: Cache<String, Arc<Markers>>,
-    requests: Arc<Requests>,
+    requests: Requests,
 }
 
 impl Strict {
@@ -86,7 +86,7 @@ impl Strict {
             tables: Tables::new(context),
             walks: Cache::new(WALKERS),
             markers: Cache::new(MARKER_OPTIONS),
-            requests: SingleFlight::new(shutdown.clone()),
+            requests: single_flight::owned_by(shutdown),
         }
     }
 }

@@ -29,12 +29,12 @@ pub use entries::Entries;
 pub use listing::{Leased, Listed, Listing};
 pub use view::Invalidation;
 
-use crate::single_flight::SingleFlight;
 use bytes::Bytes;
 use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::{FirstLookup, LookedUp};
 use forebay_client::{Error, LocalWorker, Master, Result, Session, Watch, call::error_of};
+use forebay_concurrency::SingleFlight;
 use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
@@ -68,15 +68,19 @@ pub struct Namespace {
     session: Option<Session>,
 }
 
+/// Identical questions share one answer. Each has the number of the last change that its caller knows, so that no caller
+/// gets an answer older than that.
+type Asked<K, V> = SingleFlight<(K, u64), V>;
+
 /// Questions to the masters that are under way.
 struct Questions {
-    lookups: SingleFlight<(Ino, Name), Result<LookedUp>>,
+    lookups: Asked<(Ino, Name), Result<LookedUp>>,
     /// By directory: the first answer may contain what the others ask for.
-    first_lookups: SingleFlight<Ino, FirstLookup>,
-    attrs: SingleFlight<Ino, Result<Leased<Attr>>>,
-    listings: SingleFlight<Ino, Result<Leased<Arc<Listing>>>>,
-    prefetches: SingleFlight<Ino, Result<Option<Leased<Arc<Listing>>>>>,
-    files: SingleFlight<(Ino, bool), Result<FileRef>>,
+    first_lookups: Asked<Ino, FirstLookup>,
+    attrs: Asked<Ino, Result<Leased<Attr>>>,
+    listings: Asked<Ino, Result<Leased<Arc<Listing>>>>,
+    prefetches: Asked<Ino, Result<Option<Leased<Arc<Listing>>>>>,
+    files: Asked<(Ino, bool), Result<FileRef>>,
     /// Gives the processes of this node numbers that no other node has.
     walkers: RandomState,
 }
@@ -151,12 +155,12 @@ impl Namespace {
         Namespace {
             view: Arc::new(View::new(master, cache_bytes)),
             questions: Arc::new(Questions {
-                lookups: SingleFlight::new(),
-                first_lookups: SingleFlight::new(),
-                attrs: SingleFlight::new(),
-                listings: SingleFlight::new(),
-                prefetches: SingleFlight::new(),
-                files: SingleFlight::new(),
+                lookups: SingleFlight::default(),
+                first_lookups: SingleFlight::default(),
+                attrs: SingleFlight::default(),
+                listings: SingleFlight::default(),
+                prefetches: SingleFlight::default(),
+                files: SingleFlight::default(),
                 walkers: RandomState::new(),
             }),
             session: None,
@@ -293,9 +297,10 @@ impl Namespace {
                 view.clone()
                     .fetch_first_lookup(parent, name.clone(), mark, strictly)
             };
-            Some(questions.first_lookups.join(parent, mark, ask).await)
+            Some(questions.first_lookups.share((parent, mark), ask).await)
         } else {
-            let running = questions.first_lookups.join_running(&parent, mark);
+            let running = questions.first_lookups.current(&(parent, mark));
+            let running = async { running?.outcome().await };
             timeout(FIRST_LOOKUP_PATIENCE, running).await.ok().flatten()
         };
         let mut listing = match first {
@@ -309,7 +314,7 @@ impl Namespace {
         if listing.is_none() && missed == Miss::Many {
             let ask = || view.clone().prefetch(parent, mark);
             // A failure here is no answer to the question; the lookup below gives the right one.
-            let fetched = questions.prefetches.join(parent, mark, ask).await;
+            let fetched = questions.prefetches.share((parent, mark), ask).await;
             listing = fetched.unwrap_or_default();
         }
         if let Some(listing) = listing {
@@ -333,7 +338,7 @@ impl Namespace {
                 .fetch_lookup(parent, name.clone(), mark, strictly)
         };
         let key = (parent, name.clone());
-        questions.lookups.join(key, mark, ask).await.map(answer)
+        questions.lookups.share((key, mark), ask).await.map(answer)
     }
 
     /// Attributes. Ready at the first poll when cached.
@@ -342,7 +347,7 @@ impl Namespace {
         let ask = || async {
             let mark = view.cache.mark();
             let fetch = || view.clone().fetch_attr(ino, mark);
-            self.questions.attrs.join(ino, mark, fetch).await
+            self.questions.attrs.share((ino, mark), fetch).await
         };
         view.known_or(|trust| view.cache.attr(ino, trust), ask)
             .await
@@ -369,7 +374,7 @@ impl Namespace {
         let ask = || async {
             let mark = view.cache.mark();
             let fetch = || view.clone().fetch_listing(dir, mark, None);
-            self.questions.listings.join(dir, mark, fetch).await
+            self.questions.listings.share((dir, mark), fetch).await
         };
         let known = |trust| view.cache.listing(dir, trust);
         view.known_or(known, ask).await
@@ -393,7 +398,7 @@ impl Namespace {
             let mark = view.cache.mark();
             let fetch = || view.clone().fetch_file(ino, already_open, mark);
             let key = (ino, already_open);
-            self.questions.files.join(key, mark, fetch).await
+            self.questions.files.share((key, mark), fetch).await
         };
         view.known_or(|trust| view.cache.file(ino, trust), ask)
             .await

@@ -71,7 +71,7 @@ impl Namespace {
                     is_own.store(true, Relaxed);
                     view.clone().fetch_listing(dir, mark, Some(walker))
                 };
-                let listing = self.questions.listings.join(dir, mark, fetch).await?;
+                let listing = self.questions.listings.share((dir, mark), fetch).await?;
                 if !listing.value.is_strict() {
                     return Ok(listing);
                 }

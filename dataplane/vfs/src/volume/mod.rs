@@ -77,7 +77,6 @@ mod rename;
 mod shared;
 mod strays;
 mod ties;
-mod turns;
 mod whole;
 mod writer;
 

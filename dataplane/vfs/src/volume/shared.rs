@@ -1,12 +1,13 @@
 //! What the parts of a volume share.
 
-use super::{holder::Holder, queue::Queue, quota::Quotas, turns::Turns};
+use super::{holder::Holder, queue::Queue, quota::Quotas};
 use crate::{
     draft::{Batches, Context, DirectoryTimes, DraftId, Drafts, Held, Observer},
     namespace::Namespace,
     vfs::Vfs,
 };
 use forebay_client::LockSession;
+use forebay_concurrency::Locks;
 use forebay_types::{Ino, MountId};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
@@ -22,7 +23,7 @@ pub struct Volume {
     pub(super) context: Arc<Context>,
     pub(super) drafts: Arc<Drafts>,
     /// Held while a writer opens a file, or saves it at its end.
-    pub(super) openings: Arc<Turns<DraftId>>,
+    pub(super) openings: Arc<Locks<DraftId>>,
     pub(super) quotas: Quotas,
     pub(super) queue: Arc<Queue>,
     pub(super) holder: Arc<Holder>,
@@ -31,7 +32,7 @@ pub struct Volume {
     /// The directory and mount of the last new file.
     pub(super) last_created: Arc<Mutex<Option<(Ino, MountId)>>>,
     /// Held while a request of a lock owner is handled.
-    pub(super) owners: Arc<Turns<u64>>,
+    pub(super) owners: Arc<Locks<u64>>,
     /// Whether a mount has `locks=cluster`.
     pub(super) cluster_locks: Arc<Cache<MountId, bool>>,
 }

@@ -12,21 +12,17 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{Changes, DraftRecord, Error, Result};
+use forebay_concurrency::Locks;
 use forebay_proto::v1::{Delta, PendingFile, RemoveReplicaRequest};
 use forebay_types::{Code, MountId};
-use parking_lot::Mutex;
-use std::{
-    collections::HashMap,
-    fs::File,
-    sync::{Arc, Weak},
-};
-use tokio::sync::{OwnedMutexGuard, RwLockReadGuard};
+use std::{fs::File, sync::Arc};
+use tokio::sync::{OwnedRwLockWriteGuard, RwLockReadGuard};
 
 pub(crate) struct Replicas {
     pub(crate) drafts: Arc<Drafts>,
     pub(super) dirty: Arc<Dirty>,
     /// By the ids of the replicas that are changing. A call that its origin has given up may still run.
-    changing: Mutex<HashMap<u64, Weak<tokio::sync::Mutex<()>>>>,
+    changing: Locks<u64>,
 }
 
 pub(super) fn differs() -> Error {
@@ -41,7 +37,7 @@ impl Replicas {
         Replicas {
             drafts,
             dirty,
-            changing: Mutex::default(),
+            changing: Locks::default(),
         }
     }
 
@@ -53,18 +49,9 @@ impl Replicas {
     }
 
     /// Keeps other calls and a takeover away from a replica.
-    async fn lock(&self, id: u64) -> (OwnedMutexGuard<()>, RwLockReadGuard<'_, ()>) {
-        let lock = {
-            let mut changing = self.changing.lock();
-            changing.retain(|_, lock| lock.strong_count() > 0);
-            let lock = changing
-                .get(&id)
-                .and_then(Weak::upgrade)
-                .unwrap_or_default();
-            changing.insert(id, Arc::downgrade(&lock));
-            lock
-        };
-        (lock.lock_owned().await, self.dirty.takeover.read().await)
+    async fn lock(&self, id: u64) -> (OwnedRwLockWriteGuard<()>, RwLockReadGuard<'_, ()>) {
+        let lock = self.changing.take(id).await;
+        (lock, self.dirty.takeover.read().await)
     }
 
     /// A certificate is not enough to have objects stored: a worker that the masters admit must know the random id.

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     change::WriteThrough,
     error::{Result, blocking},
-    single_flight::{Flight, Join, SingleFlight},
+    single_flight::{self, Flight, Join, SingleFlight},
     sync::Sync,
     tree::segments,
 };
@@ -58,7 +58,7 @@ pub(super) struct Applier {
     comparer: Comparer,
     reserved: Reserved,
     gathering: Mutex<Gathering>,
-    running: Arc<SingleFlight<u64, ()>>,
+    running: SingleFlight<u64, ()>,
     parallel: Semaphore,
 }
 
@@ -83,7 +83,7 @@ impl Applier {
             subscription,
             sync: sync.clone(),
             gathering: Mutex::default(),
-            running: SingleFlight::new(shutdown.clone()),
+            running: single_flight::owned_by(&shutdown),
             parallel: Semaphore::new(PARALLEL),
             shutdown,
         })

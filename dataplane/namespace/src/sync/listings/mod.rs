@@ -23,7 +23,7 @@ use crate::{
     error::{Error, Result, blocking},
     moments::{Moment, check},
     pipeline::{EntryChanges, Pipeline},
-    single_flight::{Flight, Join, Progress, SingleFlight},
+    single_flight::{self, Flight, Join, Progress, SingleFlight},
 };
 use bytes::Bytes;
 use forebay_meta::{Command, DirState, Problem, UfsEntry, UfsKind};
@@ -66,9 +66,9 @@ pub(super) struct Listings {
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     locks: Arc<DirectoryLocks>,
-    running: Arc<SingleFlight<Ino, EntryChanges>>,
+    running: SingleFlight<Ino, EntryChanges>,
     /// Attempts to list directories that may be short.
-    attempts: Arc<SingleFlight<Ino, bool>>,
+    attempts: SingleFlight<Ino, bool>,
     trees: Arc<Trees>,
 }
 
@@ -85,8 +85,8 @@ impl Listings {
             comparisons,
             failures,
             locks,
-            running: SingleFlight::new(shutdown.clone()),
-            attempts: SingleFlight::new(shutdown.clone()),
+            running: single_flight::owned_by(shutdown),
+            attempts: single_flight::owned_by(shutdown),
             trees: Arc::new(Trees::new()),
         }
     }

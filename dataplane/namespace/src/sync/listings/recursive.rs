@@ -135,7 +135,10 @@ impl Listings {
         let is_overtaken =
             attr.ctime_ns >= part.started_ns || self.comparisons.is_listed_since(dir, part.at);
         if Duration::from_nanos(unlisted) > age && !is_overtaken {
-            match self.synchronize(dir, part, true, &Progress::new()).await {
+            match self
+                .synchronize(dir, part, true, &Progress::default())
+                .await
+            {
                 Ok(changes) => self.record_success(dir, &changes, begun),
                 Err(error) => tracing::debug!(%dir, %error, "a directory stays due"),
             }

@@ -6,12 +6,14 @@ use std::{
     hash::Hash,
     sync::{Arc, Weak},
 };
-use tokio::sync::RwLock;
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
-pub(super) struct Locks<K> {
+#[derive(Debug)]
+pub struct Locks<K> {
     held: Mutex<Table<K>>,
 }
 
+#[derive(Debug)]
 struct Table<K> {
     locks: HashMap<K, Weak<RwLock<()>>>,
     /// Size beyond which unused locks are removed.
@@ -20,15 +22,19 @@ struct Table<K> {
 
 impl<K> Default for Locks<K> {
     fn default() -> Locks<K> {
-        let (locks, sweep_at) = (HashMap::new(), 0);
-        let held = Mutex::new(Table { locks, sweep_at });
-        Locks { held }
+        let table = Table {
+            locks: HashMap::new(),
+            sweep_at: 0,
+        };
+        Locks {
+            held: Mutex::new(table),
+        }
     }
 }
 
 impl<K: Eq + Hash> Locks<K> {
     /// The lock of `key`; hold the `Arc` for as long as the guard.
-    pub(super) fn of(&self, key: K) -> Arc<RwLock<()>> {
+    pub fn of(&self, key: K) -> Arc<RwLock<()>> {
         let mut table = self.held.lock();
         if let Some(lock) = table.locks.get(&key).and_then(Weak::upgrade) {
             return lock;
@@ -40,6 +46,11 @@ impl<K: Eq + Hash> Locks<K> {
         let lock = Arc::new(RwLock::new(()));
         table.locks.insert(key, Arc::downgrade(&lock));
         lock
+    }
+
+    /// Waits until no other task holds the lock of `key`.
+    pub async fn take(&self, key: K) -> OwnedRwLockWriteGuard<()> {
+        self.of(key).write_owned().await
     }
 }
 
