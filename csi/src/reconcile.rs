@@ -8,6 +8,7 @@ use crate::{
     plan,
     volume::{VolumeId, record::Record},
 };
+use forebay_concurrency::Backoff;
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, HashSet},
@@ -20,10 +21,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 /// How long pods see a dead volume after the FUSE host has come back. A round asks the FUSE host
 /// for a list and every volume for its figures.
 const PERIOD: Duration = Duration::from_secs(2);
-/// After a failure a volume is left alone for as long, and twice as long after the next: the
-/// kubelet has to get its turns.
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
-const LONGEST_PAUSE: Duration = Duration::from_mins(2);
+/// How long a volume is left alone after failures, so that the kubelet can work on it.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(2));
 
 /// Why volumes cannot be served at the moment, for `/readyz`.
 pub type Fault = Arc<Mutex<Option<String>>>;
@@ -31,7 +30,7 @@ pub type Fault = Arc<Mutex<Option<String>>>;
 /// A volume whose repair has failed.
 #[derive(Clone, Copy, Debug)]
 struct Failed {
-    pause: Duration,
+    times: u32,
     until: Instant,
 }
 
@@ -120,10 +119,10 @@ impl Reconciler {
             Err(Error::Busy(_)) => {}
             Err(error) => {
                 let mut failed = self.failed.lock();
-                let pause = failed.get(id).map_or(FIRST_PAUSE, |f| f.pause * 2);
-                let pause = pause.min(LONGEST_PAUSE);
+                let times = failed.get(id).map_or(1, |f| f.times.saturating_add(1));
+                let pause = BACKOFF.after(times);
                 let until = Instant::now() + pause;
-                failed.insert(id.clone(), Failed { pause, until });
+                failed.insert(id.clone(), Failed { times, until });
                 tracing::info!(volume = %id, %error, "tried again in {pause:?}");
             }
         }

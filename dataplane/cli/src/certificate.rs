@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use forebay_client::call::{error_of, jittered, share};
+use forebay_concurrency::Backoff;
 use forebay_config::{IssuerConfig, TlsConfig};
 use forebay_proto::v1::{IssueRequest, certificates_client::CertificatesClient};
 use forebay_rpc::{Certificate, Dialer, Identity, Transport};
@@ -29,8 +30,7 @@ use tonic::transport::Channel;
 const RENEWAL: Duration = Duration::from_hours(24);
 /// The same while clear text is allowed, which should end with the upgrade.
 const RENEWAL_IN_UPGRADE: Duration = Duration::from_mins(5);
-/// Pause after the first failure; it doubles up to the second.
-const RETRY: [Duration; 2] = [Duration::from_millis(250), Duration::from_mins(5)];
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_mins(5));
 /// Failures are worth a warning from this pause on: the API server learns late what a pod's address is.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Longest pause while there is no certificate at all.
@@ -105,7 +105,7 @@ async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed 
         .read()
         .ok()
         .filter(|_| files.is_of(account(&issuer.token).as_deref()));
-    let mut retry = RETRY[0];
+    let mut failures = 0;
     loop {
         let before = identity.principal();
         let renewed = renew(&issuer, &host, &files, &identity).await;
@@ -126,7 +126,7 @@ async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed 
         }
         let pause = match renewed {
             Ok(clear_text) => {
-                retry = RETRY[0];
+                failures = 0;
                 if clear_text {
                     RENEWAL_IN_UPGRADE
                 } else {
@@ -134,16 +134,15 @@ async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed 
                 }
             }
             Err(why) => {
-                if retry >= PATIENCE {
+                failures += 1;
+                let pause = BACKOFF.after(failures);
+                if pause >= PATIENCE {
                     tracing::warn!(%why, "cannot get a certificate from the operator; trying again");
                 }
-                let most = match identity.principal() {
-                    Some(_) => RETRY[1],
-                    None => RETRY_WITHOUT,
-                };
-                let pause = retry.min(most);
-                retry = (retry * 2).min(RETRY[1]);
-                pause
+                match identity.principal() {
+                    Some(_) => pause,
+                    None => pause.min(RETRY_WITHOUT),
+                }
             }
         };
         let pause = jittered(pause, share());

@@ -2,6 +2,7 @@
 
 use crate::Error;
 use backon::ExponentialBuilder;
+use forebay_concurrency::Backoff;
 use forebay_proto::convert::code_of;
 use forebay_types::{Address, Code, error::chain};
 use std::{
@@ -14,10 +15,8 @@ use tonic::Status;
 /// Backoff from 20 ms to 1 s with jitter, 12 times: a call is retried for 10 to 15 seconds, which
 /// is enough for a restart of the server.
 pub fn backoff() -> ExponentialBuilder {
-    ExponentialBuilder::new()
-        .with_min_delay(Duration::from_millis(20))
-        .with_max_delay(Duration::from_secs(1))
-        .with_factor(2.0)
+    Backoff::new(Duration::from_millis(20), Duration::from_secs(1))
+        .builder()
         .with_max_times(12)
         .with_jitter()
         .with_jitter_seed(RandomState::new().hash_one(0))
@@ -56,13 +55,14 @@ pub fn error_of(to: &Address, what: &str, status: &Status) -> Error {
 pub async fn after_renames<T, F: Future<Output = crate::Result<T>>>(
     request: impl Fn() -> F,
 ) -> crate::Result<T> {
-    let mut pause = Duration::from_millis(5);
+    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(250));
+    let mut refusals = 0;
     loop {
         match request().await {
-            Err(error) if error.code == Code::Renaming => sleep(pause).await,
+            Err(error) if error.code == Code::Renaming => refusals += 1,
             answer => return answer,
         }
-        pause = (2 * pause).min(Duration::from_millis(250));
+        sleep(BACKOFF.after(refusals)).await;
     }
 }
 

@@ -4,6 +4,7 @@
 //! of the AWS SDKs: while many requests fail, the store receives fewer, not more.
 
 use crate::error::Error;
+use forebay_concurrency::Backoff;
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Duration,
@@ -38,6 +39,9 @@ impl Failure {
         }
     }
 }
+
+const AFTER_FAILURE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
+const AFTER_SLOW_DOWN: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 
 /// Tokens that a retry costs; a successful request earns one.
 const COST: u64 = 10;
@@ -81,19 +85,19 @@ impl RetryPolicy {
     /// How long to wait before the retry number `tried` (from 0); `None`: give up.
     /// `dice` is a random number below 1.
     fn wait(&self, retry: Retry, tried: u32, dice: f64) -> Option<Duration> {
-        let (first, most) = match retry {
+        let backoff = match retry {
             Retry::Never => return None,
             // Once; a second time in a row it is a failure like any other.
             Retry::Immediately if tried == 0 => return Some(Duration::ZERO),
-            Retry::Immediately | Retry::Backoff => (0.05, 5.0),
-            Retry::SlowDown => (0.25, 10.0),
+            Retry::Immediately | Retry::Backoff => AFTER_FAILURE,
+            Retry::SlowDown => AFTER_SLOW_DOWN,
         };
         if tried >= self.retries || !self.spend() {
             return None;
         }
-        let ceiling = f64::min(first * 2_f64.powi(tried.min(30) as i32), most);
+        let ceiling = backoff.after(tried + 1);
         // Never nothing: at least a tenth of the ceiling.
-        Some(Duration::from_secs_f64(ceiling * (0.1 + 0.9 * dice)))
+        Some(ceiling.mul_f64(0.1 + 0.9 * dice))
     }
 }
 

@@ -13,6 +13,7 @@ use crate::{
         name::{DRIVER, MANAGED_BY, MANAGER, uid},
     },
 };
+use forebay_concurrency::Backoff;
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice, storage::v1::CSIDriver};
 use kube::{
     Api, Client, Resource, ResourceExt,
@@ -24,10 +25,7 @@ use serde_json::json;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
-/// Backoff after the first failure; it doubles with each …
-const RETRY_FIRST: Duration = Duration::from_secs(1);
-/// … up to this.
-const RETRY_MOST: Duration = Duration::from_mins(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(5));
 
 #[derive(Clone)]
 pub(crate) struct Admission {
@@ -130,14 +128,14 @@ pub(crate) async fn patiently<T, F: Future<Output = Result<T>>>(
     meanwhile: &str,
     attempt: impl Fn() -> F,
 ) -> T {
-    let mut wait = RETRY_FIRST;
+    let mut failures = 0;
     loop {
         match attempt().await {
             Ok(done) => return done,
             Err(error) => tracing::warn!(%error, "{meanwhile}; trying again"),
         }
-        sleep(wait).await;
-        wait = (wait * 2).min(RETRY_MOST);
+        failures += 1;
+        sleep(BACKOFF.after(failures)).await;
     }
 }
 

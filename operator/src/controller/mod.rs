@@ -13,6 +13,7 @@ pub(crate) mod user_claim;
 pub(crate) mod warmup;
 
 use crate::{error::Result, metrics::Metrics, plan::name::Key};
+use forebay_concurrency::Backoff;
 use forebay_service::Shutdown;
 use futures::{StreamExt, channel::mpsc, stream};
 use kube::{
@@ -25,10 +26,7 @@ use kube::{
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, convert::Infallible, fmt::Debug, sync::Arc, time::Duration};
 
-/// Backoff after the first failure; it doubles with each …
-const RETRY_FIRST: Duration = Duration::from_millis(500);
-/// … up to this.
-const RETRY_MOST: Duration = Duration::from_mins(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_mins(1));
 /// Interval in which all objects are reconciled again, in case an event was missed. It causes no
 /// requests.
 const RESYNC: Duration = Duration::from_mins(5);
@@ -92,7 +90,7 @@ pub(crate) async fn run<K, F, Fut>(
             let count = failures.entry(key.clone()).or_default();
             *count += 1;
             tracing::warn!(kind, object = %key, %error, failures = *count, "reconciling has failed; trying again");
-            Action::requeue(backoff(*count))
+            Action::requeue(BACKOFF.after(*count))
         },
         Arc::new(()),
         store,
@@ -102,18 +100,13 @@ pub(crate) async fn run<K, F, Fut>(
     results.for_each(|_| async {}).await;
 }
 
-fn backoff(failures: u32) -> Duration {
-    let factor = 1_u32 << failures.saturating_sub(1).min(10);
-    (RETRY_FIRST * factor).min(RETRY_MOST)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn backoff_grows_and_is_bounded() {
-        let backoffs = [1, 2, 5, 99].map(|n| backoff(n).as_millis());
+        let backoffs = [1, 2, 5, 99].map(|n| BACKOFF.after(n).as_millis());
         assert_eq!(backoffs, [500, 1000, 8000, 60_000]);
     }
 }

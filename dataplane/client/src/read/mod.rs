@@ -7,6 +7,7 @@ mod put;
 mod streams;
 
 pub use budget::ReadAhead;
+use forebay_concurrency::Backoff;
 pub use home::HomeReader;
 pub use keep::Kept;
 
@@ -45,8 +46,8 @@ const RETRY_LIMIT: Duration = Duration::from_secs(15);
 const SILENCE: Duration = Duration::from_secs(10);
 /// The same where the worker of this node takes over, which waits by itself.
 const HOME_SILENCE: Duration = Duration::from_secs(2);
-/// The first pause between two rounds, and the longest.
-const PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+/// Between two rounds.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(1));
 /// A page that is being fetched; `None` until it has arrived.
 type PendingPage = watch::Receiver<Option<Bytes>>;
 
@@ -316,7 +317,7 @@ impl Inner {
             return Ok(());
         }
         let end = Instant::now() + RETRY_LIMIT;
-        let [mut pause, longest] = PAUSES;
+        let mut rounds = 0;
         let mut topology = self.topology.get().await?;
         loop {
             let mut failure = None;
@@ -348,8 +349,8 @@ impl Inner {
             if !failure.code.is_transient() || Instant::now() >= end {
                 return Err(failure);
             }
-            tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(longest);
+            rounds += 1;
+            tokio::time::sleep(BACKOFF.after(rounds)).await;
             topology = self.topology.refresh().await?;
         }
     }

@@ -3,6 +3,7 @@
 
 use super::hello::{ask_hello, hello};
 use bytes::Bytes;
+use forebay_concurrency::Backoff;
 use forebay_consensus::{ChunkError, Transport};
 use forebay_proto::{
     convert::code_of,
@@ -39,8 +40,8 @@ const WAITING_MAX: usize = 32 << 20;
 /// Bytes of messages sent as one, unless a single message is larger.
 const BATCH: usize = 4 << 20;
 
-/// Between attempts to reach a master, from the first to the last of many.
-const RETRY: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(500)];
+/// Between attempts to reach a master.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// How long a part of a snapshot may take.
 const CHUNK_LIMIT: Duration = Duration::from_secs(5);
@@ -259,20 +260,20 @@ impl PeerLink {
     async fn keep_open(self) {
         let mut client =
             RaftClient::new(self.channel.clone()).max_encoding_message_size(MAX_MESSAGE);
-        let mut pause = RETRY[0];
+        let mut failures = 0_u32;
         let mut told = String::new();
         loop {
             self.queue.set_open(true);
             let begun = Instant::now();
             let ended = client.messages(self.messages()).await;
             self.queue.set_open(false);
-            if begun.elapsed() > RETRY[1] {
-                pause = RETRY[0];
+            if begun.elapsed() > BACKOFF.longest {
+                failures = 0;
                 told.clear();
             }
             self.tell(ended.err(), &mut told);
-            sleep(pause).await;
-            pause = (pause * 2).min(RETRY[1]);
+            failures = failures.saturating_add(1);
+            sleep(BACKOFF.after(failures)).await;
         }
     }
 

@@ -6,6 +6,7 @@
 
 use super::table::{Entry, Table};
 use forebay_client::{Due, OwnedFile};
+use forebay_concurrency::Backoff;
 use forebay_types::{ContentId, MountId};
 use std::time::{Duration, Instant};
 
@@ -13,10 +14,8 @@ use std::time::{Duration, Instant};
 const REST: Duration = Duration::from_secs(1);
 /// How long a file waits that a program has synced, or opened again, and keeps open.
 const OPEN_REST: Duration = Duration::from_secs(15);
-/// How long a file waits after a failure, twice as long after each further one …
-const RETRY: Duration = Duration::from_secs(1);
-/// … up to this.
-const MAX_RETRY: Duration = Duration::from_mins(1);
+/// How long a file waits after failures.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(1));
 
 /// How long a marker waits for the publication of uploaded data. The masters may be unreachable.
 const PUBLICATION: Duration = Duration::from_secs(2);
@@ -49,9 +48,8 @@ impl Turn {
     }
 
     fn fail(&mut self, now: Instant) {
-        let wait = RETRY * 2_u32.pow(self.failures.min(8));
-        self.not_before = Some(now + wait.min(MAX_RETRY));
         self.failures = self.failures.saturating_add(1);
+        self.not_before = Some(now + BACKOFF.after(self.failures));
     }
 }
 

@@ -497,7 +497,7 @@ fn unmount_next(
     match attempt.map(|a| (a.wanted.is_none(), &a.outcome)) {
         Some((_, Outcome::Running { .. })) => return Some(0),
         Some((true, Outcome::Failed { at, failures, .. })) => {
-            let wait = mount::backoff(*failures);
+            let wait = mount::BACKOFF.after(*failures);
             let retry = *at + SignedDuration::try_from(wait).unwrap_or_default();
             if observed.now < retry {
                 plan.requeue_after = earliest(plan.requeue_after, Some(wait));

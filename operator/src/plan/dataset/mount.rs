@@ -2,6 +2,7 @@
 
 use crate::plan::reason::Reason;
 use forebay_client::Error as CallError;
+use forebay_concurrency::Backoff;
 use forebay_crds::Mount;
 use forebay_proto::v1::mount_request::Before;
 use forebay_types::{
@@ -14,10 +15,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// A store is reported as unreachable when a call takes longer.
 const SILENT_AFTER: SignedDuration = SignedDuration::from_secs(6);
-/// Backoff after the first failure; it doubles with each …
-const RETRY_FIRST: Duration = Duration::from_secs(2);
-/// … up to this. No event reports that a store is available again.
-const RETRY_MOST: Duration = Duration::from_secs(30);
+/// After failed calls. It stays short, because no event reports that a store is available again.
+pub const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// The mount table of a cluster, by path.
 pub type Table = BTreeMap<String, Row>;
@@ -251,7 +250,7 @@ impl Verdict {
             effect,
             former: former.cloned(),
             call: None,
-            requeue_after: (effect != Effect::Complete).then_some(RETRY_FIRST),
+            requeue_after: (effect != Effect::Complete).then_some(BACKOFF.first),
         }
     }
 }
@@ -303,7 +302,8 @@ pub fn judge(
             error,
         }) => {
             verdict.standing = refused(error, removed);
-            let retry = *at + SignedDuration::try_from(backoff(*failures)).unwrap_or_default();
+            let retry =
+                *at + SignedDuration::try_from(BACKOFF.after(*failures)).unwrap_or_default();
             if now < retry {
                 verdict.requeue_after = Some(until(retry, now));
                 return verdict;
@@ -358,12 +358,6 @@ pub fn unwanted(root: &str, table: &Table, wanted: &[Wanted]) -> Vec<String> {
 /// Whether a call is in progress.
 pub fn is_running(attempt: Option<&Attempt>) -> bool {
     attempt.is_some_and(|a| matches!(a.outcome, Outcome::Running { .. }))
-}
-
-/// Backoff after a number of failures.
-pub fn backoff(failures: u32) -> Duration {
-    let factor = 1_u32 << failures.saturating_sub(1).min(8);
-    (RETRY_FIRST * factor).min(RETRY_MOST)
 }
 
 fn until(then: Timestamp, now: Timestamp) -> Duration {

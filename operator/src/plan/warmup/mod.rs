@@ -86,7 +86,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         match attempt.and_then(|a| Some((a, a.failed.as_ref()?))) {
             Some((attempt, (failures, error))) => {
                 trouble = Some((reason(error.code), error.message.clone()));
-                let retry = attempt.at + mount::backoff(*failures);
+                let retry = attempt.at + mount::BACKOFF.after(*failures);
                 match left(retry, observed.now) {
                     Some(wait) => plan.requeue_after = Some(wait),
                     None => plan.call = Some(call),
@@ -387,7 +387,7 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
                     "the masters cannot end the warm-up; trying again: {}",
                     error.message
                 ));
-                match left(at + mount::backoff(*failures), observed.now) {
+                match left(at + mount::BACKOFF.after(*failures), observed.now) {
                     Some(wait) => plan.requeue_after = Some(wait),
                     None => plan.call = Some(Call::Remove),
                 }

@@ -6,6 +6,7 @@ use crate::{
     jobs::{Context, table::Job},
 };
 use bytes::Bytes;
+use forebay_concurrency::Backoff;
 use forebay_proto::v1::{CopyTask, copy_event::Kind};
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{Code, Fingerprint};
@@ -23,7 +24,7 @@ const PER_WORKER: usize = 32;
 const MAX_PARALLEL: usize = 512;
 /// Attempts for a file. The pauses between them outlast the restart of a worker.
 const ATTEMPTS: u32 = 8;
-const FIRST_PAUSE: Duration = Duration::from_millis(125);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(125), Duration::from_secs(8));
 /// A job ends after this many files in a row could not reach a store or a worker.
 const MAX_UNREACHABLE: usize = 100;
 
@@ -93,7 +94,7 @@ impl<'a> Crew<'a> {
             if attempts == ATTEMPTS || !(has_changed || error.code.is_transient()) {
                 break error;
             }
-            sleep(FIRST_PAUSE * (1 << (attempts - 1))).await;
+            sleep(BACKOFF.after(attempts)).await;
         };
         self.job.fail(path, error.to_string());
         let is_down =

@@ -15,6 +15,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use forebay_concurrency::Backoff;
 use forebay_proto::v1::MoveStatus;
 use forebay_types::{Code, MountId, MovePolicy, Side};
 use forebay_ufs::Object;
@@ -25,8 +26,8 @@ use tokio::time::{Instant, sleep};
 
 /// The time between two runs, unless something is left or due sooner.
 const INTERVAL: Duration = Duration::from_hours(1);
-/// The least such time. It doubles while runs follow each other early.
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
+/// The least such time, while runs follow each other early.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), INTERVAL);
 
 /// How long a run waits for another cluster, and how often it looks.
 const TURN: Duration = Duration::from_secs(90);
@@ -54,7 +55,8 @@ impl Work for Runs {
         workers.staffed().await;
         // Those of version 0.3 do not check the generation of a task, and learn of the second store with their next heartbeat.
         workers.reported().await;
-        let (mut least, mut verifies) = (FIRST_PAUSE, self.is_requested);
+        let mut early_runs = 0;
+        let mut verifies = self.is_requested;
         loop {
             job.restart();
             self.status.lock().is_running = true;
@@ -63,12 +65,9 @@ impl Work for Runs {
                 .await;
             self.end(job, &next);
             let next = next.unwrap_or(Duration::ZERO);
-            job.pause(next.max(least).min(INTERVAL)).await;
-            least = if next >= INTERVAL {
-                FIRST_PAUSE
-            } else {
-                (2 * least).min(INTERVAL)
-            };
+            job.pause(next.clamp(BACKOFF.after(early_runs + 1), INTERVAL))
+                .await;
+            early_runs = if next >= INTERVAL { 0 } else { early_runs + 1 };
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::apply::Applier;
 use crate::error::{Error, Result};
+use forebay_concurrency::Backoff;
 use forebay_types::{Code, Side};
 use forebay_ufs::{UnderStore, events::Delivery};
 use forebay_ufs_spec::EventSource;
@@ -19,8 +20,7 @@ const RECEIVERS: usize = 16;
 /// Most deliveries that wait for their commit or acknowledgement.
 const UNACKNOWLEDGED: usize = 1_024;
 
-/// The first and the longest pause after failures.
-const BACKOFF: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// Least time of a request that finds nothing, in case a service ignores long polling.
 const IDLE: Duration = Duration::from_millis(100);
@@ -66,7 +66,8 @@ impl Pump {
     /// Keeps one request under way, and more while they find messages. `store` outlasts an unmount, for the last
     /// batch of the feed.
     async fn run(self: &Arc<Pump>, store: &mut Option<Arc<dyn UnderStore>>) {
-        let (mut running, mut pause) = (JoinSet::new(), BACKOFF[0]);
+        let mut running = JoinSet::new();
+        let mut failures = 0;
         // Without waiting, so that the state of the source is known at once.
         running.spawn(self.clone().turn(false));
         while let Some(Ok(turn)) = running.join_next().await {
@@ -81,16 +82,12 @@ impl Pump {
                         .write()
                         .failed(error.to_string());
                     if running.is_empty() {
-                        sleep(pause).await;
+                        sleep(BACKOFF.after(failures + 1)).await;
                     }
                     1
                 }
             };
-            pause = if turn.is_ok() {
-                BACKOFF[0]
-            } else {
-                BACKOFF[1].min(2 * pause)
-            };
+            failures = if turn.is_ok() { 0 } else { failures + 1 };
             while running.len() < wanted {
                 running.spawn(self.clone().turn(turn.is_ok()));
             }
