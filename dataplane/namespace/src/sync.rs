@@ -501,8 +501,8 @@ impl Sync {
         };
         let window = self.policy(dir, state).map(tolerance);
         let window = window.unwrap_or_default();
-        let mut turn = self.comparisons.turn(dir, window, Instant::now());
-        if turn.is_first() && state.synced_ns.is_some() {
+        let mut place = self.comparisons.enqueue(dir, window, Instant::now());
+        if place.is_first() && state.synced_ns.is_some() {
             let large = self.comparisons.large(dir);
             // A reader that goes through many directories comes back to each.
             if self.refresh_ahead.waited(dir, state, large.is_some())
@@ -516,7 +516,7 @@ impl Sync {
                 return self.keep_fresh(dir, false).map(|()| changes);
             }
         }
-        if let Some(length) = turn.worth_listing()
+        if let Some(length) = place.worth_listing()
             && self.failures.recent(dir).is_none()
             && self.is_shorter(dir, length).await?
         {
@@ -524,10 +524,10 @@ impl Sync {
             drop(self.listings.list(dir, recent));
         }
         let _turn = loop {
-            match turn.comes().await {
+            match place.permit().await {
                 Some(permit) => break permit,
                 None if self.is_fresh(dir)? => return Ok(EntryChanges::default()),
-                None => turn = self.comparisons.turn(dir, window, Instant::now()),
+                None => place = self.comparisons.enqueue(dir, window, Instant::now()),
             }
         };
         if let Some(error) = state.mount.and_then(|mount| self.outages.get(mount)) {

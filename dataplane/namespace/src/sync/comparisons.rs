@@ -61,12 +61,13 @@ struct Counted {
     turns: Arc<Semaphore>,
 }
 
-pub(crate) struct Turn {
+/// That of one name among the comparisons of its directory.
+pub(crate) struct Place {
     count: u32,
     turns: Arc<Semaphore>,
 }
 
-impl Turn {
+impl Place {
     /// Whether no other name of the directory was compared within the window.
     pub(crate) fn is_first(&self) -> bool {
         self.count == 1
@@ -80,7 +81,7 @@ impl Turn {
     }
 
     /// Waits for the permit to compare. `None`: the directory was listed meanwhile, so there is nothing to compare.
-    pub(crate) async fn comes(&self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
         self.turns.clone().acquire_owned().await.ok()
     }
 }
@@ -110,7 +111,7 @@ impl Comparisons {
     }
 
     /// Counts a comparison in a directory; those longer ago than `window` do not count.
-    pub(crate) fn turn(&self, dir: Ino, window: Duration, now: Instant) -> Turn {
+    pub(crate) fn enqueue(&self, dir: Ino, window: Duration, now: Instant) -> Place {
         let mut directories = self.directories.lock();
         if directories.len() >= COUNTED && !directories.contains_key(&dir) {
             directories.clear();
@@ -124,7 +125,7 @@ impl Comparisons {
             (counted.since, counted.count) = (now, 0);
         }
         counted.count = counted.count.saturating_add(1);
-        Turn {
+        Place {
             count: counted.count,
             turns: counted.turns.clone(),
         }
@@ -196,13 +197,13 @@ mod tests {
     fn a_listing_pays_once_it_has_no_more_pages_than_compared_names() {
         let (comparisons, start) = (Comparisons::default(), Instant::now());
         let minute = Duration::from_mins(1);
-        let worth = |now| comparisons.turn(Ino(1), minute, now).worth_listing();
+        let worth = |now| comparisons.enqueue(Ino(1), minute, now).worth_listing();
         let first: Vec<_> = (0..8).map(|_| worth(start)).collect();
         let (four, eight) = (Some(4_000), Some(8_000));
         let want = [None, None, None, four, None, None, None, eight];
         assert_eq!(first, want);
         assert_eq!(worth(start + minute), None, "another interval");
-        comparisons.turn(Ino(1), minute, start + minute);
+        comparisons.enqueue(Ino(1), minute, start + minute);
         comparisons.listed(Ino(1));
         let after: Vec<_> = (0..4).map(|_| worth(start + minute)).collect();
         assert_eq!(after, [None, None, None, four]);
@@ -211,23 +212,28 @@ mod tests {
     #[tokio::test]
     async fn a_listing_ends_the_waiting() {
         let comparisons = Comparisons::default();
-        let turn = || comparisons.turn(Ino(1), Duration::MAX, Instant::now());
-        let turns: Vec<Turn> = (0..=AT_ONCE).map(|_| turn()).collect();
+        let turn = || comparisons.enqueue(Ino(1), Duration::MAX, Instant::now());
+        let turns: Vec<Place> = (0..=AT_ONCE).map(|_| turn()).collect();
         let mut held = Vec::new();
         for turn in &turns[1..] {
-            held.push(turn.comes().now_or_never().expect("there is room").unwrap());
+            held.push(
+                turn.permit()
+                    .now_or_never()
+                    .expect("there is room")
+                    .unwrap(),
+            );
         }
-        let waiting = turns[0].comes();
+        let waiting = turns[0].permit();
         comparisons.listed(Ino(1));
         assert!(waiting.await.is_none());
-        assert!(turn().comes().await.is_some());
+        assert!(turn().permit().await.is_some());
     }
 
     #[test]
     fn counts_are_bounded() {
         let comparisons = Comparisons::default();
         for ino in 0..3 * COUNTED as u64 {
-            comparisons.turn(Ino(ino), Duration::MAX, Instant::now());
+            comparisons.enqueue(Ino(ino), Duration::MAX, Instant::now());
         }
         assert!(comparisons.directories.lock().len() <= COUNTED);
     }

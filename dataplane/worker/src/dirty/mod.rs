@@ -183,7 +183,7 @@ impl Dirty {
             && let Some(entry) = self.table.lock().entries.get_mut(&id)
         {
             entry.uploaded = result.as_ref().ok().cloned();
-            entry.turn.uploaded_at = result.is_ok().then(|| turns::now().instant);
+            entry.schedule.uploaded_at = result.is_ok().then(|| turns::now().instant);
             entry.error = result.as_ref().err().map(ToString::to_string);
         }
     }

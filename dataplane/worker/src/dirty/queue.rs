@@ -27,10 +27,10 @@ pub(crate) struct Moment {
     pub(crate) wall_ns: i64,
 }
 
-/// The place of a file in the queue.
+/// When a file may be uploaded next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Turn {
-    /// It does not get the next one before this.
+pub(super) struct Schedule {
+    /// It is not uploaded before this.
     not_before: Option<Instant>,
     /// When its rest began, if that was later than it became dirty.
     rests_from_ns: i64,
@@ -42,7 +42,7 @@ pub(super) struct Turn {
     pub(super) is_urgent: bool,
 }
 
-impl Turn {
+impl Schedule {
     fn take(&mut self, now: Instant) {
         (self.not_before, self.is_urgent) = (Some(now + REST), false);
     }
@@ -88,7 +88,7 @@ impl Table {
         now: Instant,
     ) -> bool {
         self.unstored().any(|data| {
-            data.turn
+            data.schedule
                 .uploaded_at
                 .is_some_and(|at| now < at + PUBLICATION)
                 && data.row.since_ns <= since_ns
@@ -101,12 +101,12 @@ impl Table {
     fn is_due(&self, entry: &Entry, rest: Duration, is_urgent: bool, now: Moment) -> bool {
         let age_ns = now
             .wall_ns
-            .saturating_sub(entry.row.since_ns.max(entry.turn.rests_from_ns));
+            .saturating_sub(entry.row.since_ns.max(entry.schedule.rests_from_ns));
         // The clock may have been set back.
         let is_resting = (0..rest.as_nanos() as i64).contains(&age_ns)
-            || entry.turn.not_before.is_some_and(|at| now.instant < at);
+            || entry.schedule.not_before.is_some_and(|at| now.instant < at);
         let mut data = self.data_of((entry.mount(), entry.key()), entry.row.since_ns);
-        (is_urgent || entry.turn.is_urgent || !is_resting)
+        (is_urgent || entry.schedule.is_urgent || !is_resting)
             && (entry.size > 0 || data.next().is_none())
     }
 
@@ -116,8 +116,8 @@ impl Table {
             let entry = self.entries.get(id);
             entry.map(|entry| {
                 (
-                    !entry.turn.is_urgent,
-                    entry.turn.failures,
+                    !entry.schedule.is_urgent,
+                    entry.schedule.failures,
                     entry.row.since_ns,
                 )
             })
@@ -125,7 +125,7 @@ impl Table {
         due.truncate(most);
         for id in &due {
             if let Some(entry) = self.entries.get_mut(id) {
-                entry.turn.take(now);
+                entry.schedule.take(now);
             }
         }
         due
@@ -173,17 +173,20 @@ impl Table {
         if let Some(entry) = self.entries.get_mut(&id)
             && begun.wall_ns.saturating_sub(entry.row.since_ns) < REST.as_nanos() as i64
         {
-            entry.turn.rests_from_ns = now.wall_ns;
+            entry.schedule.rests_from_ns = now.wall_ns;
         }
     }
 
     /// Records that the commit of a file has failed. That is logged if it is the first of all.
     pub(super) fn fail(&mut self, id: ContentId, failure: &str, now: Instant) {
-        let is_first = self.entries.values().all(|entry| entry.turn.failures == 0);
+        let is_first = self
+            .entries
+            .values()
+            .all(|entry| entry.schedule.failures == 0);
         let Some(entry) = self.entries.get_mut(&id) else {
             return;
         };
-        entry.turn.fail(now);
+        entry.schedule.fail(now);
         entry.error.get_or_insert_with(|| failure.to_owned());
         if is_first {
             tracing::warn!(%failure, file = %entry.key().escape_ascii(), "a file cannot be stored: the cache keeps it, and it is tried again");
@@ -273,7 +276,7 @@ mod tests {
     fn an_open_file_rests_longer_unless_a_marker_waits() {
         let mut queue = Queue::of(&[("log", 1), ("other", 1)]);
         assert_eq!(queue.due(14, &[0, 1], true), [0; 0]);
-        queue.entry(1).turn.is_urgent = true;
+        queue.entry(1).schedule.is_urgent = true;
         assert_eq!(queue.due(14, &[0, 1], true), [1]);
         assert_eq!(queue.due(15, &[0], true), [0]);
     }

@@ -1,6 +1,6 @@
 //! The dirty files of a worker in memory. Their records on disk are the truth; the rest ends with the process.
 
-use super::queue::Turn;
+use super::queue::Schedule;
 use crate::replica::sums::Sums;
 use bytes::Bytes;
 use forebay_proto::v1::{DirtyFiles, PendingFile};
@@ -36,7 +36,7 @@ pub(crate) struct Entry {
     pub(crate) silent_since: Option<Instant>,
     /// Its owner is gone, so this worker stores it. It no longer changes.
     pub(crate) is_orphan: bool,
-    pub(super) turn: Turn,
+    pub(super) schedule: Schedule,
     /// Of a replica, if they are known.
     pub(crate) sums: Option<Arc<Sums>>,
 }
@@ -51,7 +51,7 @@ impl Entry {
             error: None,
             silent_since: None,
             is_orphan: false,
-            turn: Turn::default(),
+            schedule: Schedule::default(),
             sums: None,
         }
     }

@@ -49,13 +49,13 @@ impl Dirty {
                     let Some(entry) = table.entries.get_mut(&id) else {
                         continue;
                     };
-                    let turn = &mut entry.turn;
+                    let schedule = &mut entry.schedule;
                     let before = *failures.entry(id).or_insert_with(|| {
-                        turn.is_urgent = true;
-                        turn.failures
+                        schedule.is_urgent = true;
+                        schedule.failures
                     });
-                    let is_ignored = turn.is_urgent && started.instant.elapsed() > OWNER;
-                    if turn.failures > before || is_ignored {
+                    let is_ignored = schedule.is_urgent && started.instant.elapsed() > OWNER;
+                    if schedule.failures > before || is_ignored {
                         let text = format!(
                             "{} has to follow {}, which is not stored: {}",
                             to.key.escape_ascii(),

@@ -2,7 +2,7 @@
 //!
 //! A mark is an empty directory below [`MARKS`], which every kind of store can hold, and tools for files skip.
 
-use super::{Runner, require_apart, turns::Turn, writer};
+use super::{Runner, require_apart, writer};
 use crate::error::{Error, Result};
 use forebay_types::{Code, MountId, Side};
 use forebay_ufs::{Depth, UnderStore, generation};
@@ -29,7 +29,8 @@ const TRUSTED: Duration = Duration::from_mins(1);
 #[derive(Default)]
 pub(super) struct Pair {
     proven: Option<Instant>,
-    pub(super) turns: [Turn; 2],
+    /// By activity, when this cluster has last taken its turn.
+    pub(super) entered_ms: [Option<i64>; 2],
 }
 
 pub(super) async fn list(store: &dyn UnderStore) -> Result<Vec<String>> {

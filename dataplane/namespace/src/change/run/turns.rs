@@ -29,10 +29,6 @@ impl Activity {
     }
 }
 
-/// When it was last taken.
-#[derive(Default)]
-pub(super) struct Turn(Option<i64>);
-
 fn parse(mark: &str) -> Option<(Activity, &str, i64)> {
     let (name, rest) = mark.split_once('-')?;
     let (who, until) = rest.split_once('-')?;
@@ -124,7 +120,8 @@ impl Runner {
     /// No move can begin while one mark follows another without a gap.
     async fn extend_turn(&self, mount: MountId) -> Result<()> {
         let mut pair = self.pair(mount).await?;
-        let (Turn(taken), now) = (&mut pair.turns[Activity::Changing as usize], self.now_ms());
+        let taken = &mut pair.entered_ms[Activity::Changing as usize];
+        let now = self.now_ms();
         if let Some(before) =
             taken.filter(|before| (USED_MS / 2..VALID_MS / 2).contains(&(now - before)))
         {
@@ -141,7 +138,8 @@ impl Runner {
             return Ok(());
         }
         let mut pair = self.pair(mount).await?;
-        let (Turn(taken), now) = (&mut pair.turns[activity as usize], self.now_ms());
+        let taken = &mut pair.entered_ms[activity as usize];
+        let now = self.now_ms();
         if taken.is_some_and(|taken| (0..USED_MS).contains(&(now - taken))) {
             return Ok(());
         }
@@ -182,7 +180,7 @@ impl Runner {
         if self.fence.has_scopes(mount) {
             return Ok(());
         }
-        pair.turns[Activity::Moving as usize] = Turn(None);
+        pair.entered_ms[Activity::Moving as usize] = None;
         let all = marks::list(&*store).await?;
         // Otherwise some may be those of the next leader.
         self.journal.confirm_leadership().await?;

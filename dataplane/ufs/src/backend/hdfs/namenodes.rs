@@ -80,11 +80,11 @@ impl NameNodes {
         self.allowed
             .get_or_try_init(|| self.check_addresses())
             .await?;
-        let mut turn = self.turn();
-        let request = request(self.clients[turn.index].clone());
+        let mut attempt = self.attempt();
+        let request = request(self.clients[attempt.index].clone());
         let mut failure = match timeout(self.timeout, request).await {
             Ok(Ok(response)) => {
-                turn.answered = true;
+                attempt.answered = true;
                 self.policy.succeeded();
                 return Ok(response);
             }
@@ -97,8 +97,8 @@ impl NameNodes {
                 }
             }
         };
-        turn.answered = failure.retry == Retry::Never;
-        if !turn.answered && self.clients.len() > 1 {
+        attempt.answered = failure.retry == Retry::Never;
+        if !attempt.answered && self.clients.len() > 1 {
             failure.retry = Retry::Immediately;
         }
         Err(failure)
@@ -115,9 +115,9 @@ impl NameNodes {
         Ok(())
     }
 
-    fn turn(&self) -> Turn<'_> {
+    fn attempt(&self) -> Attempt<'_> {
         let index = self.active.load(Relaxed);
-        Turn {
+        Attempt {
             active: &self.active,
             index,
             next: (index + 1) % self.clients.len(),
@@ -128,14 +128,14 @@ impl NameNodes {
 
 /// A request to a NameNode. If it ends without an answer, also because its caller stopped waiting, the
 /// next one goes to another NameNode.
-struct Turn<'a> {
+struct Attempt<'a> {
     active: &'a AtomicUsize,
     index: usize,
     next: usize,
     answered: bool,
 }
 
-impl Drop for Turn<'_> {
+impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         if !self.answered {
             // Unless another request has moved on already.
