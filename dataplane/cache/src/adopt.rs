@@ -5,7 +5,7 @@ use crate::{
     account::HomeExtents,
     file::Cause,
     index::Index,
-    tier::{Tier, device},
+    tier::{Tier, beside, device},
 };
 use forebay_kv::Batch;
 use forebay_types::{FileRef, MountId, PAGE_SIZE, page::page_count};
@@ -54,21 +54,25 @@ impl Store {
 
     /// The free bytes of the disk of a draft, and how many must stay free. `None`: no tier that works is on that disk.
     pub fn space_beside(&self, draft: &File) -> Option<(u64, u64)> {
-        let spaces = self.beside(draft).filter_map(|tier| tier.space().ok());
+        let spaces = beside(&self.tiers, draft).filter_map(|tier| tier.space().ok());
         spaces.max_by_key(|(_, min_free)| *min_free)
     }
 
     /// Whether the disk of a draft has `bytes` free. If not, asks maintenance to evict; `NoSpace` if that cannot suffice.
     pub fn request_room(&self, draft: &File, bytes: u64) -> Result<bool, Error> {
-        let tier = self.beside(draft).next().ok_or(Error::NoSpace(bytes))?;
+        let tier = beside(&self.tiers, draft)
+            .next()
+            .ok_or(Error::NoSpace(bytes))?;
         // First, because bytes that are evicted meanwhile must not be missed by both.
-        let held: u64 = self.beside(draft).map(|tier| tier.usage().taken).sum();
+        let held: u64 = beside(&self.tiers, draft)
+            .map(|tier| tier.usage().taken)
+            .sum();
         let (_, free) = tier.device().space().map_err(|error| tier.fail(error, 0))?;
         if free + held < bytes {
             return Err(Error::NoSpace(bytes));
         }
         if free < bytes {
-            self.beside(draft).for_each(|tier| tier.want_free(bytes));
+            beside(&self.tiers, draft).for_each(|tier| tier.want_free(bytes));
         }
         Ok(free >= bytes)
     }

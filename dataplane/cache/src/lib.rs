@@ -22,29 +22,30 @@ mod error;
 mod file;
 mod index;
 mod maintenance;
-mod pending;
+mod only_copy;
 pub mod policy;
 mod proof;
 mod rules;
-mod scratch;
 mod status;
 mod store;
 mod survey;
 mod table;
 mod tenant;
 mod tier;
-mod unsent;
 
 pub use account::{HomeRule, MountBytes};
 pub use config::{PolicyKind, StoreConfig, TierConfig};
 pub use error::Error;
 pub use file::{CachedFile, lease::Lease, writer::PageWriter};
 pub use index::ScrubMark;
-pub use pending::Pending;
+pub use only_copy::{
+    dirty::{DirtyFile, DirtyFiles},
+    scratch::ScratchFiles,
+    unsent::{Unsent, UnsentFiles},
+};
 pub use rules::RankRule;
 pub use status::{Counters, TierStatus};
 pub use store::Store;
 pub use survey::Summary;
 pub use tenant::{ReachedLimits, TenantConfig};
 pub use tier::layout;
-pub use unsent::Unsent;

@@ -5,7 +5,8 @@
 //! is held during disk calls.
 
 use crate::{
-    CachedFile, Counters, Error, Lease, PageWriter, StoreConfig, TierConfig,
+    CachedFile, Counters, DirtyFiles, Error, Lease, PageWriter, ScratchFiles, StoreConfig,
+    TierConfig, UnsentFiles,
     account::{Accounts, HomeExtents, HomeRule},
     budget::Budget,
     file::{FileState, RetiredFile},
@@ -28,10 +29,7 @@ use forebay_types::{FileId, Media, Medium, MountId, PAGE_SIZE, PageIndex};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicUsize},
-    },
+    sync::{Arc, atomic::AtomicUsize},
 };
 
 /// Candidates for promotion that are queued for maintenance at most.
@@ -46,8 +44,11 @@ const MAX_CACHED_FILE: u64 = 16 << 40;
 /// Files whose rows are deleted in one write.
 const CLEAN_UP_BATCH: usize = 64;
 
-/// The page store of a worker.
+/// The page store of a worker, and the files that share its tiers.
 pub struct Store {
+    pub dirty: DirtyFiles,
+    pub unsent: UnsentFiles,
+    pub scratch: ScratchFiles,
     index: Index,
     /// Fastest first.
     pub(crate) tiers: Vec<Arc<Tier>>,
@@ -72,7 +73,6 @@ pub struct Store {
     /// Files whose key the index lacks.
     pub(crate) redescribed: Mutex<Vec<FileId>>,
     pub(crate) trust: Trust,
-    pub(crate) has_dirty_log: AtomicBool,
     /// Counts drafts, which take turns on the disks.
     pub(crate) drafts: AtomicUsize,
     pub(crate) policies: Factory,
@@ -127,6 +127,9 @@ impl Store {
             })
             .collect::<Result<Vec<_>, Error>>()?;
         let store = Store {
+            dirty: DirtyFiles::new(tiers.clone()),
+            unsent: UnsentFiles::new(tiers.clone()),
+            scratch: ScratchFiles::new(tiers.clone()),
             index: Index::new(index),
             table: Table::new(tiers.clone(), &budget),
             budget,
@@ -143,7 +146,6 @@ impl Store {
             rules: RwLock::default(),
             redescribed: Mutex::default(),
             trust: Trust::default(),
-            has_dirty_log: AtomicBool::new(false),
             drafts: AtomicUsize::new(0),
             policies,
             homes: RwLock::new(Arc::new(|_, _| false)),

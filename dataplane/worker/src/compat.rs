@@ -135,7 +135,7 @@ async fn receive(
     parts: &mut Streaming<PutReplicaRequest>,
 ) -> Result<(Arc<File>, Digest)> {
     let content = Arc::new(drafts.create_draft(mount).await?);
-    let room = drafts.store.largest_tier() / 2;
+    let room = drafts.store.dirty.largest_tier() / 2;
     let (mut sum, mut part) = (Digest::default(), next(parts).await?);
     loop {
         match part {

@@ -57,7 +57,7 @@ impl Drafts {
         let mut waits = 0;
         loop {
             let (store, content) = (self.store.clone(), content.clone());
-            let keep = move || store.keep_scratch(&content, name, replaces, is_durable);
+            let keep = move || store.scratch.keep(&content, name, replaces, is_durable);
             let kept = if is_durable {
                 self.disk.blocking(keep).await
             } else {
@@ -89,7 +89,7 @@ impl Drafts {
     /// Opens a content of `size` bytes. `Stale`: it was deleted, or lost with its tier.
     pub(crate) async fn open_scratch(&self, name: ScratchContent, size: u64) -> Result<Arc<File>> {
         let store = self.store.clone();
-        let opened = self.disk.run(move || store.open_scratch(name)).await;
+        let opened = self.disk.run(move || store.scratch.open(name)).await;
         let Some(content) = opened.map_err(|error| Error::new(Code::Internal, chain(&error)))?
         else {
             let text = format!("scratch content {name} was deleted, or lost with its cache tier");
@@ -131,7 +131,7 @@ impl Collector {
     pub(crate) async fn run(mut self) {
         loop {
             sleep(COLLECTION).await;
-            if (self.engine.store.has_scratch() || !self.deleted.is_empty())
+            if (self.engine.store.scratch.has_any() || !self.deleted.is_empty())
                 && let Err(error) = self.round().await
             {
                 tracing::debug!(%error, "cannot delete the contents of removed scratch files; retrying");
@@ -153,7 +153,7 @@ impl Collector {
         let held = self
             .engine
             .disk
-            .blocking(move || store.scratch_contents())
+            .blocking(move || store.scratch.contents())
             .await;
         let mut unknown = Vec::new();
         for held in held.chunks(MAX_COLLECTED) {
@@ -193,7 +193,7 @@ impl Collector {
         let store = self.engine.store.clone();
         let delete = move || {
             for content in contents {
-                store.remove_scratch(content);
+                store.scratch.remove(content);
             }
         };
         self.engine.disk.blocking(delete).await;

@@ -2,7 +2,7 @@
 
 use crate::{
     Error, TierConfig, TierStatus, account::Accounts, maintenance::signal::Signal,
-    policy::order::Order, scratch,
+    only_copy::scratch, policy::order::Order,
 };
 use admission::Capacity;
 use device::{Device, Fault};
@@ -557,4 +557,12 @@ fn check_quota(device: &Device, config: &TierConfig) -> Result<(), Error> {
         config.dir.display(),
         config.quota
     )))
+}
+
+/// The tiers on the file system of `content`.
+pub(crate) fn beside<'a>(
+    tiers: &'a [Arc<Tier>],
+    content: &File,
+) -> impl Iterator<Item = &'a Arc<Tier>> {
+    tiers.iter().filter(|tier| tier.device().is_beside(content))
 }

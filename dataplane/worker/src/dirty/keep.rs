@@ -205,6 +205,6 @@ impl Dirty {
     }
 
     fn fits(&self, content: &File) -> bool {
-        size(content).is_ok_and(|size| size <= self.store.largest_tier() / 2)
+        size(content).is_ok_and(|size| size <= self.store.dirty.largest_tier() / 2)
     }
 }

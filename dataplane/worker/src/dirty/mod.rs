@@ -25,7 +25,7 @@ use crate::{
     source::Sources,
 };
 use bytes::Bytes;
-use forebay_cache::{Pending, Store};
+use forebay_cache::{DirtyFile, Store};
 use forebay_client::{DraftRecord, Error, KeptDraft, Result, disk::Disk};
 use forebay_proto::v1::PendingFile;
 use forebay_types::{Code, ContentId, Fingerprint, MountId, MountSpec, error::chain};
@@ -89,11 +89,11 @@ impl Dirty {
 
     async fn read_records(&self) -> Result<()> {
         let store = self.store.clone();
-        let found = self.disk.blocking(move || store.pending()).await;
+        let found = self.disk.blocking(move || store.dirty.recover()).await;
         let mut table = self.table.lock();
         // Beyond the numbers of records that only holders still have.
         table.next = Timestamp::now().as_nanosecond() as u64;
-        for Pending { content, record } in found.map_err(|error| from_cache(&error))? {
+        for DirtyFile { content, record } in found.map_err(|error| from_cache(&error))? {
             let row = PendingFile::decode(&record[..]).ok();
             let Some(mut row) =
                 row.filter(|row| row.file.clone().and_then(DraftRecord::read).is_some())
@@ -152,7 +152,9 @@ impl Dirty {
         // One step, which is completed even if the caller gives up.
         let keep = move || {
             let is_kept =
-                store.keep_pending(&content, &new.row.encode_to_vec(), new.row.is_durable)?;
+                store
+                    .dirty
+                    .keep(&content, &new.row.encode_to_vec(), new.row.is_durable)?;
             if is_kept {
                 let mut table = table.lock();
                 new.row.patches.clear();
@@ -216,7 +218,7 @@ impl Dirty {
         let (store, table, id) = (self.store.clone(), self.table.clone(), id_of(&content)?);
         let removed = self.disk.run(move || {
             table.lock().remove(id);
-            store.remove_pending(&content)
+            store.dirty.remove(&content)
         });
         removed.await.map_err(|error| from_cache(&error))
     }
@@ -224,7 +226,7 @@ impl Dirty {
     /// Opens the content of an entry. `None`: it was removed meanwhile, or is lost.
     pub(crate) async fn open(&self, entry: &Entry) -> Result<Option<Arc<File>>> {
         let (store, id) = (self.store.clone(), entry.content);
-        let opened = self.disk.run(move || store.open_pending(id)).await;
+        let opened = self.disk.run(move || store.dirty.open(id)).await;
         let content = opened.map_err(|error| unreadable(&error))?;
         let mut table = self.table.lock();
         if table

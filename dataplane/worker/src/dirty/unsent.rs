@@ -75,7 +75,7 @@ impl Dirty {
             is_damaged,
         };
         let store = self.store.clone();
-        let rescue = move || store.rescue(&content, &name, &record.encode_to_vec());
+        let rescue = move || store.unsent.keep(&content, &name, &record.encode_to_vec());
         self.disk
             .blocking(rescue)
             .await
@@ -131,7 +131,7 @@ impl UnsentService {
         let store = self.engine.store.clone();
         self.engine
             .disk
-            .blocking(move || store.unsent(id))
+            .blocking(move || store.unsent.get(id))
             .await
             .map(Arc::new)
     }
@@ -237,7 +237,7 @@ impl unsent_server::Unsent for UnsentService {
 
     async fn list(&self, _: Request<ListUnsentRequest>) -> Answer<Self::ListStream> {
         let (this, store) = (self.clone(), self.engine.store.clone());
-        let ids = self.engine.disk.blocking(move || store.unsent_ids()).await;
+        let ids = self.engine.disk.blocking(move || store.unsent.ids()).await;
         let unsent = stream::iter(ids).filter_map(move |id| {
             let this = this.clone();
             async move { Some(describe(id, &*this.find(id).await?)) }

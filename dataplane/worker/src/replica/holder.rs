@@ -158,7 +158,7 @@ impl Replicas {
     ) -> Result<()> {
         let digest = row
             .digest
-            .filter(|it| it.size <= self.drafts.store.largest_tier() / 2)
+            .filter(|it| it.size <= self.drafts.store.dirty.largest_tier() / 2)
             .ok_or_else(|| refused("it is too large"))?;
         let (size, disk) = (digest.size, &self.drafts.disk);
         let change = Some(Change {
@@ -183,7 +183,7 @@ impl Replicas {
 
         // Version 0.3 would not finish this after a crash.
         let sums = if let Some(base) = base.take_if(|base| {
-            !before.is_empty() && self.drafts.store.has_dirty_log() && change.fits_into(base)
+            !before.is_empty() && self.drafts.store.dirty.has_log() && change.fits_into(base)
         }) {
             let (content, sealed) = (base.content.clone(), base.size);
             row.patches.clone_from(&change.patches);
@@ -295,7 +295,7 @@ impl Replicas {
                             name_of(&entry.row),
                             content,
                             entry.size,
-                            drafts.store.largest_tier(),
+                            drafts.store.dirty.largest_tier(),
                         );
                     })
                     .await;

@@ -90,7 +90,7 @@ impl Service {
         self.streams
             .lock()
             .retain(|_, mirror| mirror.upgrade().inspect(|it| it.stages.expire()).is_some());
-        drafts.bases.trim(drafts.store.largest_tier());
+        drafts.bases.trim(drafts.store.dirty.largest_tier());
         dirty.holders.expire();
     }
 

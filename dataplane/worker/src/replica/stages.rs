@@ -42,7 +42,9 @@ impl Stages {
                 .values()
                 .map(|(it, _)| it.ranges.bytes(0..u64::MAX))
                 .sum();
-            if total.max(offset) > drafts.store.largest_tier() / 2 || stages.len() > MAX_STAGES {
+            if total.max(offset) > drafts.store.dirty.largest_tier() / 2
+                || stages.len() > MAX_STAGES
+            {
                 return Err(refused("it is too large"));
             }
             stages.get(&stage).map(|(it, _)| it.content.clone())

@@ -3,7 +3,7 @@
 
 use super::{Device, give_name};
 use crate::{
-    pending::Pending,
+    only_copy::dirty::DirtyFile,
     tier::{
         layout::{NEXT_RECORD, PENDING, RECORD, is_pending, parse_random},
         renumber::renumber,
@@ -76,7 +76,7 @@ impl Device {
     }
 
     /// All pending files. Deletes what has no record, because nobody was told that it is kept.
-    pub(crate) fn pending(&self) -> io::Result<Vec<Pending>> {
+    pub(crate) fn pending(&self) -> io::Result<Vec<DirtyFile>> {
         let mut paths = Vec::new();
         for entry in std::fs::read_dir(self.dir.join(PENDING))? {
             let entry = entry?;
@@ -114,7 +114,7 @@ impl Device {
         }
         all.into_iter()
             .map(|(path, record)| {
-                Ok(Pending {
+                Ok(DirtyFile {
                     content: File::options().read(true).write(true).open(path)?,
                     record,
                 })

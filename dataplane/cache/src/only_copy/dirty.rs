@@ -1,33 +1,52 @@
 //! Content that an under store does not have yet. It has a name on its tier, so that it outlives this process.
 
-use crate::{Error, Store, tier::Tier};
+use crate::{
+    Error,
+    tier::{Tier, beside},
+};
 use forebay_types::{ContentId, Medium};
 use std::{
     fs::File,
     io,
     os::unix::fs::MetadataExt as _,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
-/// Content of [`Store::keep_pending`].
+/// Content of [`DirtyFiles::keep`].
 #[derive(Debug)]
-pub struct Pending {
+pub struct DirtyFile {
     pub content: File,
     /// What the caller has kept with it.
     pub record: Vec<u8>,
 }
 
-impl Store {
+/// The dirty files on all tiers.
+pub struct DirtyFiles {
+    tiers: Vec<Arc<Tier>>,
+    has_log: AtomicBool,
+}
+
+impl DirtyFiles {
+    pub(crate) fn new(tiers: Vec<Arc<Tier>>) -> DirtyFiles {
+        DirtyFiles {
+            tiers,
+            has_log: AtomicBool::new(false),
+        }
+    }
+
     /// Appends records to a log from now on, which version 0.3 does not read.
-    pub fn use_dirty_log(&self) {
-        self.has_dirty_log.store(true, Relaxed);
+    pub fn use_log(&self) {
+        self.has_log.store(true, Relaxed);
     }
 
-    pub fn has_dirty_log(&self) -> bool {
-        self.has_dirty_log.load(Relaxed)
+    pub fn has_log(&self) -> bool {
+        self.has_log.load(Relaxed)
     }
 
-    /// Bytes of the largest tier, of which pending content may take half.
+    /// Bytes of the largest tier, of which dirty content may take half.
     pub fn largest_tier(&self) -> u64 {
         self.tiers
             .iter()
@@ -36,8 +55,8 @@ impl Store {
             .unwrap_or(0)
     }
 
-    /// Opens pending content anew, so that it shares no locks with other descriptors. `None`: it is gone.
-    pub fn open_pending(&self, id: ContentId) -> io::Result<Option<File>> {
+    /// Opens dirty content anew, so that it shares no locks with other descriptors. `None`: it is gone.
+    pub fn open(&self, id: ContentId) -> io::Result<Option<File>> {
         for tier in &self.tiers {
             let path = tier.device().pending_path(id.inode);
             match File::options().read(true).write(true).open(path) {
@@ -51,15 +70,10 @@ impl Store {
         Ok(None)
     }
 
-    /// Gives a file of [`Store::create_draft`] a name on its tier, and keeps `record` beside it, in place of an earlier
+    /// Gives a file of [`Store::create_draft`](crate::Store::create_draft) a name on its tier, and keeps `record` beside it, in place of an earlier
     /// one. With `is_durable`, both survive a power cut. Returns `false` if the tier cannot do that, or has too much of
     /// such content already.
-    pub fn keep_pending(
-        &self,
-        content: &File,
-        record: &[u8],
-        is_durable: bool,
-    ) -> Result<bool, Error> {
+    pub fn keep(&self, content: &File, record: &[u8], is_durable: bool) -> Result<bool, Error> {
         let mut tiers = self.tiers.iter().filter(|tier| !tier.is_faulty());
         let tier = tiers.find(|tier| tier.device().is_beside(content));
         let tier = tier.ok_or(Error::NoSpace(0))?;
@@ -70,7 +84,7 @@ impl Store {
         }
         match tier
             .device()
-            .keep_pending(content, record, (is_durable, self.has_dirty_log()))
+            .keep_pending(content, record, (is_durable, self.has_log()))
         {
             Ok(()) => Ok(true),
             Err(error) => {
@@ -85,11 +99,11 @@ impl Store {
     }
 
     /// The content need not be kept any more: the under store has it, or nobody wants it.
-    pub fn remove_pending(&self, content: &File) -> Result<(), Error> {
+    pub fn remove(&self, content: &File) -> Result<(), Error> {
         let Ok(metadata) = content.metadata() else {
             return Ok(());
         };
-        for tier in self.beside(content) {
+        for tier in beside(&self.tiers, content) {
             tier.uncount_pending(metadata.ino());
             let removed = tier.device().remove_pending(metadata.ino());
             removed.map_err(|error| tier.fail(error, 0))?;
@@ -98,23 +112,17 @@ impl Store {
     }
 
     /// Everything that a former process has kept.
-    pub fn pending(&self) -> Result<Vec<Pending>, Error> {
+    pub fn recover(&self) -> Result<Vec<DirtyFile>, Error> {
         let mut all = Vec::new();
         for tier in self.tiers.iter().filter(|tier| !tier.is_faulty()) {
             let found = tier.device().pending();
-            for pending in found.map_err(|error| tier.fail(error, 0))? {
-                if let Ok(metadata) = pending.content.metadata() {
+            for file in found.map_err(|error| tier.fail(error, 0))? {
+                if let Ok(metadata) = file.content.metadata() {
                     tier.count_pending(metadata.ino(), metadata.len());
                 }
-                all.push(pending);
+                all.push(file);
             }
         }
         Ok(all)
-    }
-
-    /// The tiers on the file system of `content`.
-    pub(crate) fn beside(&self, content: &File) -> impl Iterator<Item = &Arc<Tier>> {
-        let tiers = self.tiers.iter();
-        tiers.filter(|tier| tier.device().is_beside(content))
     }
 }

@@ -2,8 +2,9 @@
 //! `unsent/<id>.record`.
 
 use crate::{
-    Error, Store,
+    Error,
     tier::{
+        Tier, beside,
         device::{give_name, make_dir, random},
         layout::{RECORD, UNSENT, parse_random},
     },
@@ -16,20 +17,21 @@ use std::{
     io::{self, Seek as _, Write as _},
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
 /// Older files are deleted when another one is added.
 const MAX_AGE: Duration = Duration::from_hours(7 * 24);
 
-/// Content of [`Store::rescue`].
+/// Content of [`UnsentFiles::keep`].
 #[derive(Debug)]
 pub struct Unsent {
     dir: PathBuf,
     pub path: PathBuf,
     /// In bytes.
     pub size: u64,
-    /// When it was rescued.
+    /// When it was set aside.
     pub since: SystemTime,
     /// What the caller has kept with it; empty if the disk did not take that.
     pub record: Vec<u8>,
@@ -53,16 +55,27 @@ impl Unsent {
     }
 }
 
-impl Store {
-    /// Keeps content of [`Store::create_draft`] for at least a week, under a name; returns its path.
-    pub fn rescue(&self, content: &File, name: &Name, record: &[u8]) -> Result<PathBuf, Error> {
-        let tier = self.beside(content).next().ok_or(Error::NoSpace(0))?;
+/// The unsent files on all tiers.
+pub struct UnsentFiles {
+    tiers: Vec<Arc<Tier>>,
+}
+
+impl UnsentFiles {
+    pub(crate) fn new(tiers: Vec<Arc<Tier>>) -> UnsentFiles {
+        UnsentFiles { tiers }
+    }
+
+    /// Keeps content of [`Store::create_draft`](crate::Store::create_draft) for at least a week, under a name; returns its path.
+    pub fn keep(&self, content: &File, name: &Name, record: &[u8]) -> Result<PathBuf, Error> {
+        let tier = beside(&self.tiers, content)
+            .next()
+            .ok_or(Error::NoSpace(0))?;
         add(&tier.dir.join(UNSENT), content, name.as_bytes(), record)
             .map_err(|error| tier.fail(error, 0))
     }
 
-    /// The ids of all rescued content on tiers that can be read.
-    pub fn unsent_ids(&self) -> Vec<u64> {
+    /// The ids of all unsent files on tiers that can be read.
+    pub fn ids(&self) -> Vec<u64> {
         let dirs = self
             .tiers
             .iter()
@@ -72,7 +85,7 @@ impl Store {
     }
 
     /// `None`: it was removed.
-    pub fn unsent(&self, id: u64) -> Option<Unsent> {
+    pub fn get(&self, id: u64) -> Option<Unsent> {
         let mut tiers = self.tiers.iter();
         tiers.find_map(|tier| Unsent::read(dir_of(&tier.dir.join(UNSENT), id)))
     }

@@ -1,10 +1,9 @@
-//! The contents of scratch files: `scratch/<content>` on a tier. They exist nowhere else, so the index, eviction and
-//! the repair of a tier never touch them. Cached files give way to them.
+//! The contents of scratch files: `scratch/<content>` on a tier. They exist nowhere else.
 
 use crate::{
-    Error, Store,
+    Error,
     tier::{
-        Tier,
+        Tier, beside,
         device::{copy, give_name, make_dir},
         layout::SCRATCH,
     },
@@ -16,6 +15,7 @@ use std::{
     io,
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 /// The bytes that count for a content. Holes do not, but every content counts.
@@ -44,18 +44,27 @@ fn path(tier: &Tier, name: ScratchContent) -> PathBuf {
     tier.dir.join(SCRATCH).join(name.to_string())
 }
 
-impl Store {
-    /// Keeps a file of [`Store::create_draft`], whose content does not change any more. With `is_durable`, it survives a
+/// The scratch files on all tiers.
+pub struct ScratchFiles {
+    tiers: Vec<Arc<Tier>>,
+}
+
+impl ScratchFiles {
+    pub(crate) fn new(tiers: Vec<Arc<Tier>>) -> ScratchFiles {
+        ScratchFiles { tiers }
+    }
+
+    /// Keeps a file of [`Store::create_draft`](crate::Store::create_draft), whose content does not change any more. With `is_durable`, it survives a
     /// power cut, unless its tier is in memory. `NoSpace`: scratch files would take too much of the tier, even
     /// without the `replaces` bytes of the content that is deleted next.
-    pub fn keep_scratch(
+    pub fn keep(
         &self,
         content: &File,
         name: ScratchContent,
         replaces: u64,
         is_durable: bool,
     ) -> Result<(), Error> {
-        let mut tiers = self.beside(content).filter(|tier| !tier.is_faulty());
+        let mut tiers = beside(&self.tiers, content).filter(|tier| !tier.is_faulty());
         let first = tiers.next().ok_or(Error::NoSpace(0))?;
         let size = bytes(&content.metadata().map_err(|error| first.fail(error, 0))?);
         let tier = [first]
@@ -72,7 +81,7 @@ impl Store {
     }
 
     /// Opens a content for reading. `None`: no tier has it.
-    pub fn open_scratch(&self, name: ScratchContent) -> Result<Option<File>, Error> {
+    pub fn open(&self, name: ScratchContent) -> Result<Option<File>, Error> {
         let mut failed = None;
         for tier in &self.tiers {
             match File::open(path(tier, name)) {
@@ -89,7 +98,7 @@ impl Store {
     }
 
     /// Deletes a content from the tiers that work. Readers that have it open keep it.
-    pub fn remove_scratch(&self, name: ScratchContent) {
+    pub fn remove(&self, name: ScratchContent) {
         for tier in &self.tiers {
             let path = path(tier, name);
             if let Ok(content) = path.metadata()
@@ -101,12 +110,12 @@ impl Store {
     }
 
     /// Whether any tier has a content.
-    pub fn has_scratch(&self) -> bool {
+    pub fn has_any(&self) -> bool {
         self.tiers.iter().any(|tier| tier.scratch_bytes() > 0)
     }
 
     /// All contents on tiers that can be read. Blocks on disks.
-    pub fn scratch_contents(&self) -> Vec<ScratchContent> {
+    pub fn contents(&self) -> Vec<ScratchContent> {
         let dirs = self
             .tiers
             .iter()
