@@ -3,7 +3,7 @@
 use crate::{
     Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity, RevisionStatus,
 };
-use forebay_ufs_spec::{
+use forebay_types::mount_option::{
     COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, READERS, READERS_SNAPSHOT, WRITE,
     WRITE_BACK, WRITE_THROUGH,
 };
@@ -214,16 +214,16 @@ impl Write {
             WriteMode::Back => WRITE_BACK,
         };
         let options = [(WRITE, mode), (DIR_MODE, "0777"), (FILE_MODE, "0666")];
-        let options = options.map(|(option, value)| (option.key.to_owned(), value.to_owned()));
+        let options = options.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let copies = self
             .copies
-            .map(|copies| (COPIES.key.to_owned(), copies.to_string()));
+            .map(|copies| (COPIES.to_owned(), copies.to_string()));
         // The default is left out, because the option needs a higher feature level.
         let locks = (self.locks == Some(LockScope::Cluster))
-            .then(|| (LOCKS.key.to_owned(), LOCKS_CLUSTER.to_owned()));
+            .then(|| (LOCKS.to_owned(), LOCKS_CLUSTER.to_owned()));
         let readers = (self.readers == Some(Readers::Snapshot))
-            .then(|| (READERS.key.to_owned(), READERS_SNAPSHOT.to_owned()));
-        let live = (!self.live.is_empty()).then(|| (LIVE.key.to_owned(), self.live.join(";")));
+            .then(|| (READERS.to_owned(), READERS_SNAPSHOT.to_owned()));
+        let live = (!self.live.is_empty()).then(|| (LIVE.to_owned(), self.live.join(";")));
         options
             .into_iter()
             .chain(copies)

@@ -94,7 +94,7 @@ fn stores() -> impl Iterator<Item = &'static StoreSpec> {
     stores.filter(|store| store.capabilities.datasets)
 }
 
-fn options_of(store: &StoreSpec) -> impl Iterator<Item = &'static StoreOption> + use<> {
+fn options_of(store: &'static StoreSpec) -> impl Iterator<Item = &'static StoreOption> {
     store.options.iter().filter(|option| option.datasets)
 }
 

@@ -191,7 +191,7 @@ fn values_of_the_chart_go_everywhere() {
 #[test]
 fn the_policy_for_secrets_knows_every_option_that_selects_a_service() {
     let policy = fs::read_to_string(format!("{DEFAULT}/secret-access.yaml")).unwrap();
-    let options = STORES.iter().flat_map(|store| store.options);
+    let options = STORES.iter().flat_map(|store| store.options.iter());
     for option in options.filter(|option| option.selects_service && option.datasets) {
         let name = option_name(option.key);
         let compared = format!("s[0].?options.?{name}.");

@@ -19,8 +19,7 @@ use forebay_gateway::{Gateway, KeyFile};
 use forebay_master::Master;
 use forebay_rpc::{Dialer, unix::MAX_PATH};
 use forebay_service::{Shutdown, config, data_dir::DataDir, http};
-use forebay_types::{Address, ByteSize, MountSpec};
-use forebay_ufs_spec::COPIES;
+use forebay_types::{Address, ByteSize, MountSpec, mount_option::COPIES};
 use forebay_vfs::NodeWorker;
 use forebay_worker::Worker;
 use futures::future::OptionFuture;
@@ -373,7 +372,7 @@ fn plan(mut args: LocalArgs) -> Result<Plan, Failure> {
     for mount in mounts.iter_mut().filter(|mount| mount.has_dirty_files()) {
         mount
             .options
-            .entry(COPIES.key.to_owned())
+            .entry(COPIES.to_owned())
             .or_insert_with(|| "1".to_owned());
     }
     if mounts.is_empty() {

@@ -37,7 +37,7 @@ pub(crate) fn options() -> String {
         "Options of under stores, in addition to sync (see docs/reference/options.md):".to_owned();
     for store in STORES.iter().filter(|store| !store.options.is_empty()) {
         let mut line = format!("  {:<3}", store.scheme);
-        for option in store.options {
+        for option in &*store.options {
             if line.len() + 1 + option.key.len() > WIDTH {
                 text.push('\n');
                 text.push_str(&line);
@@ -70,7 +70,7 @@ mod tests {
                 let scheme = format!("{}://", store.scheme);
                 let is_named = help.contains(&scheme) || store.authority.is_none();
                 assert!(is_named, "no {scheme} in {help}");
-                for option in store.options {
+                for option in &*store.options {
                     assert!(help.contains(option.key), "no {} in {help}", option.key);
                 }
             }

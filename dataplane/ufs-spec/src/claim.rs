@@ -1,15 +1,12 @@
 //! A directory of a PersistentVolumeClaim that masters and workers have mounted.
 
 use crate::{
-    events::EVENTS,
-    moving,
-    option::{
-        COPIES, DIR_MODE, DefaultValue, FILE_MODE, FROZEN, GID, LINKS, LIVE, LOCKS, MARKERS, QUOTA,
-        READERS, STRICT, SYMLINKS, StoreOption, UID, ValueType, WRITE, cache,
-    },
+    DefaultValue, StoreOption, ValueType,
+    option::with_mount_options,
     store::{Authority, Capabilities, StoreSpec},
 };
 use forebay_types::Level;
+use std::sync::LazyLock;
 
 /// Where the claim is mounted.
 pub const PATH: StoreOption = StoreOption::new(
@@ -30,37 +27,7 @@ pub static STORE: StoreSpec = StoreSpec {
         noun: "claim",
         punctuation: ".-",
     }),
-    options: &[
-        PATH,
-        WRITE,
-        COPIES,
-        LOCKS,
-        LIVE,
-        LINKS,
-        READERS,
-        SYMLINKS,
-        QUOTA,
-        FILE_MODE,
-        DIR_MODE,
-        UID,
-        GID,
-        STRICT,
-        MARKERS,
-        FROZEN,
-        EVENTS,
-        moving::SECONDARY,
-        moving::TO,
-        moving::OLDER_THAN,
-        moving::INCLUDE,
-        moving::BANDWIDTH,
-        moving::DELETE_SOURCE_AFTER,
-        cache::QUOTA,
-        cache::MIN_REPLICAS,
-        cache::MAX_REPLICAS,
-        cache::MEDIA,
-        cache::RULES,
-        cache::ROOT,
-    ],
+    options: LazyLock::new(|| with_mount_options("pvc", &[PATH])),
     credentials: &[],
     federation: None,
     capabilities: Capabilities {

@@ -1,19 +1,8 @@
 //! The option `events`: where a mount learns that its store has changed.
 
-use crate::{DefaultValue, StoreOption, ValueType, one_of};
-use forebay_types::{Level, MountSpec, mount_option};
+use crate::one_of;
+use forebay_types::{MountSpec, mount_option::EVENTS};
 use std::{fmt, str::FromStr};
-
-/// The source of a mount's events. The leader reads it.
-pub const EVENTS: StoreOption = StoreOption::new(
-    mount_option::EVENTS,
-    ValueType::Events,
-    DefaultValue::Described("none"),
-    "Source of notifications about changes in the store; while it is healthy, `sync=auto` means one hour",
-)
-.selects_service()
-.not_in_datasets()
-.since(Level::V0_3);
 
 /// Longest URL, subscription or prefix, in bytes.
 const MAX_LENGTH: usize = 512;
@@ -49,7 +38,7 @@ pub enum EventSource {
 impl EventSource {
     /// The source of a mount, if it has a valid one.
     pub fn of<C>(mount: &MountSpec<C>) -> Option<EventSource> {
-        mount.options.get(EVENTS.key)?.parse().ok()
+        mount.options.get(EVENTS)?.parse().ok()
     }
 
     /// Reads a value for the store with this scheme. The error omits the value, which may hold a secret.

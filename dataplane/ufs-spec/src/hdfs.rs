@@ -1,17 +1,14 @@
 //! The Hadoop Distributed File System.
 
 use crate::{
-    events::EVENTS,
-    moving,
+    DefaultValue, StoreOption, ValueType,
     option::{
-        CONNECTIONS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, FROZEN, GID, IDLE_TIMEOUT,
-        ISOLATED, LINKS, LIST_PARALLEL, LIVE, LOCKS, MARKERS, NETWORKS, QUOTA, READERS,
-        REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STRICT, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT,
-        StoreOption, UID, ValueType, WRITE, cache,
+        CONNECTIONS, IDLE_TIMEOUT, LIST_PARALLEL, NETWORKS, REQUEST_TIMEOUT, RETRY_BUDGET,
+        SYNC_TIMEOUT, with_mount_options,
     },
     store::{Authority, Capabilities, StoreSpec},
 };
-use forebay_types::Level;
+use std::sync::LazyLock;
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {
@@ -22,52 +19,26 @@ pub static STORE: StoreSpec = StoreSpec {
         noun: "host",
         punctuation: ".,_:-",
     }),
-    options: &[
-        StoreOption::new(
-            "user",
-            ValueType::Text,
-            DefaultValue::Described("`HADOOP_USER_NAME`, else the user of the process"),
-            "User name that is sent to HDFS",
-        ),
-        WRITE.since(Level::V0_3),
-        COPIES.since(Level::V0_3),
-        LOCKS,
-        LIVE,
-        LINKS,
-        READERS,
-        SYMLINKS,
-        QUOTA.since(Level::V0_3),
-        FILE_MODE,
-        DIR_MODE,
-        UID,
-        GID,
-        ISOLATED,
-        NETWORKS,
-        REQUEST_TIMEOUT,
-        SYNC_REQUESTS,
-        SYNC_TIMEOUT,
-        IDLE_TIMEOUT,
-        CONNECTIONS,
-        LIST_PARALLEL,
-        RETRIES,
-        RETRY_BUDGET,
-        STRICT,
-        MARKERS,
-        FROZEN,
-        EVENTS,
-        moving::SECONDARY,
-        moving::TO,
-        moving::OLDER_THAN,
-        moving::INCLUDE,
-        moving::BANDWIDTH,
-        moving::DELETE_SOURCE_AFTER,
-        cache::QUOTA,
-        cache::MIN_REPLICAS,
-        cache::MAX_REPLICAS,
-        cache::MEDIA,
-        cache::RULES,
-        cache::ROOT,
-    ],
+    options: LazyLock::new(|| {
+        with_mount_options(
+            "hdfs",
+            &[
+                StoreOption::new(
+                    "user",
+                    ValueType::Text,
+                    DefaultValue::Described("`HADOOP_USER_NAME`, else the user of the process"),
+                    "User name that is sent to HDFS",
+                ),
+                NETWORKS,
+                REQUEST_TIMEOUT,
+                SYNC_TIMEOUT,
+                IDLE_TIMEOUT,
+                CONNECTIONS,
+                LIST_PARALLEL,
+                RETRY_BUDGET,
+            ],
+        )
+    }),
     credentials: &[],
     federation: None,
     capabilities: Capabilities {

@@ -2,13 +2,12 @@
 
 use crate::{
     option::{
-        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, DIR_MODE, DefaultValue, FILE_MODE,
-        FROZEN, GID, IDLE_TIMEOUT, ISOLATED, NETWORKS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET,
-        StoreOption, UID, ValueType, cache, endpoint,
+        ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, IDLE_TIMEOUT, NETWORKS, REQUEST_TIMEOUT,
+        RETRY_BUDGET, endpoint, with_mount_options,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, StoreSpec},
 };
-use forebay_types::{Level, mount_option};
+use std::sync::LazyLock;
 
 /// The access token.
 pub const TOKEN: CredentialKey = CredentialKey::required("HF_TOKEN");
@@ -19,38 +18,22 @@ pub static STORE: StoreSpec = StoreSpec {
     name: "Hugging Face Hub",
     uri: "hf://org/model@revision",
     authority: Some(Authority::bucket("organization")),
-    options: &[
-        endpoint("`HF_ENDPOINT`, else the Hugging Face Hub"),
-        ANONYMOUS,
-        StoreOption::new(
-            mount_option::COMMIT,
-            ValueType::Text,
-            DefaultValue::Described("set by the masters"),
-            "The commit that the revision had when it was mounted; to choose one, name it in the URI",
+    options: LazyLock::new(|| {
+        with_mount_options(
+            "hf",
+            &[
+                endpoint("`HF_ENDPOINT`, else the Hugging Face Hub"),
+                ANONYMOUS,
+                NETWORKS,
+                CA_FILE,
+                CONNECT_TIMEOUT,
+                REQUEST_TIMEOUT,
+                IDLE_TIMEOUT,
+                CONNECTIONS,
+                RETRY_BUDGET,
+            ],
         )
-        .not_in_datasets()
-        .since(Level::V0_4),
-        FILE_MODE,
-        DIR_MODE,
-        UID,
-        GID,
-        ISOLATED,
-        NETWORKS,
-        CA_FILE,
-        CONNECT_TIMEOUT,
-        REQUEST_TIMEOUT,
-        IDLE_TIMEOUT,
-        CONNECTIONS,
-        RETRIES,
-        RETRY_BUDGET,
-        FROZEN,
-        cache::QUOTA,
-        cache::MIN_REPLICAS,
-        cache::MAX_REPLICAS,
-        cache::MEDIA,
-        cache::RULES,
-        cache::ROOT,
-    ],
+    }),
     credentials: &[TOKEN, CA_CERTIFICATE],
     federation: None,
     capabilities: Capabilities {

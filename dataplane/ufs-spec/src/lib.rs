@@ -6,7 +6,6 @@
 //! `forebay-ufs` opens the stores. `docs/internals/contributing.md` lists the steps to add one.
 
 mod events;
-mod moving;
 mod option;
 mod store;
 
@@ -19,14 +18,9 @@ pub mod local;
 pub mod s3;
 pub mod spelling;
 
-pub use events::{EVENTS, EventSource};
-pub use forebay_types::mount_option::{
-    LOCKS_CLUSTER, READERS_SNAPSHOT, WRITE_BACK, WRITE_OFF, WRITE_THROUGH, parse_mode,
-};
-pub use option::{
-    ANONYMOUS, COPIES, DIR_MODE, DefaultValue, FILE_MODE, GID, ISOLATED, LIVE, LOCKS, NETWORKS,
-    QUOTA, READERS, SYNC_TIMEOUT, StoreOption, UID, ValueType, WRITE,
-};
+pub use events::EventSource;
+pub use forebay_types::mount_option::{DefaultValue, StoreOption, ValueType};
+pub use option::{ANONYMOUS, NETWORKS, SYNC_TIMEOUT};
 pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
 
 use forebay_types::{Credentials, Level, MountSpec, Side};
@@ -103,7 +97,7 @@ mod tests {
     #[test]
     fn options_of_the_same_name_take_the_same_values() {
         let mut types = BTreeMap::new();
-        for option in STORES.iter().flat_map(|store| store.options) {
+        for option in STORES.iter().flat_map(|store| store.options.iter()) {
             let known = types.entry(option.key).or_insert(option.value);
             assert_eq!(*known, option.value, "{}", option.key);
         }

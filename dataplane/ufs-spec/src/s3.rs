@@ -1,18 +1,16 @@
 //! Amazon S3 and everything compatible with it.
 
 use crate::{
-    events::EVENTS,
-    moving,
+    DefaultValue::{Described, Value},
+    StoreOption, ValueType,
     option::{
-        ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, COPIES, DIR_MODE,
-        DefaultValue::{Described, Value},
-        FILE_MODE, FROZEN, GID, IDLE_TIMEOUT, ISOLATED, LINKS, LIST_PARALLEL, LISTING, LIVE, LOCKS,
-        MARKERS, NETWORKS, QUOTA, READERS, REQUEST_TIMEOUT, RETRIES, RETRY_BUDGET, STORAGE_CLASS,
-        STRICT, SYMLINKS, SYNC_REQUESTS, SYNC_TIMEOUT, StoreOption, TOKEN_ENDPOINT, UID, ValueType,
-        WRITE, cache, endpoint, identity, of_new_objects,
+        ACL, ANONYMOUS, CA_FILE, CONNECT_TIMEOUT, CONNECTIONS, IDLE_TIMEOUT, LIST_PARALLEL,
+        NETWORKS, REQUEST_TIMEOUT, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT,
+        endpoint, identity, of_new_objects, with_mount_options,
     },
     store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
 };
+use std::sync::LazyLock;
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {
@@ -20,7 +18,8 @@ pub static STORE: StoreSpec = StoreSpec {
     name: "Amazon S3 and compatible services",
     uri: "s3://bucket/prefix",
     authority: Some(Authority::bucket("bucket")),
-    options: &[
+    options: LazyLock::new(|| {
+        with_mount_options("s3", &[
         endpoint(
             "`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, `endpoint_url` of the profile, else Amazon S3",
         ),
@@ -40,7 +39,6 @@ pub static STORE: StoreSpec = StoreSpec {
             "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`",
         ),
         ANONYMOUS,
-        LISTING,
         StoreOption::new(
             "requester_pays",
             ValueType::Boolean,
@@ -60,14 +58,6 @@ pub static STORE: StoreSpec = StoreSpec {
             "With a ServiceAccount: ARN of the IAM role that trusts it",
         ),
         TOKEN_ENDPOINT,
-        WRITE,
-        COPIES,
-        LOCKS,
-        LIVE,
-        LINKS,
-        READERS,
-        SYMLINKS,
-        QUOTA,
         STORAGE_CLASS,
         of_new_objects(
             "sse",
@@ -80,39 +70,17 @@ pub static STORE: StoreSpec = StoreSpec {
             "ID, ARN or alias of the KMS key for uploads and copies; implies `sse=aws:kms`",
         ),
         ACL,
-        FILE_MODE,
-        DIR_MODE,
-        UID,
-        GID,
-        ISOLATED,
         NETWORKS,
         CA_FILE,
         CONNECT_TIMEOUT,
         REQUEST_TIMEOUT,
-        SYNC_REQUESTS,
         SYNC_TIMEOUT,
         IDLE_TIMEOUT,
         CONNECTIONS,
         LIST_PARALLEL,
-        RETRIES,
         RETRY_BUDGET,
-        STRICT,
-        MARKERS,
-        FROZEN,
-        EVENTS,
-        moving::SECONDARY,
-        moving::TO,
-        moving::OLDER_THAN,
-        moving::INCLUDE,
-        moving::BANDWIDTH,
-        moving::DELETE_SOURCE_AFTER,
-        cache::QUOTA,
-        cache::MIN_REPLICAS,
-        cache::MAX_REPLICAS,
-        cache::MEDIA,
-        cache::RULES,
-        cache::ROOT,
-    ],
+])
+    }),
     credentials: &[
         CredentialKey::required("AWS_ACCESS_KEY_ID"),
         CredentialKey::required("AWS_SECRET_ACCESS_KEY"),

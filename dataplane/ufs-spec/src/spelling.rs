@@ -85,7 +85,7 @@ pub fn option_key(typed: &str) -> String {
         return format!("{SECONDARY_PREFIX}{}", option_key(key));
     }
     let letters = |key: &str| key.trim().replace(['_', '-'], "").to_ascii_lowercase();
-    let options = STORES.iter().flat_map(|store| store.options);
+    let options = STORES.iter().flat_map(|store| store.options.iter());
     let mut keys = options.map(|option| option.key).chain([SYNC]);
     keys.find(|key| letters(key) == letters(typed))
         .unwrap_or(typed)

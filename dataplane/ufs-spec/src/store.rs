@@ -1,7 +1,7 @@
 //! What is declared about an under store.
 
-use crate::option::StoreOption;
-use std::collections::BTreeMap;
+use crate::StoreOption;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 /// An under store.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct StoreSpec {
     /// The part of a URI between `://` and the next `/`. `None`: the URI holds an absolute path.
     pub authority: Option<Authority>,
     /// Its options, in the order of the documentation.
-    pub options: &'static [StoreOption],
+    pub options: LazyLock<Vec<StoreOption>>,
     /// The credentials that it accepts from the environment or from a Secret.
     pub credentials: &'static [CredentialKey],
     /// How it accepts tokens of ServiceAccounts, if it does.
@@ -78,7 +78,7 @@ pub struct Capabilities {
 
 impl StoreSpec {
     /// Its option `key`.
-    pub fn option(&self, key: &str) -> Option<&'static StoreOption> {
+    pub fn option(&self, key: &str) -> Option<&StoreOption> {
         self.options.iter().find(|option| option.key == key)
     }
 }

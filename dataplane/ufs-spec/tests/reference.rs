@@ -87,7 +87,7 @@ fn stores_with(option: &StoreOption) -> Vec<&'static str> {
 /// A section for each set of stores that share options, the largest first.
 fn shared_sections() -> String {
     let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for option in STORES.iter().flat_map(|store| store.options) {
+    for option in STORES.iter().flat_map(|store| store.options.iter()) {
         let schemes = stores_with(option);
         if schemes.len() > 1 {
             let group = groups.entry((Reverse(schemes.len()), schemes));

@@ -1,10 +1,8 @@
 //! The options of a mount, checked against the declaration of its under store.
 
 use crate::error::{Error, Result};
-use forebay_types::{Code, Quotas};
-use forebay_ufs_spec::{
-    DefaultValue, EventSource, StoreOption, StoreSpec, ValueType, one_of, parse_mode,
-};
+use forebay_types::{Code, Quotas, mount_option::parse_mode};
+use forebay_ufs_spec::{DefaultValue, EventSource, StoreOption, StoreSpec, ValueType, one_of};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The values of a mount's options, with defaults. Reading an option in another way than it is
@@ -47,7 +45,11 @@ impl Options {
 
     /// The URL or name of the queue in the option `events`. Each store has at most one kind of queue.
     pub(crate) fn queue(&self) -> Option<String> {
-        match self.text(forebay_ufs_spec::EVENTS.key)?.parse().ok()? {
+        match self
+            .text(forebay_types::mount_option::EVENTS)?
+            .parse()
+            .ok()?
+        {
             EventSource::Sqs(queue)
             | EventSource::PubSub(queue)
             | EventSource::AzureQueue(queue) => Some(queue),

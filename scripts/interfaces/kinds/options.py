@@ -39,4 +39,4 @@ def option(subject: str, values: str) -> Facts:
     return {subject: "string"}
 
 
-OPTION = Kind("option", extract, widened, "restore it in dataplane/ufs-spec")
+OPTION = Kind("option", extract, widened, "restore it in dataplane/ufs-spec or dataplane/types/src/mount_option")

@@ -38,8 +38,10 @@ use crate::plan::{
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
 use forebay_proto::v1::{MountUsage, VolumeJob};
 use forebay_seal::SealKey;
-use forebay_types::Credentials;
-use forebay_ufs_spec::{ISOLATED, QUOTA};
+use forebay_types::{
+    Credentials,
+    mount_option::{ISOLATED, QUOTA},
+};
 use k8s_openapi::{
     api::core::v1::{PersistentVolume, PersistentVolumeClaim},
     jiff::{SignedDuration, Timestamp},
@@ -472,11 +474,11 @@ fn implied_options(
     let dataset = observed.dataset;
     let mut options: BTreeMap<_, _> = dataset.spec.write.iter().flat_map(Write::options).collect();
     if dataset.spec.isolated {
-        options.insert(ISOLATED.key.to_owned(), true.to_string());
+        options.insert(ISOLATED.to_owned(), true.to_string());
     }
     let quotas = quota::of_mount(dataset, mount, observed.user_volumes);
     if !quotas.is_empty() {
-        options.insert(QUOTA.key.to_owned(), quotas.to_string());
+        options.insert(QUOTA.to_owned(), quotas.to_string());
     }
     options.extend(cache::options(dataset, cluster));
     options.extend(reach::options(dataset, cluster, mount));

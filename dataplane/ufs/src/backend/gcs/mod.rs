@@ -26,8 +26,10 @@ use crate::{
     under_store::UnderStore,
 };
 use async_trait::async_trait;
-use forebay_types::Credentials;
-use forebay_ufs_spec::{WRITE, WRITE_OFF};
+use forebay_types::{
+    Credentials,
+    mount_option::{WRITE, WRITE_OFF},
+};
 use http::header::{ACCEPT_ENCODING, HeaderValue};
 use reqsign_core::Signer;
 use reqsign_google::{
@@ -89,9 +91,7 @@ fn open(
         pubsub::PubSub::open(name, Scope::at(location), &network, signer, remedy)
     };
     let queue = options.queue().map(open_queue).transpose()?;
-    let writes = options
-        .text(WRITE.key)
-        .is_some_and(|mode| mode != WRITE_OFF);
+    let writes = options.text(WRITE).is_some_and(|mode| mode != WRITE_OFF);
     let signer = signer_for(if writes { READ_WRITE } else { READ_ONLY });
     let route = Route {
         client: Arc::new(Client::new(endpoint, &network)?),

@@ -10,8 +10,10 @@ use crate::{
     under_store::Object,
     writer::Precondition,
 };
-use forebay_types::{Code, Fingerprint};
-use forebay_ufs_spec::{WRITE, WRITE_OFF};
+use forebay_types::{
+    Code, Fingerprint,
+    mount_option::{WRITE, WRITE_OFF},
+};
 use hdfs_native::{Client, client::FileStatus};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -58,9 +60,7 @@ impl Tree {
             namenodes: NameNodes::new(location, options)?,
             host: location.root(),
             root: format!("{slash}{root}"),
-            is_writable: options
-                .text(WRITE.key)
-                .is_some_and(|mode| mode != WRITE_OFF),
+            is_writable: options.text(WRITE).is_some_and(|mode| mode != WRITE_OFF),
             counter: Counter::default(),
             connections: Arc::new(Semaphore::new(options.number("connections") as usize)),
         })
