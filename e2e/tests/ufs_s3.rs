@@ -6,7 +6,7 @@ use forebay_testkit::s3::{
 };
 use forebay_types::Code;
 use forebay_ufs::{
-    Depth, Object, Precondition, UnderStore,
+    Depth, NewObject, Object, Precondition, UnderStore,
     conformance::{self, Keys, Put},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -344,7 +344,11 @@ async fn a_slow_upload_does_not_replace_a_later_one() {
     // An unrelated refusal must not turn conditions off.
     let _refusal = server.inject(Fault::new(Effect::InvalidRequest).on(Op::Put).times(1));
     let writer = store.writer().unwrap();
-    let first = writer.put(b"old", "first".into(), &Precondition::Absent);
+    let first = writer.put(NewObject::new(
+        b"old",
+        "first".into(),
+        &Precondition::Absent,
+    ));
     first.await.unwrap();
     let old = Precondition::Version(store.stat(b"old").await.unwrap().fingerprint);
     for (key, condition) in [("new", Precondition::Absent), ("old", old)] {
@@ -352,7 +356,9 @@ async fn a_slow_upload_does_not_replace_a_later_one() {
         let slow = store.clone();
         let slow = tokio::spawn(async move {
             let writer = slow.writer().unwrap();
-            writer.put(key.as_bytes(), "slow".into(), &condition).await
+            writer
+                .put(NewObject::new(key.as_bytes(), "slow".into(), &condition))
+                .await
         });
         assert!(held.wait_for_hits(1, Duration::from_mins(1)));
         put(&memory, key, Bytes::from("later").into());
@@ -370,7 +376,9 @@ async fn a_store_that_refuses_conditions_gets_uploads_without_them() {
     let writer = store.writer().unwrap();
     let put = async |key: u8| {
         let content = "content".into();
-        writer.put(&[key], content, &Precondition::Absent).await
+        writer
+            .put(NewObject::new(&[key], content, &Precondition::Absent))
+            .await
     };
     for key in b'a'..=b'e' {
         put(key).await.unwrap();
@@ -388,12 +396,16 @@ async fn new_objects_need_no_head_only_where_conditions_are_enforced() {
         let writer = store.writer().unwrap();
         let put = async |key: &str| {
             writer
-                .put(key.as_bytes(), "content".into(), &Precondition::Absent)
+                .put(NewObject::new(
+                    key.as_bytes(),
+                    "content".into(),
+                    &Precondition::Absent,
+                ))
                 .await
         };
         let mut created = Vec::new();
         for key in (0..50).map(|number: u32| number.to_string()) {
-            created.push((put(&key).await.unwrap(), key));
+            created.push((put(&key).await.unwrap().content, key));
         }
         assert_eq!((server.stats().put, server.stats().head), (51, heads));
         for (version, key) in created {

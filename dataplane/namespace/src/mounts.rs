@@ -11,7 +11,7 @@ use forebay_proto::v1::mount_request::Before;
 use forebay_types::{
     Code, MountId, MountSpec, Name, SyncPolicy, mount_option::COMMIT, policy::is_within,
 };
-use forebay_ufs::{Meter, SecondariesInUse, UnderStore, sync_timeout};
+use forebay_ufs::{Meter, SecondariesInUse, UnderStore, commit_of, on_disk, sync_timeout};
 use forebay_ufs_spec::option_above;
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
@@ -208,7 +208,7 @@ impl Mounts {
             store,
         ) {
             (Commit::Known(commit), _) => Some(commit),
-            (Commit::Unknown, Some(store)) => store.commit().await?,
+            (Commit::Unknown, Some(store)) => commit_of(store).await?,
             _ => None,
         };
         spec.options
@@ -366,7 +366,7 @@ impl Mounts {
     /// Tells a store that was just opened which file system held its data before, and watches its use.
     fn adopt(&self, id: MountId, spec: &MountSpec, store: &Arc<dyn UnderStore>) -> Result<()> {
         if let Some(file_system) = self.meta.file_system(id)? {
-            store.expect_file_system(&file_system);
+            on_disk::expect_file_system(&**store, &file_system);
         }
         self.requests.watch(id, store);
         self.secondaries.watch_store(id, spec.secondary(), &**store);

@@ -44,10 +44,6 @@ impl Counter {
         self.unanswered.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn unanswered(&self) -> u64 {
-        self.unanswered.load(Relaxed)
-    }
-
     pub(crate) fn get(&self) -> Requests {
         Requests {
             list: self.list.load(Relaxed),
@@ -55,6 +51,7 @@ impl Counter {
             read: self.read.load(Relaxed),
             write: self.write.load(Relaxed),
             retried: self.retried.load(Relaxed),
+            unanswered: self.unanswered.load(Relaxed),
             bytes: self.bytes.load(Relaxed),
         }
     }

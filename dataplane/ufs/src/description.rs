@@ -1,8 +1,19 @@
 //! What a copy of an object keeps besides its bytes (decision 65). Pure.
 
-use crate::object_api::Headers;
-use forebay_types::object::{METADATA, is_of_bytes};
+use forebay_types::{
+    Fingerprint,
+    object::{Headers, METADATA, is_of_bytes},
+};
 use http::{HeaderMap, HeaderValue};
+
+/// How much of a [`Description`] a caller needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    /// Only [`Description::shown`], which takes one request at most.
+    Shown,
+    /// All that a copy keeps.
+    All,
+}
 
 /// The properties of an object, on their way from one store to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,6 +27,7 @@ pub struct Description {
     /// That key has another version by now.
     pub(crate) is_earlier: bool,
     pub(crate) headers: Headers,
+    pub(crate) shown: Option<(Fingerprint, Headers)>,
     /// All that the service has sent of it.
     pub(crate) head: HeaderMap,
     /// These two are headers of the service.
@@ -33,6 +45,12 @@ impl Description {
     /// Content headers and user metadata.
     pub fn headers(&self) -> &Headers {
         &self.headers
+    }
+
+    /// With [`Detail::Shown`]: the version of the object, with its content headers, metadata and encryption. `None`: the
+    /// store has no such things.
+    pub fn shown(self) -> Option<(Fingerprint, Headers)> {
+        self.shown
     }
 
     /// In the form of a query string.

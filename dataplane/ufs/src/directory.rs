@@ -1,10 +1,10 @@
 //! Renames directories of under stores.
 
 use crate::{
-    error::{Error, Result},
+    error::Result,
     same_bytes::has_same_bytes,
     under_store::{Depth, Object, UnderStore},
-    writer::{Precondition, StoreWriter},
+    writer::{CopySource, Leftovers, Precondition, StoreWriter, writer_of},
 };
 use forebay_types::{Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
@@ -45,7 +45,7 @@ pub async fn rename_directory(
     to: &[u8],
     delete: Delete<'_>,
 ) -> Result<Option<Vec<Copied>>> {
-    let writer = writer(store)?;
+    let writer = writer_of(store)?;
     if writer.rename_directory(from, to).await? {
         return Ok(Some(Vec::new()));
     }
@@ -62,7 +62,7 @@ pub async fn rename_directory(
     writer.check_copyable(from).await?;
     if objects
         .iter()
-        .any(|object| object.fingerprint.size > writer.max_copy())
+        .any(|object| object.fingerprint.size > writer.capabilities().max_copy)
     {
         return Ok(None);
     }
@@ -72,7 +72,7 @@ pub async fn rename_directory(
     let copies = match copy_all(store, &objects, from.len(), to, delete).await {
         Ok(copies) => copies,
         Err(error) => {
-            writer.remove_directory(to).await?;
+            writer.remove_directory(to, Leftovers::Delete).await?;
             return Err(error);
         }
     };
@@ -90,7 +90,7 @@ async fn copy_all(
     to: &[u8],
     delete: Delete<'_>,
 ) -> Result<Vec<Copied>> {
-    let (writer, failed) = (&writer(store)?, &AtomicBool::new(false));
+    let (writer, failed) = (&writer_of(store)?, &AtomicBool::new(false));
     let copies = stream::iter(0..objects.len()).map(|at| async move {
         let object = &objects[at];
         if failed.load(Ordering::Relaxed) {
@@ -139,17 +139,21 @@ async fn copy_or_find(
     object: &Object,
     key: &[u8],
 ) -> Result<(Fingerprint, bool)> {
-    let writer = writer(store)?;
+    let writer = writer_of(store)?;
     if is_marker(object) {
         writer.create_directory(key).await?;
         return Ok((object.fingerprint.clone(), true));
     }
-    let copied = writer.copy(&object.key, &object.fingerprint, key, &Precondition::Absent);
+    let copied = writer.copy(
+        CopySource::Key(&object.key, &Precondition::Absent),
+        &object.fingerprint,
+        key,
+    );
     match copied.await {
         Err(error) if matches!(error.code, Code::Stale | Code::Unsupported) => {
             Ok((earlier_copy(store, object, key).await?.ok_or(error)?, false))
         }
-        copied => Ok((copied?, true)),
+        copied => Ok((copied?.content, true)),
     }
 }
 
@@ -178,7 +182,9 @@ async fn delete_object(
     delete: Delete<'_>,
 ) -> Result<()> {
     if is_marker(object) {
-        return writer.remove_directory(&object.key).await;
+        return writer
+            .remove_directory(&object.key, Leftovers::Delete)
+            .await;
     }
     delete(object.clone()).await
 }
@@ -221,10 +227,5 @@ async fn delete_all(
             .try_collect::<()>()
             .await?;
     }
-    writer.remove_directory(prefix).await
-}
-
-pub(crate) fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
-    let none = || Error::new(Code::ReadOnly, "the under store can only be read");
-    store.writer().ok_or_else(none)
+    writer.remove_directory(prefix, Leftovers::Delete).await
 }

@@ -23,7 +23,7 @@ mod location;
 pub mod memory;
 mod meter;
 mod object;
-mod object_api;
+pub mod on_disk;
 mod open;
 mod options;
 mod retry;
@@ -32,19 +32,18 @@ mod under_store;
 mod union;
 mod writer;
 
-pub use backend::local::LocalStore;
-pub use description::Description;
+pub use backend::{hub::commit_of, local::LocalStore};
+pub use description::{Description, Detail};
 pub use directory::{Copied, MAX_RENAMED, copy_object, earlier_copy, is_marker, rename_directory};
 pub use error::{Error, Result};
 pub use events::ChangeSource;
 pub use meter::Meter;
-pub use object_api::{Content, Headers, ListedPart, ListedUpload, NewObject, ObjectApi, UploadId};
 pub use open::{UnderStores, generation, open, settings_digest, sync_timeout};
 pub use same_bytes::has_same_bytes;
-pub use under_store::{
-    Body, Depth, Identity, KeyRange, Link, ListPage, Object, PageQuery, Requests, UnderStore,
-};
+pub use under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore};
 pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{
-    LargePart, Limits, PART_SIZE, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload,
+    Capabilities, Completed, Content, CopySource, Deletion, LargePart, Leftovers, Limits,
+    ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent, Precondition,
+    PropertiesFrom, Property, Relation, StoreWriter, Upload, writer_for_gateway, writer_of,
 };

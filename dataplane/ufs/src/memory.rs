@@ -5,16 +5,24 @@
 
 use crate::{
     counter::Counter,
+    description::Description,
     error::{Error, Result},
     under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore},
-    writer::{Part, Precondition, StoreWriter, Upload},
+    writer::{
+        Capabilities, Completed, CopySource, Deletion, Leftovers, Limits, NewObject, Part,
+        PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload, unable,
+    },
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, object::Receipt};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, collections::VecDeque, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    sync::Arc,
+};
 use tokio::sync::watch;
 
 /// Bytes of one piece of a body.
@@ -388,75 +396,100 @@ impl MemStore {
 
 #[async_trait]
 impl StoreWriter for MemStore {
-    async fn put(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        self.change(key, content, condition)
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            limits: Limits::NONE,
+            max_copy: u64::MAX,
+            copies_parts: false,
+            creates_exclusively: true,
+            has_safe_deletes: false,
+            has_safe_renames: false,
+            has_tags: false,
+            serves_gateways: false,
+        }
     }
 
-    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
+    fn relation(&self, object: &Description) -> Relation {
+        Relation::foreign(object.dropped_by("", false))
+    }
+
+    async fn enforces_conditions(&self) -> Result<bool> {
+        Ok(true)
+    }
+
+    async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let condition = object.required_condition()?;
+        Ok(self
+            .change(object.key, object.content.whole()?, condition)?
+            .into())
+    }
+
+    async fn create_upload(&self, key: &[u8], _: PropertiesFrom<'_>) -> Result<Upload> {
         let mut state = self.state.lock();
         state.generation += 1;
         let id = state.generation.to_string();
         state.uploads.insert(id.clone(), BTreeMap::new());
-        Ok(Upload {
-            key: Bytes::copy_from_slice(key),
-            mark: id.clone(),
-            original: None,
-            id,
-        })
+        Ok(Upload::with_id(key, &id))
     }
 
-    async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
+    async fn upload_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        content: PartContent<'_>,
+    ) -> Result<Part> {
         let mut state = self.state.lock();
         let parts = state.uploads.get_mut(&upload.id);
         parts
             .ok_or_else(|| missing(&upload.key))?
-            .insert(number, content);
-        let id = number.to_string();
-        Ok(Part { number, id })
+            .insert(number, content.sent()?.whole()?);
+        Ok(Part::new(number, ""))
     }
 
     async fn complete_upload(
         &self,
         upload: &Upload,
         _parts: &[Part],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
+        condition: Option<&Precondition>,
+    ) -> Result<Completed> {
+        let condition = condition.ok_or_else(|| unable("store an object without a condition"))?;
         let parts = self.state.lock().uploads.get(&upload.id).cloned();
         let parts = parts.ok_or_else(|| missing(&upload.key))?;
         let content: Vec<u8> = parts.into_values().flatten().collect();
         let made = self.change(&upload.key, content.into(), condition)?;
         self.state.lock().uploads.remove(&upload.id);
-        Ok(made)
+        Ok(made.into())
     }
 
-    async fn abort_upload(&self, upload: &Upload) -> Result<()> {
-        self.state.lock().uploads.remove(&upload.id);
-        Ok(())
+    async fn abort_upload(&self, upload: &Upload) -> Result<bool> {
+        Ok(self.state.lock().uploads.remove(&upload.id).is_some())
     }
 
     async fn copy(
         &self,
-        from: &[u8],
+        from: CopySource<'_>,
         expected: &Fingerprint,
         to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
+    ) -> Result<Receipt> {
+        let (from, condition) = from.own()?;
         let (content, present) = self.get(from)?;
         if present != *expected {
             return Err(stale(from));
         }
-        self.change(to, content, condition)
+        Ok(self.change(to, content, condition)?.into())
     }
 
-    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
+    async fn set_property(&self, _: &[u8], property: Property<'_>) -> Result<()> {
+        match property {
+            Property::Tags(_) => Err(unable("keep tags")),
+            Property::Mode(_) => Ok(()),
+        }
+    }
+
+    async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
         let mut state = self.state.lock();
         match state.objects.get(key).map(Stored::fingerprint) {
-            Some(present) if present != *expected => return Err(stale(key)),
+            Some(present) if present != *deletion.expected() => return Err(stale(key)),
             _ => state.objects.remove(key),
         };
         self.counter.write();
@@ -469,7 +502,7 @@ impl StoreWriter for MemStore {
         Ok(())
     }
 
-    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
+    async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {
         self.counter.write();
         self.state.lock().objects.remove(prefix);
         Ok(())

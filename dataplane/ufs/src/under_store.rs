@@ -1,17 +1,16 @@
 //! The interface of every under store.
 
 use crate::{
-    description::Description,
+    description::{Description, Detail},
     error::{Error, Result},
     events::ChangeSource,
-    object_api::Headers,
     writer::StoreWriter,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint, Side};
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use std::{ops::Range, path::PathBuf, sync::Arc};
+use std::{any::Any, ops::Range, sync::Arc};
 
 /// An object of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,24 +125,6 @@ impl KeyRange {
     }
 }
 
-/// A symbolic link in a directory store. Listings follow it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Link {
-    pub key: Bytes,
-    /// The key of the file or directory that it leads to, if that is in the store.
-    pub target: Option<Bytes>,
-    /// It is not broken, and leads neither to a special file nor to a directory above itself.
-    pub is_listed: bool,
-}
-
-/// The device and inode of a directory, and for a file its name there.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Identity(
-    pub(crate) u64,
-    pub(crate) u64,
-    pub(crate) std::ffi::OsString,
-);
-
 /// How far a listing reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Depth {
@@ -168,8 +149,10 @@ pub struct Body {
 /// without an error is complete, and [`forebay_types::Code::NotFound`] means that the store works and
 /// does not have the key. If the store itself is missing (no such bucket, no such directory, a gateway
 /// without its backend), it fails with another code.
+///
+/// What only a directory on a disk has is not part of this interface: see [`on_disk`](crate::on_disk).
 #[async_trait]
-pub trait UnderStore: Send + Sync + 'static {
+pub trait UnderStore: Any + Send + Sync {
     /// Lists the keys that begin with `prefix` (empty, or ending in `/` for a directory).
     /// Backed by parallel range listings where the store can; memory stays bounded.
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>>;
@@ -182,12 +165,6 @@ pub trait UnderStore: Send + Sync + 'static {
 
     /// One page of a listing, with one request. `None` if the store has no pages, or cannot start there.
     async fn page(&self, _query: &PageQuery) -> Result<Option<KeyRange>> {
-        Ok(None)
-    }
-
-    /// What the listing of their directory would show of some keys, as objects or as directories. `None` if the store gains
-    /// nothing by finding them together.
-    async fn list_keys(&self, _keys: Vec<Vec<u8>>) -> Result<Option<ListPage>> {
         Ok(None)
     }
 
@@ -210,50 +187,15 @@ pub trait UnderStore: Send + Sync + 'static {
         }
     }
 
-    /// What a copy of an object keeps. File systems also describe a directory, by its key without the `/`.
-    async fn describe(&self, _key: &[u8]) -> Result<Description> {
-        Ok(Description::default())
-    }
-
-    /// The same for a file. A frozen bucket describes this version, and not the one that has replaced it.
-    async fn describe_file(&self, key: &[u8], _version: &Fingerprint) -> Result<Description> {
-        self.describe(key).await
-    }
-
-    /// The version of an object, with its content headers, metadata and encryption. A frozen bucket looks for the expected
-    /// one. `None`: the store has no such things.
-    async fn headers(
+    /// What an object has besides its bytes. A frozen bucket describes the `expected` version, and not the one that has
+    /// replaced it. File systems also describe a directory, by its key without the `/`.
+    async fn describe(
         &self,
         _key: &[u8],
-        _expected: &Fingerprint,
-    ) -> Result<Option<(Fingerprint, Headers)>> {
-        Ok(None)
-    }
-
-    /// The symbolic links at and below a key, which may be empty, and those on the way to it.
-    async fn links(&self, _key: &[u8]) -> Result<Vec<Link>> {
-        Ok(Vec::new())
-    }
-
-    /// What a file or directory has in common with its other names by symbolic links or bind mounts, also in other stores.
-    /// `None`: it is missing, or the store has neither.
-    async fn identity(&self, _key: &[u8]) -> Result<Option<Identity>> {
-        Ok(None)
-    }
-
-    /// The mounted file system that has a key now, or would get it. `None`: the store cannot be unmounted.
-    async fn file_system_at(&self, _key: &[u8]) -> Result<Option<String>> {
-        Ok(None)
-    }
-
-    /// The commit that a repository shows. `None`: the store is none.
-    async fn commit(&self) -> Result<Option<String>> {
-        Ok(None)
-    }
-
-    /// The path of a directory store, without links.
-    async fn real_root(&self) -> Result<Option<PathBuf>> {
-        Ok(None)
+        _expected: Option<&Fingerprint>,
+        _detail: Detail,
+    ) -> Result<Description> {
+        Ok(Description::default())
     }
 
     /// One of the stores of a mount that has two.
@@ -272,16 +214,6 @@ pub trait UnderStore: Send + Sync + 'static {
         }
         Ok(false)
     }
-
-    /// Identifies the file system of the store's root. The caller stores it with the mount, so that data is
-    /// not taken for deleted while another file system is in its place. `None`: the store does not need
-    /// it, or has not contained data yet.
-    fn file_system(&self) -> Option<String> {
-        None
-    }
-
-    /// What [`UnderStore::file_system`] returned for this mount in an earlier process.
-    fn expect_file_system(&self, _id: &str) {}
 
     /// Reads the bytes `range` of `key` on the condition that it still has the `expected`
     /// fingerprint (`If-Match` or the store's equivalent); [`forebay_types::Code::Stale`] if not. The range must
@@ -346,6 +278,8 @@ pub struct Requests {
     pub write: u64,
     /// Requests sent again after a transient failure.
     pub retried: u64,
+    /// Changes that got no answer, and may still take effect.
+    pub unanswered: u64,
     /// Body bytes received.
     pub bytes: u64,
 }
@@ -358,6 +292,7 @@ impl Requests {
             read: with(self.read, other.read),
             write: with(self.write, other.write),
             retried: with(self.retried, other.retried),
+            unanswered: with(self.unanswered, other.unanswered),
             bytes: with(self.bytes, other.bytes),
         }
     }

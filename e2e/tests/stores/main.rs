@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use forebay_ufs::{
-    Error, Precondition, UnderStore,
+    Error, NewObject, Precondition, PropertiesFrom, UnderStore,
     conformance::{self, Keys, Put},
 };
 use futures::TryStreamExt as _;
@@ -71,24 +71,16 @@ async fn upload_intact(store: &dyn UnderStore) -> [Result<(), Error>; 2] {
         Ok(())
     };
     let whole = async {
-        check(
-            b"whole",
-            writer
-                .put(b"whole", content.clone(), &Precondition::Absent)
-                .await?,
-        )
-        .await
+        let object = NewObject::new(b"whole", content.clone(), &Precondition::Absent);
+        check(b"whole", writer.put(object).await?.content).await
     };
     let parts = async {
-        let upload = writer.create_upload(b"parts").await?;
-        let parts = [writer.upload_part(&upload, 0, content.clone()).await?];
-        check(
-            b"parts",
-            writer
-                .complete_upload(&upload, &parts, &Precondition::Absent)
-                .await?,
-        )
-        .await
+        let upload = writer.create_upload(b"parts", PropertiesFrom::Replaced);
+        let upload = upload.await?;
+        let part = writer.upload_part(&upload, 1, content.clone().into());
+        let parts = [part.await?];
+        let completed = writer.complete_upload(&upload, &parts, Some(&Precondition::Absent));
+        check(b"parts", completed.await?.version).await
     };
     [whole.await, parts.await]
 }

@@ -6,18 +6,25 @@ use super::{
     s3::minio,
     server::send,
 };
-use forebay_ufs::{Description, Precondition::Absent, UnderStore};
+use bytes::Bytes;
+use forebay_ufs::{
+    Description, Detail, NewObject, Precondition::Absent, PropertiesFrom, UnderStore,
+};
 
 /// Stores the copies `whole` and `parts`, as a worker does.
 async fn copy(original: &Description, target: &dyn UnderStore) -> forebay_ufs::Result<()> {
     let writer = target.writer().expect("it is writable");
     writer
-        .put_with(b"whole", "x".into(), original, &Absent)
+        .put(NewObject::new(b"whole", "x".into(), &Absent).copy_of(original))
         .await?;
-    let upload = writer.create_upload_with(b"parts", original).await?;
-    let part = writer.upload_part(&upload, 0, "x".into()).await?;
+    let upload = writer
+        .create_upload(b"parts", PropertiesFrom::Original(original))
+        .await?;
+    let part = writer
+        .upload_part(&upload, 1, Bytes::from("x").into())
+        .await?;
     writer
-        .complete_upload(&upload, &[part], &Absent)
+        .complete_upload(&upload, &[part], Some(&Absent))
         .await
         .map(drop)
 }
@@ -51,7 +58,10 @@ async fn properties_stay_within_a_service_and_are_named_beyond() {
     let headers =
         kept.join("\r\n") + "\r\nx-amz-tagging: a=b\r\ncontent-md5: ndTkYSaMgDT1yFZOFVxnpg==\r\n";
     server.request("PUT", "/old/f", &headers, b"x").await;
-    let (original, writer) = (old.describe(b"f").await.unwrap(), old.writer().unwrap());
+    let (original, writer) = (
+        old.describe(b"f", None, Detail::All).await.unwrap(),
+        old.writer().unwrap(),
+    );
     copy(&original, &*new).await.unwrap();
     let renamed = writer
         .rename(
@@ -63,7 +73,7 @@ async fn properties_stay_within_a_service_and_are_named_beyond() {
         .await
         .unwrap();
     writer
-        .put(b"g", "edited".into(), &Some(renamed).into())
+        .put(NewObject::new(b"g", "edited".into(), &Some(renamed).into()))
         .await
         .unwrap();
     for object in ["/new/whole", "/new/parts", "/old/g"] {
@@ -97,7 +107,7 @@ async fn properties_stay_within_a_service_and_are_named_beyond() {
         ],
     );
     assert_eq!(
-        azure.writer().unwrap().drops(&original),
+        azure.writer().unwrap().relation(&original).drops,
         ["encryption", "holds", "tags", "names of metadata"]
     );
     copy(&original, &*azure).await.unwrap();

@@ -12,7 +12,10 @@ use forebay_testkit::{
     port,
     s3::{Backend, Content, Memory, S3Server},
 };
-use forebay_ufs::conformance::{self, Keys, Put};
+use forebay_ufs::{
+    Detail,
+    conformance::{self, Keys, Put},
+};
 use jiff::Timestamp;
 use ring::{digest, hmac};
 use std::{env, fs, process::Command, sync::Arc};
@@ -301,15 +304,22 @@ async fn a_frozen_version_is_found_behind_a_page_of_later_ones() {
         );
     }
     assert_eq!((store.requests().list, store.requests().stat), (2, 1));
-    let original = store.describe_file(key.as_bytes(), &version).await.unwrap();
-    assert!(!store.writer().unwrap().copies_parts_of(&original));
+    let original = store
+        .describe(key.as_bytes(), Some(&version), Detail::All)
+        .await
+        .unwrap();
+    assert!(!store.writer().unwrap().relation(&original).can_copy);
     bucket.send("DELETE", key, b"").await;
-    store.describe_file(key.as_bytes(), &version).await.unwrap();
+    store
+        .describe(key.as_bytes(), Some(&version), Detail::All)
+        .await
+        .unwrap();
     assert_eq!(
         store
-            .headers(key.as_bytes(), &version)
+            .describe(key.as_bytes(), Some(&version), Detail::Shown)
             .await
             .unwrap()
+            .shown()
             .unwrap()
             .0,
         version

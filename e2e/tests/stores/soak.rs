@@ -14,7 +14,7 @@ use forebay_testkit::{
     process::{Forebay, Local, Playground},
 };
 use forebay_types::{Addresses, MountSpec, SyncPolicy};
-use forebay_ufs::{Depth, Precondition, UnderStore};
+use forebay_ufs::{Depth, NewObject, Precondition, UnderStore};
 use futures::TryStreamExt as _;
 use rand::{random, random_range, random_ratio};
 use std::{
@@ -215,11 +215,11 @@ fn soak(runtime: &Runtime, endpoint: &str, (mode, to): (&str, &str), time: Durat
         ([mount(0)?, mount(1)?], Instant::now(), 0, 0, 0);
     while began.elapsed() < time {
         if to == "primary" && !runtime.block_on(stored(&*bucket))?.contains_key(KEYS[0]) {
-            runtime.block_on(bucket.writer().context("writer")?.put(
+            runtime.block_on(bucket.writer().context("writer")?.put(NewObject::new(
                 b"s/d/a",
                 version().into(),
                 &Precondition::Absent,
-            ))?;
+            )))?;
         }
         let before = runtime.block_on(stored(&*bucket))?;
         let calls = thread::scope(|scope| {

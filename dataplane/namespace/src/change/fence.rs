@@ -11,6 +11,7 @@ use forebay_concurrency::Locks;
 use forebay_meta::{Command, Meta, Reply};
 use forebay_service::Shutdown;
 use forebay_types::{Level, MountId, RequestId};
+use forebay_ufs::UnderStore;
 use parking_lot::Mutex;
 use std::{
     future::poll_fn,
@@ -298,13 +299,14 @@ impl Scope {
         self.unanswered.fetch_sub(1, SeqCst);
     }
 
-    /// Runs requests for as long as this master leads. `missed` counts the answers that the store has failed to give.
+    /// Runs requests for as long as this master leads.
     pub(super) async fn send<T>(
         &self,
-        missed: impl Fn() -> u64,
+        store: &dyn UnderStore,
         requests: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let (mut requests, before) = (pin!(requests), missed());
+        let mut requests = pin!(requests);
+        let before = store.requests().unanswered;
         self.sent();
         loop {
             let until = self.fence.leads_until().await?;
@@ -318,7 +320,7 @@ impl Scope {
             });
             if let Ok(result) = timeout_at(until, in_time).await {
                 // The answer to a repeated request says nothing of the first one.
-                if missed() == before
+                if store.requests().unanswered == before
                     && !result
                         .as_ref()
                         .is_err_and(|error| error.code == forebay_types::Code::Timeout)

@@ -20,7 +20,7 @@ use forebay_types::{
     Code, FileRef, Ino, Side,
     object::{TAGGING, is_content, is_encryption},
 };
-use forebay_ufs::{Depth, Description};
+use forebay_ufs::{Depth, Description, on_disk};
 
 fn source_changed() -> Error {
     Error::new(
@@ -197,7 +197,7 @@ impl KeyChanges {
         let (runner, part) = (&self.through.runner, local_put::Part { upload, number });
         let inside = runner
             .copy_to_part(
-                (&original, &source.fingerprint),
+                (source, &original),
                 start..end,
                 (target.mount, &target.key),
                 &part,
@@ -236,9 +236,10 @@ impl KeyChanges {
         let (store, same) = (self.mounts.store(source.mount)?, || {
             Error::new(Code::InvalidArgument, SAME_OBJECT)
         });
-        let identity = store.identity(&source.key).await?;
+        let identity = on_disk::identity(&*store, &source.key).await?;
         if target.api()?.leads_to(&target.key, original)
-            || (identity.is_some() && identity == target.store.identity(&target.key).await?)
+            || (identity.is_some()
+                && identity == on_disk::identity(&*target.store, &target.key).await?)
         {
             return Err(same());
         }

@@ -14,7 +14,7 @@ use forebay_types::{
     Code, FileRef, Ino, Level, Op, SyncPolicy, Xattrs,
     object::{Headers, Packed, TAGGING, is_content, is_of_bytes},
 };
-use forebay_ufs::Description;
+use forebay_ufs::{Description, Detail};
 
 pub(super) fn no_such_file() -> Error {
     Error::new(Code::NotFound, "there is no object with this key")
@@ -92,8 +92,9 @@ impl KeyChanges {
         let headers = match self
             .mounts
             .store(file.mount)?
-            .headers(&file.key, &file.fingerprint)
+            .describe(&file.key, Some(&file.fingerprint), Detail::Shown)
             .await
+            .map(Description::shown)
         {
             Ok(None) => return Ok(None),
             Ok(Some((version, headers))) if version == file.fingerprint => headers,
@@ -135,7 +136,7 @@ impl KeyChanges {
             stored = self
                 .mounts
                 .store(file.mount)?
-                .describe_file(&file.key, &file.fingerprint)
+                .describe(&file.key, Some(&file.fingerprint), Detail::All)
                 .await?;
         }
         let mut headers = self.own_headers(file.id.ino)?;

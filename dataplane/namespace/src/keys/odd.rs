@@ -16,7 +16,7 @@ use forebay_proto::v1::{FoundKey, KeyDescription};
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, KeyForm, MountSpec,
 };
-use forebay_ufs::Object;
+use forebay_ufs::{Detail, Object};
 use forebay_ufs_spec::store_of;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -140,8 +140,9 @@ impl KeyChanges {
             found.ok_or_else(|| Error::new(Code::Stale, "the object was replaced"))?;
         let described = target
             .store
-            .headers(&target.key, &object.fingerprint)
-            .await?;
+            .describe(&target.key, Some(&object.fingerprint), Detail::Shown)
+            .await?
+            .shown();
         Ok(KeyDescription {
             headers: described.map(|(_, headers)| headers).unwrap_or_default(),
             uploaded_ns: object.mtime_ns,

@@ -16,7 +16,7 @@ use forebay_proto::v1::{
 };
 use forebay_seal::upload::UploadSigner;
 use forebay_types::{Code, Ino, Name};
-use forebay_ufs::{Precondition, UploadId};
+use forebay_ufs::{Completed, Part, Precondition};
 
 pub struct Uploads<'a> {
     changes: &'a KeyChanges,
@@ -61,7 +61,10 @@ impl<'a> Uploads<'a> {
             .map_err(|error| Error::new(error.code, error.message))?;
         let condition = version.map(Precondition::Version);
         let condition = condition.or(wanted.is_absent.then_some(Precondition::Absent));
-        let parts = asked.parts.into_iter().map(|part| (part.number, part.etag));
+        let parts = asked
+            .parts
+            .iter()
+            .map(|part| Part::new(part.number, &part.etag));
         let (key, parts) = (&target.key[..], parts.collect::<Vec<_>>());
         // It cannot be repeated, so no deletion may overlap it.
         let alone = self.changes.through.lock_key(target.mount, key).await;
@@ -70,10 +73,10 @@ impl<'a> Uploads<'a> {
             .runner
             .enter(target.mount, Activity::Changing)
             .await?;
-        let joined =
-            target
-                .api()?
-                .join_parts(UploadId { key, id: &id }, &parts, condition.as_ref());
+        let upload = forebay_ufs::Upload::with_id(key, &id);
+        let joined = target
+            .api()?
+            .join_parts(&upload, &parts, condition.as_ref());
         let joined = joined.await;
         drop(alone);
         // The store may have completed it all the same.
@@ -84,11 +87,10 @@ impl<'a> Uploads<'a> {
         {
             self.changes.refresh(&name.path).await?;
         }
-        let (content, headers) = joined?;
-
+        let Completed { version, headers } = joined?;
         let stored = Stored {
             key,
-            content,
+            content: version,
             headers: &headers,
             before: Ino(before.ino),
             since: before.since,
@@ -100,13 +102,19 @@ impl<'a> Uploads<'a> {
     pub async fn abort(&self, name: &UploadName) -> Result<()> {
         let (target, id) = self.find(name).await?;
         let key = &target.key;
-        target.api()?.drop_parts(UploadId { key, id: &id }).await
+        target
+            .api()?
+            .drop_parts(&forebay_ufs::Upload::with_id(key, &id))
+            .await
     }
 
     pub async fn parts(&self, name: &UploadName) -> Result<Vec<UploadedPart>> {
         let (target, id) = self.find(name).await?;
         let key = &target.key;
-        let parts = target.api()?.list_parts(UploadId { key, id: &id }).await?;
+        let parts = target
+            .api()?
+            .list_parts(&forebay_ufs::Upload::with_id(key, &id))
+            .await?;
         let parts = parts.into_iter().map(|part| UploadedPart {
             number: part.number,
             etag: part.etag,

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use forebay_namespace::change::{LATE, MARKS};
 use forebay_types::{Code, Fingerprint, object::Receipt};
 use forebay_ufs::{
-    Body, Content, Depth, Error, Headers, KeyRange, ListPage, ListedPart, ListedUpload, NewObject,
-    Object, ObjectApi, PageQuery, Part, Precondition, Request, Requests, Result, StoreWriter,
-    UnderStore, Upload, UploadId,
+    Body, Capabilities, Completed, CopySource, Deletion, Depth, Description, Error, KeyRange,
+    Leftovers, Limits, ListPage, NewObject, Object, PageQuery, Part, PartContent, Precondition,
+    PropertiesFrom, Property, Relation, Requests, Result, StoreWriter, UnderStore, Upload,
 };
 use futures::{
     StreamExt as _,
@@ -106,6 +106,10 @@ impl Store {
 
     fn is_file_system(&self) -> bool {
         matches!(self.profile, Profile::Hdfs | Profile::Directory)
+    }
+
+    fn enforces_deletions(&self) -> bool {
+        matches!(self.profile, Profile::Amazon | Profile::Google)
     }
 
     fn insert(&self, objects: &mut Objects, key: &[u8], bytes: Bytes) -> Fingerprint {
@@ -207,10 +211,39 @@ impl Store {
             .map(|()| None)
     }
 
+    /// Stands for an upload of any size.
+    async fn upload(
+        &self,
+        key: &[u8],
+        bytes: Bytes,
+        condition: &Precondition,
+    ) -> Result<Fingerprint> {
+        let is_enforced = if self.is_file_system() {
+            *condition == Precondition::Absent
+        } else {
+            self.profile != Profile::Google
+        };
+        let (left, is_dropped) = (
+            self.compare(key, condition, is_enforced).await?,
+            !bytes.is_empty() && one_in(25),
+        );
+        let stored = self
+            .send(key, move |store, objects, key| {
+                left.map_or(Ok(()), |left| check(objects, key, &left))
+                    .map(|()| store.insert(objects, key, bytes))
+            })
+            .await;
+        if is_dropped {
+            Err(Error::new(Code::Unavailable, "no answer"))
+        } else {
+            stored
+        }
+    }
+
     async fn erase(&self, key: &[u8], expected: &Fingerprint, looks_first: bool) -> Result<()> {
         let (condition, is_enforced) = (
             Precondition::Version(expected.clone()),
-            self.spares_later_versions(Request::Delete),
+            self.enforces_deletions(),
         );
         loop {
             if !is_enforced
@@ -306,70 +339,62 @@ impl UnderStore for Store {
     }
 
     fn requests(&self) -> Requests {
-        Requests::default()
+        Requests {
+            unanswered: self.unanswered.load(Relaxed),
+            ..Requests::default()
+        }
     }
 }
 
 #[async_trait]
 impl StoreWriter for Store {
-    fn object_api(&self) -> Option<&dyn ObjectApi> {
-        Some(self)
-    }
-
-    fn spares_later_versions(&self, request: Request) -> bool {
-        matches!(self.profile, Profile::Amazon | Profile::Google)
-            || self.is_file_system() && request == Request::Rename
-    }
-
-    fn unanswered(&self) -> u64 {
-        self.unanswered.load(Relaxed)
-    }
-
-    /// Stands for the creation of a small object, and `put` for an upload of any size.
-    async fn put_with(
-        &self,
-        key: &[u8],
-        bytes: Bytes,
-        _: &forebay_ufs::Description,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let condition = condition.clone();
-        self.send(key, move |store, objects, key| {
-            check(objects, key, &condition).map(|()| store.insert(objects, key, bytes))
-        })
-        .await
-    }
-
-    async fn put(&self, key: &[u8], bytes: Bytes, condition: &Precondition) -> Result<Fingerprint> {
-        let is_enforced = if self.is_file_system() {
-            *condition == Precondition::Absent
-        } else {
-            self.profile != Profile::Google
-        };
-        let (left, is_dropped) = (
-            self.compare(key, condition, is_enforced).await?,
-            !bytes.is_empty() && one_in(25),
-        );
-        let stored = self
-            .send(key, move |store, objects, key| {
-                left.map_or(Ok(()), |left| check(objects, key, &left))
-                    .map(|()| store.insert(objects, key, bytes))
-            })
-            .await;
-        if is_dropped {
-            Err(Error::new(Code::Unavailable, "no answer"))
-        } else {
-            stored
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            limits: Limits::NONE,
+            max_copy: u64::MAX,
+            copies_parts: false,
+            creates_exclusively: true,
+            has_safe_deletes: self.enforces_deletions(),
+            has_safe_renames: self.enforces_deletions() || self.is_file_system(),
+            has_tags: false,
+            serves_gateways: true,
         }
+    }
+
+    fn relation(&self, _: &Description) -> Relation {
+        Relation::foreign(Vec::new())
+    }
+
+    async fn enforces_conditions(&self) -> Result<bool> {
+        Ok(true)
+    }
+
+    async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let bytes = object.content.whole()?;
+        let stored = match (object.properties, object.condition) {
+            (PropertiesFrom::Replaced, Some(condition)) => {
+                self.upload(object.key, bytes, condition).await
+            }
+            // These stand for small objects, whose conditions all stores enforce.
+            (_, condition) => {
+                let condition = condition.cloned();
+                let put = self.send(object.key, move |store, objects, key| {
+                    condition.map_or(Ok(()), |condition| check(objects, key, &condition))?;
+                    Ok(store.insert(objects, key, bytes))
+                });
+                put.await
+            }
+        };
+        Ok(stored?.into())
     }
 
     async fn copy(
         &self,
-        from: &[u8],
+        from: CopySource<'_>,
         expected: &Fingerprint,
         to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
+    ) -> Result<Receipt> {
+        let (from, condition) = from.own()?;
         let left = self
             .compare(to, condition, self.profile != Profile::Minio)
             .await?;
@@ -377,7 +402,9 @@ impl StoreWriter for Store {
         self.send(to, move |store, objects, to| {
             check(objects, &from, &source)?;
             left.map_or(Ok(()), |left| check(objects, to, &left))?;
-            Ok(store.insert(objects, to, objects[&from[..]].1.clone()))
+            Ok(store
+                .insert(objects, to, objects[&from[..]].1.clone())
+                .into())
         })
         .await
     }
@@ -390,10 +417,12 @@ impl StoreWriter for Store {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         if !self.is_file_system() {
-            let copy = self.copy(from, expected, to, condition).await?;
-            return match self.delete(from, expected).await {
+            let copy = self
+                .copy(CopySource::Key(from, condition), expected, to)
+                .await?;
+            return match self.delete(from, Deletion::Only(expected)).await {
                 Err(error) if error.code != Code::Stale => Err(error),
-                _ => Ok(copy),
+                _ => Ok(copy.content),
             };
         }
         self.compare(from, &Some(expected.clone()).into(), false)
@@ -438,13 +467,13 @@ impl StoreWriter for Store {
         .await
     }
 
-    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        self.erase(key, expected, true).await
+    async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
+        let looks_first = matches!(deletion, Deletion::Only(_)) || self.profile != Profile::Minio;
+        self.erase(key, deletion.expected(), looks_first).await
     }
 
-    async fn delete_any(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        self.erase(key, expected, self.profile != Profile::Minio)
-            .await
+    async fn set_property(&self, _: &[u8], _: Property<'_>) -> Result<()> {
+        Ok(())
     }
 
     async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
@@ -455,14 +484,17 @@ impl StoreWriter for Store {
         Ok(())
     }
 
-    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
-        self.send(prefix, |store, objects, prefix| {
+    async fn remove_directory(&self, prefix: &[u8], leftovers: Leftovers) -> Result<()> {
+        self.send(prefix, move |store, objects, prefix| {
             if store.is_file_system()
                 && objects
                     .keys()
                     .any(|key| key.starts_with(prefix) && key != prefix)
             {
-                return Err(Error::new(Code::NotEmpty, "it has files"));
+                return match leftovers {
+                    Leftovers::Delete => Err(Error::new(Code::NotEmpty, "it has files")),
+                    Leftovers::Keep => Ok(()),
+                };
             }
             store.take(objects, prefix);
             Ok(())
@@ -470,11 +502,11 @@ impl StoreWriter for Store {
         .await
     }
 
-    async fn create_upload(&self, _: &[u8]) -> Result<Upload> {
+    async fn create_upload(&self, _: &[u8], _: PropertiesFrom<'_>) -> Result<Upload> {
         no_parts()
     }
 
-    async fn upload_part(&self, _: &Upload, _: u32, _: Bytes) -> Result<Part> {
+    async fn upload_part(&self, _: &Upload, _: u32, _: PartContent<'_>) -> Result<Part> {
         no_parts()
     }
 
@@ -482,61 +514,12 @@ impl StoreWriter for Store {
         &self,
         _: &Upload,
         _: &[Part],
-        _: &Precondition,
-    ) -> Result<Fingerprint> {
-        no_parts()
-    }
-
-    async fn abort_upload(&self, _: &Upload) -> Result<()> {
-        no_parts()
-    }
-}
-
-#[async_trait]
-impl ObjectApi for Store {
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt> {
-        let Content::Whole(bytes) = object.content else {
-            return no_parts();
-        };
-        let bytes = bytes.clone();
-        Ok(self
-            .send(object.key, |store, objects, key| {
-                store.insert(objects, key, bytes)
-            })
-            .await
-            .into())
-    }
-
-    async fn prune(&self, prefix: &[u8]) -> Result<()> {
-        self.remove_directory(prefix).await.or(Ok(()))
-    }
-
-    async fn start_parts(&self, _: &[u8], _: &Headers) -> Result<String> {
-        no_parts()
-    }
-
-    async fn put_part(&self, _: UploadId<'_>, _: u32, _: Content<'_>) -> Result<Receipt> {
-        no_parts()
-    }
-
-    async fn join_parts(
-        &self,
-        _: UploadId<'_>,
-        _: &[(u32, String)],
         _: Option<&Precondition>,
-    ) -> Result<(Fingerprint, Headers)> {
+    ) -> Result<Completed> {
         no_parts()
     }
 
-    async fn drop_parts(&self, _: UploadId<'_>) -> Result<()> {
-        no_parts()
-    }
-
-    async fn list_parts(&self, _: UploadId<'_>) -> Result<Vec<ListedPart>> {
-        no_parts()
-    }
-
-    async fn list_uploads(&self, _: &[u8]) -> Result<Vec<ListedUpload>> {
+    async fn abort_upload(&self, _: &Upload) -> Result<bool> {
         no_parts()
     }
 }

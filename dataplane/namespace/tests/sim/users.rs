@@ -9,8 +9,8 @@ use forebay_namespace::{
     keys::change::Stored,
 };
 use forebay_proto::v1::{CopyRequest, Job, KeyCondition, MoveRequest, MoveStatus, job::State};
-use forebay_types::{Access, Code, Ino, MountId, Name, Op};
-use forebay_ufs::{Content, Headers, NewObject};
+use forebay_types::{Access, Code, Ino, MountId, Name, Op, object::Headers};
+use forebay_ufs::{Content, NewObject, PropertiesFrom};
 
 pub(crate) const ACCESS: Access = Access {
     mode: 0o755,
@@ -142,20 +142,15 @@ impl Cluster {
         loop {
             let object = NewObject {
                 key: &to.key,
-                content: Content::Whole(&bytes),
-                headers,
+                content: Content::Whole(bytes.clone()),
                 condition: None,
-                mark: "",
-                original: None,
+                properties: PropertiesFrom::Client {
+                    headers,
+                    original: None,
+                },
+                mark: None,
             };
-            let content = store
-                .writer()
-                .unwrap()
-                .object_api()
-                .unwrap()
-                .put_object(object)
-                .await?
-                .content;
+            let content = store.writer().unwrap().put(object).await?.content;
             let stored = || Stored {
                 key: &to.key,
                 content: content.clone(),

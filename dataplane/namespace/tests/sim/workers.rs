@@ -6,7 +6,7 @@ use bytes::Bytes;
 use forebay_namespace::{error::Result, ports::Workers};
 use forebay_proto::v1::{CopyEvent, CopyTask, DirtyFiles, copy_task::Store};
 use forebay_types::{FileId, FileRef, Fingerprint, MountId, Side};
-use forebay_ufs::UnderStore;
+use forebay_ufs::{Description, NewObject, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
@@ -66,23 +66,14 @@ impl Fleet {
         );
         let copy = if task.only_compare {
             replaces.unwrap()
-        } else if is_small {
-            target
-                .writer()
-                .unwrap()
-                .put_with(
-                    &task.key,
-                    bytes.clone(),
-                    &forebay_ufs::Description::default(),
-                    &None.into(),
-                )
-                .await?
         } else {
-            target
-                .writer()
-                .unwrap()
-                .put(&task.key, bytes.clone(), &replaces.into())
-                .await?
+            let condition = replaces.into();
+            let original = Description::default();
+            let mut object = NewObject::new(&task.key, bytes.clone(), &condition);
+            if is_small {
+                object = object.copy_of(&original);
+            }
+            target.writer().unwrap().put(object).await?.content
         };
         let is_same = read(&*target, &task.key, &copy).await? == bytes;
         travel().await;

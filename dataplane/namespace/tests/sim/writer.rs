@@ -11,6 +11,7 @@ use forebay_client::commit::{Uploads, after_move};
 use forebay_namespace::error::{Error, Result};
 use forebay_proto::v1::{DirtyFiles, HoldRequest, LeaseRequest, Recall, RecallState};
 use forebay_types::{Code, Details, FileRef, Fingerprint, Ino, Name, Op, Side};
+use forebay_ufs::NewObject;
 use std::{
     cell::{Cell, RefCell},
     time::Duration,
@@ -290,11 +291,15 @@ impl Writer<'_> {
             match store
                 .writer()
                 .unwrap()
-                .put(key, self.bytes.clone(), &replaces.clone().into())
+                .put(NewObject::new(
+                    key,
+                    self.bytes.clone(),
+                    &replaces.clone().into(),
+                ))
                 .await
             {
                 Err(error) if error.code == Code::Stale => {}
-                stored => return Ok(stored?),
+                stored => return Ok(stored?.content),
             }
             let Some(now) = store.version(key).await? else {
                 break;

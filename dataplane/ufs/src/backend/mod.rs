@@ -5,7 +5,7 @@ use crate::descriptor::Descriptor;
 mod azure;
 mod gcs;
 mod hdfs;
-mod hub;
+pub(crate) mod hub;
 pub(crate) mod local;
 mod s3;
 

@@ -2,6 +2,7 @@
 
 use super::{Pieces, listed, pattern, read};
 use crate::{
+    Content, CopySource, Deletion, Leftovers, NewObject, PartContent, PropertiesFrom,
     directory::rename_directory,
     error::Result,
     object::conditions::{MAX_SMALL, PROBE_AFTER},
@@ -9,7 +10,7 @@ use crate::{
     writer::{Limits, PART_SIZE, Precondition, StoreWriter},
 };
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, object::Receipt};
 
 /// Runs the checks of changes, if `store` can be changed.
 pub async fn writes(store: &dyn UnderStore) {
@@ -27,7 +28,7 @@ pub async fn writes(store: &dyn UnderStore) {
 
 /// A store that limits the number of parts takes parts that are read while they are sent.
 async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
-    if writer.limits() == Limits::NONE {
+    if writer.capabilities().limits == Limits::NONE {
         return;
     }
     let too_long = writer
@@ -35,14 +36,19 @@ async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
         .expect_err("no service takes it");
     assert_eq!(too_long.code, Code::NameTooLong);
     let stored = async {
-        let upload = writer.create_upload(b"large-parts").await?;
-        let part = writer.upload_large_part(&upload, 0, &Pieces).await?;
-        let version = writer
-            .complete_upload(&upload, &[part], &Precondition::Absent)
+        let upload = writer
+            .create_upload(b"large-parts", PropertiesFrom::Replaced)
             .await?;
+        let part = writer
+            .upload_part(&upload, 1, PartContent::Sent(Content::Large(&Pieces)))
+            .await?;
+        let version = writer
+            .complete_upload(&upload, &[part], Some(&Precondition::Absent))
+            .await?
+            .version;
         let bytes = crate::same_bytes::read_part(store, b"large-parts", &version, 0).await?;
         writer
-            .delete(b"large-parts", &version)
+            .delete(b"large-parts", Deletion::Only(&version))
             .await
             .map(|()| bytes)
     };
@@ -53,6 +59,11 @@ async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
 /// The result of a change that must succeed.
 fn made<T>(change: Result<T>) -> T {
     change.unwrap_or_else(|error| panic!("a change fails: {error}"))
+}
+
+/// The version that an upload or a copy has made.
+fn stored(change: Result<Receipt>) -> Fingerprint {
+    made(change).content
 }
 
 /// Panics unless a change was refused because the object is another one.
@@ -77,18 +88,20 @@ async fn writing(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let key = "written/späce and %25+&=?#";
     let put = async |content: &'static str, condition| {
         let content = Bytes::from_static(content.as_bytes());
-        writer.put(key.as_bytes(), content, &condition).await
+        writer
+            .put(NewObject::new(key.as_bytes(), content, &condition))
+            .await
     };
-    let first = made(put("first", Precondition::Absent).await);
+    let first = stored(put("first", Precondition::Absent).await);
     assert_eq!(written(store, key, &first).await, "first");
     refused(put("other", Precondition::Absent).await);
-    let second = made(put("", Precondition::Version(first.clone())).await);
+    let second = stored(put("", Precondition::Version(first.clone())).await);
     assert_eq!(written(store, key, &second).await, "");
     refused(put("other", Precondition::Version(first.clone())).await);
-    refused(writer.delete(key.as_bytes(), &first).await);
+    refused(writer.delete(key.as_bytes(), Deletion::Only(&first)).await);
     assert_eq!(written(store, key, &second).await, "");
     for _ in 0..2 {
-        made(writer.delete(key.as_bytes(), &second).await);
+        made(writer.delete(key.as_bytes(), Deletion::Only(&second)).await);
     }
     let gone = store
         .stat(key.as_bytes())
@@ -103,20 +116,30 @@ async fn many_new_objects(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let other = pattern(MAX_SMALL, 0);
     for number in 0..PROBE_AFTER + 4 {
         let key = format!("written/new-{number}");
-        let put = |content| writer.put(key.as_bytes(), content, &Precondition::Absent);
-        let first = made(put("first".into()).await);
+        let put = |content| {
+            writer.put(NewObject::new(
+                key.as_bytes(),
+                content,
+                &Precondition::Absent,
+            ))
+        };
+        let first = stored(put("first".into()).await);
         refused(put(other.clone()).await);
         assert_eq!(written(store, &key, &first).await, "first");
-        made(writer.delete(key.as_bytes(), &first).await);
+        made(writer.delete(key.as_bytes(), Deletion::Only(&first)).await);
     }
 }
 
 async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let key = "written/in/parts";
     let content = |number: u8, size: u64| Bytes::from(vec![number; size as usize]);
-    let upload = made(writer.create_upload(key.as_bytes()).await);
-    let last = writer.upload_part(&upload, 1, content(2, 70_000));
-    let first = writer.upload_part(&upload, 0, content(1, PART_SIZE));
+    let upload = made(
+        writer
+            .create_upload(key.as_bytes(), PropertiesFrom::Replaced)
+            .await,
+    );
+    let last = writer.upload_part(&upload, 2, content(2, 70_000).into());
+    let first = writer.upload_part(&upload, 1, content(1, PART_SIZE).into());
     let (last, first) = made(futures::try_join!(last, first));
     let (mut nothing, _) = listed(store, "written/", Depth::Recursive).await;
     // A file system has the directory of the upload, which a union lists as a marker.
@@ -124,9 +147,9 @@ async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     assert_eq!(nothing, [], "an upload shows when it is finished");
     let parts = [first, last];
     let finished = writer
-        .complete_upload(&upload, &parts, &Precondition::Absent)
+        .complete_upload(&upload, &parts, Some(&Precondition::Absent))
         .await;
-    let finished = made(finished);
+    let finished = made(finished).version;
     let bytes = written(store, key, &finished).await;
     assert_eq!(bytes.len() as u64, PART_SIZE + 70_000);
     assert!(
@@ -135,11 +158,15 @@ async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {
             .zip(0..)
             .all(|(b, at)| *b == 1 + u8::from(at >= PART_SIZE))
     );
-    let upload = made(writer.create_upload(key.as_bytes()).await);
-    let part = made(writer.upload_part(&upload, 0, content(3, 5)).await);
+    let upload = made(
+        writer
+            .create_upload(key.as_bytes(), PropertiesFrom::Replaced)
+            .await,
+    );
+    let part = made(writer.upload_part(&upload, 1, content(3, 5).into()).await);
     refused(
         writer
-            .complete_upload(&upload, &[part], &Precondition::Absent)
+            .complete_upload(&upload, &[part], Some(&Precondition::Absent))
             .await,
     );
     for _ in 0..2 {
@@ -151,21 +178,31 @@ async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {
 async fn copies(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let (from, to) = ("written/from ü+%", "written/to");
     let content = Bytes::from_static(b"copied");
-    let put = writer.put(from.as_bytes(), content, &Precondition::Absent);
-    let source = made(put.await);
+    let put = writer.put(NewObject::new(
+        from.as_bytes(),
+        content,
+        &Precondition::Absent,
+    ));
+    let source = stored(put.await);
     let copy = async |expected: &Fingerprint| {
         let (from, to) = (from.as_bytes(), to.as_bytes());
-        writer.copy(from, expected, to, &Precondition::Absent).await
+        writer
+            .copy(CopySource::Key(from, &Precondition::Absent), expected, to)
+            .await
     };
     let other = Fingerprint {
         etag: "\"other\"".to_owned(),
         ..source.clone()
     };
     refused(copy(&other).await);
-    let copied = made(copy(&source).await);
+    let copied = stored(copy(&source).await);
     assert_eq!(written(store, to, &copied).await, "copied");
     let (content, version) = (Bytes::from_static(b"other"), Precondition::Version(copied));
-    let other = made(writer.put(to.as_bytes(), content, &version).await);
+    let other = stored(
+        writer
+            .put(NewObject::new(to.as_bytes(), content, &version))
+            .await,
+    );
     refused(copy(&source).await);
     assert_eq!(written(store, to, &other).await, "other");
 }
@@ -173,9 +210,13 @@ async fn copies(store: &dyn UnderStore, writer: &dyn StoreWriter) {
 async fn renames(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let put = async |key: &'static str| {
         let content = Bytes::from_static(key.as_bytes());
-        made(
+        stored(
             writer
-                .put(key.as_bytes(), content, &Precondition::Absent)
+                .put(NewObject::new(
+                    key.as_bytes(),
+                    content,
+                    &Precondition::Absent,
+                ))
                 .await,
         )
     };
@@ -199,13 +240,21 @@ async fn renames(store: &dyn UnderStore, writer: &dyn StoreWriter) {
 async fn directories_are_renamed(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     for key in ["written/old/1", "written/old/in/2"] {
         let content = Bytes::from_static(key.as_bytes());
-        let put = writer.put(key.as_bytes(), content, &Precondition::Absent);
+        let put = writer.put(NewObject::new(
+            key.as_bytes(),
+            content,
+            &Precondition::Absent,
+        ));
         made(put.await);
     }
     made(writer.create_directory(b"written/old/empty/").await);
     made(writer.create_directory(b"written/new/").await);
     let delete = |it: crate::Object| {
-        futures::FutureExt::boxed(async move { writer.delete(&it.key, &it.fingerprint).await })
+        futures::FutureExt::boxed(async move {
+            writer
+                .delete(&it.key, Deletion::Only(&it.fingerprint))
+                .await
+        })
     };
     assert!(
         made(rename_directory(store, b"written/old/", b"written/new/", &delete).await).is_some()
@@ -233,7 +282,7 @@ async fn directories(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     let (_, shown) = listed(store, "written/", Depth::Directory).await;
     assert!(shown.iter().any(|shown| shown == &prefix[..]));
     for _ in 0..2 {
-        made(writer.remove_directory(prefix).await);
+        made(writer.remove_directory(prefix, Leftovers::Delete).await);
         assert!(!there().await);
     }
 }

@@ -3,10 +3,10 @@
 //! Panics with what is wrong: for tests only.
 
 mod changes;
-mod object_api;
+mod clients;
 
 pub use changes::writes;
-pub use object_api::objects;
+pub use clients::objects;
 
 use crate::{
     KeyRange, PageQuery,

@@ -11,10 +11,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use http::{
-    HeaderMap, HeaderName,
-    header::{ETAG, HeaderValue},
-};
+use http::{HeaderMap, HeaderName, header::ETAG};
 use std::{ops::Range, sync::Arc};
 
 /// A change to an object. Each service has its own request for it.
@@ -39,7 +36,7 @@ pub(crate) enum Change<'a> {
         mark: &'a str,
         properties: &'a HeaderMap,
     },
-    /// Uploads the part with this number, counted from 0.
+    /// Uploads the part with this number, counted from 1.
     UploadPart {
         upload: &'a Upload,
         number: u32,
@@ -256,14 +253,9 @@ pub(crate) trait WriteProtocol: Send + Sync {
         change: &Change<'_>,
     ) -> Result<Option<Draft>>;
 
-    /// Identifies a part by the response to its upload.
-    fn part(&self, _upload: &Upload, number: u32, response: &HeaderMap) -> Option<Part> {
-        let id = response
-            .get(ETAG)
-            .map(HeaderValue::to_str)?
-            .ok()?
-            .to_owned();
-        Some(Part { number, id })
+    /// The ETag of a part, by the response to its upload.
+    fn etag_of_part(&self, _upload: &Upload, _number: u32, response: &HeaderMap) -> Option<String> {
+        Some(response.get(ETAG)?.to_str().ok()?.to_owned())
     }
 
     /// By the headers of a copy, or of the response to it.

@@ -193,13 +193,13 @@ impl Bucket {
         let upload = &Upload {
             key: key.clone(),
             id: change_document(&started.document).ok()?.upload?,
-            mark: mark.clone(),
+            mark: Some(mark.clone()),
             original: None,
         };
         let (part, put) = (
             Change::UploadPart {
                 upload,
-                number: 0,
+                number: 1,
                 content,
                 has_checksum: true,
             },

@@ -15,7 +15,27 @@ use tokio::time::Instant;
 /// How stores refuse a condition, whether it fails or they do not support it.
 pub(super) const REFUSALS: [Code; 3] = [Code::Stale, Code::Unsupported, Code::InvalidArgument];
 
+/// What a request for [`ObjectStore::send_if`] expects until that gives it its condition.
+pub(super) const ANYTHING: Expected<'static> = Expected::Checked(None);
+
 impl ObjectStore {
+    /// Sends an upload that expects [`ANYTHING`], with a condition if there is one. `head`: as for [`ObjectStore::change`].
+    pub(super) async fn send_if(
+        &self,
+        purpose: Purpose,
+        key: &Bytes,
+        condition: Option<&Precondition>,
+        upload: Change<'_>,
+        head: Option<HeaderMap>,
+    ) -> Result<Option<Written>, Refused> {
+        let Some(condition) = condition else {
+            return self.bucket.write(key, &upload).await;
+        };
+        let expected = Expected::Unchecked(condition);
+        let upload = upload.replacing(&expected);
+        self.change(purpose, key, condition, upload, head).await
+    }
+
     /// The condition, unless the store is known to compare it.
     pub(super) fn compared_here<'a>(
         &self,

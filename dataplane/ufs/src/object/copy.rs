@@ -10,16 +10,15 @@ use super::{
 use crate::{
     description::Description,
     error::{Error, Result},
-    object_api::{Headers, unable},
-    writer::{Precondition, Upload},
+    writer::{Precondition, unable},
 };
 use bytes::Bytes;
 use forebay_types::{
     Code, Fingerprint,
-    object::{Receipt, TAGGING, is_content},
+    object::{Headers, Receipt, TAGGING, is_content},
 };
 use http::{HeaderMap, HeaderValue, header::ETAG};
-use std::{ops::Range, time::Duration};
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How long a copy may go on after the response, and how often the store is asked about it.
@@ -36,11 +35,7 @@ pub(super) struct Source<'a> {
 
 impl ObjectStore {
     /// `Stale` unless the object with an absolute key has this version.
-    pub(super) async fn source<'a>(
-        &self,
-        key: Bytes,
-        version: &'a Fingerprint,
-    ) -> Result<Source<'a>> {
+    async fn source<'a>(&self, key: Bytes, version: &'a Fingerprint) -> Result<Source<'a>> {
         let condition = Precondition::Version(version.clone());
         let headers = self.bucket.compare(&key, &condition).await?;
         Ok(Source {
@@ -69,58 +64,10 @@ impl ObjectStore {
         from: (Bytes, &Fingerprint),
         to: &[u8],
         condition: &Precondition,
-    ) -> Result<Fingerprint> {
+    ) -> Result<Receipt> {
         let to = self.bucket.absolute(to);
         let (source, replaces) = self.look_at(from, (&to, condition)).await?;
         self.copy_to(&source, &to, (condition, &replaces)).await
-    }
-
-    pub(super) async fn copy_range(
-        &self,
-        upload: &Upload,
-        number: u32,
-        version: &Fingerprint,
-        range: &Range<u64>,
-    ) -> Result<Receipt> {
-        let from = &upload
-            .original
-            .as_ref()
-            .ok_or_else(|| unable("copy parts"))?
-            .key;
-        self.copy_range_of((from, version), range, upload, number)
-            .await
-    }
-
-    pub(super) async fn copy_range_of(
-        &self,
-        (from, version): (&[u8], &Fingerprint),
-        range: &Range<u64>,
-        upload: &Upload,
-        number: u32,
-    ) -> Result<Receipt> {
-        let (key, unable) = (self.bucket.absolute(&upload.key), || unable("copy parts"));
-        let written = self
-            .bucket
-            .write(
-                &key,
-                &Change::CopyPart {
-                    upload,
-                    number,
-                    from,
-                    version,
-                    range,
-                },
-            )
-            .await;
-        let written = written
-            .map_err(|refused| refused.error)?
-            .ok_or_else(unable)?;
-        // A store that takes it for an empty upload sends no document.
-        let id = self.document(&key, &written)?.etag.ok_or_else(unable)?;
-        Ok(Receipt {
-            encryption: named_encryption(&written.headers),
-            ..Receipt::of_part(id)
-        })
     }
 
     /// Copies to an absolute key.
@@ -129,18 +76,16 @@ impl ObjectStore {
         source: &Source<'_>,
         to: &Bytes,
         (condition, replaces): (&Precondition, &Expected<'_>),
-    ) -> Result<Fingerprint> {
+    ) -> Result<Receipt> {
         let properties = self
             .properties(&source.key, Origin::Copy(&source.headers))
             .await?;
         let compared = self.compared_here(Purpose::Replace, condition);
-        Ok(self
-            .send_copy(source, to, (compared, replaces), &properties)
-            .await?
-            .content)
+        self.send_copy(source, to, (compared, replaces), &properties)
+            .await
     }
 
-    /// [`ObjectApi::copy_object`](crate::ObjectApi::copy_object) to an absolute key. What stays as it is, is left to the store.
+    /// Copies for a client, to an absolute key. What stays as it is, is left to the store.
     pub(super) async fn copy_as(
         &self,
         (original, version): (&Description, &Fingerprint),

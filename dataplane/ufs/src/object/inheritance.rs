@@ -11,16 +11,15 @@ use super::{
     xml,
 };
 use crate::{
-    description::Description,
+    description::{Description, Detail},
     error::{Error, Result},
-    object_api::Headers,
     retry::{Attempts, Failure},
-    writer::{PROBE_PREFIX, Precondition, StoreWriter as _},
+    writer::{NewObject, PROBE_PREFIX, Precondition, StoreWriter as _},
 };
 use bytes::Bytes;
 use forebay_types::{
     Code, Fingerprint,
-    object::{TAGGING, is_encryption},
+    object::{Headers, TAGGING, is_encryption},
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
@@ -57,13 +56,25 @@ impl ObjectStore {
         &self,
         key: &Bytes,
         expected: Option<&Fingerprint>,
+        detail: Detail,
     ) -> Result<Description> {
         let route = self.bucket.route();
         let Some(writes) = route.protocol.writes() else {
             return Ok(Description::default());
         };
-        let (_, mut head, version) = versions::head(&self.bucket, key, expected).await?;
+        let (found, mut head, version) = match versions::head(&self.bucket, key, expected).await {
+            Err(error) if error.code == Code::Stale && detail == Detail::Shown => {
+                return Ok(Description::default());
+            }
+            head => head?,
+        };
         head.remove(writes.mark());
+        if detail == Detail::Shown {
+            return Ok(Description {
+                shown: Some((found, self.shown(&head))),
+                ..Description::default()
+            });
+        }
         Ok(Description {
             service: self.service.clone(),
             place: self.bucket.root.clone(),
@@ -75,24 +86,11 @@ impl ObjectStore {
         })
     }
 
-    /// [`UnderStore::headers`](crate::UnderStore::headers) for an absolute key.
-    pub(super) async fn shown_headers(
-        &self,
-        key: &Bytes,
-        expected: &Fingerprint,
-    ) -> Result<Option<(Fingerprint, Headers)>> {
-        let route = self.bucket.route();
-        let Some(writes) = route.protocol.writes() else {
-            return Ok(None);
-        };
-        let (found, mut head, _) = match versions::head(&self.bucket, key, Some(expected)).await {
-            Err(error) if error.code == Code::Stale => return Ok(None),
-            head => head?,
-        };
-        head.remove(writes.mark());
-        let mut headers = writes.properties().shown(&head);
-        headers.extend(named_encryption(&head));
-        Ok(Some((found, headers)))
+    /// The content headers, metadata and encryption in the head of an object, without its mark.
+    pub(super) fn shown(&self, head: &HeaderMap) -> Headers {
+        let mut headers = self.bucket.route().writes().properties().shown(head);
+        headers.extend(named_encryption(head));
+        headers
     }
 
     /// The properties of an object whose client has chosen its headers. As in S3, a copy is free of the holds of its `original`.
@@ -180,12 +178,16 @@ impl ObjectStore {
         let probe = || async {
             let name = format!("{PROBE_PREFIX}{}", new_mark());
             let version = match self
-                .put(name.as_bytes(), Bytes::new(), &Precondition::Absent)
+                .put(NewObject::new(
+                    name.as_bytes(),
+                    Bytes::new(),
+                    &Precondition::Absent,
+                ))
                 .await
             {
                 // A policy may demand that uploads name their key.
                 Err(error) if error.code == Code::PermissionDenied => return Ok(false),
-                stored => stored?,
+                stored => stored?.content,
             };
             let key = self.bucket.absolute(name.as_bytes());
             let head = self.bucket.head(&key).await;

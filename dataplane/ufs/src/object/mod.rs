@@ -1,7 +1,6 @@
 //! Object stores over HTTP: what S3, Google Cloud Storage and Azure have in common. A `Protocol`
 //! says how a service differs.
 
-mod api;
 mod archive;
 pub(crate) mod bucket;
 pub(crate) mod change;
@@ -12,6 +11,7 @@ mod copy;
 mod folder;
 mod inheritance;
 mod list;
+mod parts;
 pub(crate) mod properties;
 pub(crate) mod protocol;
 pub(crate) mod refusal;

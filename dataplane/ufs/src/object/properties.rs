@@ -3,12 +3,12 @@
 use crate::{
     description::Description,
     error::{Error, Result},
-    object_api::{Headers, unable},
     options::Options,
+    writer::unable,
 };
 use forebay_types::{
     Code,
-    object::{CONTENT, ENCRYPTION, METADATA, OF_BYTES, is_encryption},
+    object::{CONTENT, ENCRYPTION, Headers, METADATA, OF_BYTES, is_encryption},
 };
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 

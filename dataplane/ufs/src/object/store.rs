@@ -10,12 +10,11 @@ use super::{
     xml::Page,
 };
 use crate::{
-    description::Description,
+    description::{Description, Detail},
     error::{Error, Result},
     events::ChangeSource,
     http::reading,
     location::Location,
-    object_api::Headers,
     options::Options,
     under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore},
     writer::StoreWriter,
@@ -265,21 +264,13 @@ impl UnderStore for ObjectStore {
         self.queue.as_deref()
     }
 
-    async fn describe(&self, key: &[u8]) -> Result<Description> {
-        self.description(&self.bucket.absolute(key), None).await
-    }
-
-    async fn describe_file(&self, key: &[u8], version: &Fingerprint) -> Result<Description> {
-        self.description(&self.bucket.absolute(key), Some(version))
-            .await
-    }
-
-    async fn headers(
+    async fn describe(
         &self,
         key: &[u8],
-        expected: &Fingerprint,
-    ) -> Result<Option<(Fingerprint, Headers)>> {
-        self.shown_headers(&self.bucket.absolute(key), expected)
+        expected: Option<&Fingerprint>,
+        detail: Detail,
+    ) -> Result<Description> {
+        self.description(&self.bucket.absolute(key), expected, detail)
             .await
     }
 

@@ -6,6 +6,7 @@
 
 use super::store::ObjectStore;
 use crate::{
+    description::{Description, Detail},
     error::{Error, Result},
     events::ChangeSource,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
@@ -62,11 +63,19 @@ impl UnderStore for UnlistedStore {
         self.0.read(key, range, expected).await
     }
 
-    /// Notices a missing bucket, but not wrong credentials: the store refuses the listing anyway.
-    async fn describe(&self, key: &[u8]) -> Result<crate::Description> {
-        self.0.describe(key).await
+    async fn describe(
+        &self,
+        key: &[u8],
+        _: Option<&Fingerprint>,
+        detail: Detail,
+    ) -> Result<Description> {
+        match detail {
+            Detail::Shown => Ok(Description::default()),
+            Detail::All => self.0.describe(key, None, detail).await,
+        }
     }
 
+    /// Notices a missing bucket, but not wrong credentials: the store refuses the listing anyway.
     async fn probe(&self) -> Result<()> {
         accept_refusal(self.0.probe().await)
     }

@@ -1,7 +1,7 @@
 //! Listings of uploads and of their parts, as S3 and Google Cloud Storage send them. Pure.
 
 use super::xml::{BadAnswer, nanoseconds, walk};
-use crate::object_api::{ListedPart, ListedUpload};
+use crate::writer::{ListedPart, ListedUpload, Part};
 use md5::{Digest as _, Md5};
 use std::{mem::take, str::FromStr};
 
@@ -77,9 +77,9 @@ pub(super) fn page(document: &[u8]) -> Result<Page, BadAnswer> {
 }
 
 /// The ETag that S3 gives an object of these parts, with quotes. `None`: theirs are no checksums.
-pub(super) fn joined_etag(parts: &[(u32, String)]) -> Option<String> {
+pub(super) fn joined_etag(parts: &[Part]) -> Option<String> {
     let mut digest = Md5::new();
-    for (_, etag) in parts {
+    for Part { etag, .. } in parts {
         digest.update(u128::from_str_radix(etag, 16).ok()?.to_be_bytes());
     }
     let digest = u128::from_be_bytes(digest.finalize().into());

@@ -7,8 +7,8 @@
 use super::{
     bucket::fingerprint,
     change::{Change, Expected, Purpose},
-    conditional::REFUSALS,
-    properties::Origin,
+    conditional::{ANYTHING, REFUSALS},
+    properties::{Origin, named_encryption},
     send::{Refused, Written},
     store::ObjectStore,
     xml::{ChangeDocument, change_document},
@@ -17,17 +17,16 @@ use crate::{
     description::Description,
     error::{Error, Result},
     location::Location,
-    object_api::ObjectApi,
     writer::{
-        LargePart, Limits, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload,
-        delete_original,
+        Capabilities, Completed, Content, CopySource, Deletion, Leftovers, ListedPart,
+        ListedUpload, NewObject, PROBE_PREFIX, Part, PartContent, Precondition, PropertiesFrom,
+        Property, Relation, StoreWriter, Upload, delete_original, unable,
     },
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, object::Receipt};
 use http::{HeaderMap, header::ETAG};
-use std::{ops::Range, sync::atomic::Ordering::Relaxed};
 
 pub(super) fn new_mark() -> String {
     format!("{:032x}", rand::random::<u128>())
@@ -45,72 +44,29 @@ impl ObjectStore {
         })
     }
 
-    /// `old`: the head of the object, if it was just compared.
-    async fn put_whole(
+    /// The properties of an object that is stored with one request, and the head of the one that it replaces if that was
+    /// compared for them.
+    async fn properties_of(
         &self,
         key: &Bytes,
-        content: &Bytes,
-        properties: &HeaderMap,
-        (condition, old): (&Precondition, Option<HeaderMap>),
-    ) -> Result<Fingerprint> {
-        let (mark, replaces) = (&new_mark(), &Expected::Unchecked(condition));
-        let put = Change::Put {
-            content,
-            mark,
-            replaces,
-            properties,
-        };
-        match self
-            .change(Purpose::Replace, key, condition, put, old)
-            .await
-        {
-            Ok(Some(written)) if written.headers.contains_key(ETAG) => {
-                Ok(fingerprint(&written.headers, content.len() as u64))
+        object: &NewObject<'_>,
+    ) -> Result<(HeaderMap, Option<HeaderMap>)> {
+        match object.properties {
+            PropertiesFrom::Client { headers, original } => {
+                Ok((self.chosen_properties(key, headers, original).await?, None))
             }
-            Ok(_) => Err(self.incomplete(key, "the response has no etag")),
-            Err(refused) => self.made_before(key, mark, refused).await,
+            PropertiesFrom::Original(original) if !self.takes_nothing_of(original) => {
+                Ok((self.properties_of_copy(key, original).await?, None))
+            }
+            PropertiesFrom::Original(_) | PropertiesFrom::Replaced => {
+                let old = match object.condition {
+                    Some(old @ Precondition::Version(_)) => self.bucket.compare(key, old).await?,
+                    Some(Precondition::Absent) | None => None,
+                };
+                let origin = old.as_ref().map_or(Origin::New(key), Origin::Edit);
+                Ok((self.properties(key, origin).await?, old))
+            }
         }
-    }
-
-    pub(super) async fn start_upload(&self, key: &[u8], properties: &HeaderMap) -> Result<Upload> {
-        let (absolute, mark) = (self.bucket.absolute(key), new_mark());
-        let create = Change::CreateUpload {
-            mark: &mark,
-            properties,
-        };
-        let started = self.bucket.write(&absolute, &create).await;
-        let id = match started.map_err(|refused| refused.error)? {
-            Some(started) => self.document(&absolute, &started)?.upload,
-            None => None,
-        };
-        let id = id.unwrap_or_else(|| self.bucket.route().writes().upload_id(&mark, properties));
-        let key = Bytes::copy_from_slice(key);
-        Ok(Upload {
-            key,
-            id,
-            mark,
-            original: None,
-        })
-    }
-
-    async fn send_part(&self, upload: &Upload, number: u32, part: Change<'_>) -> Result<Part> {
-        Ok(self.store_part(upload, number, part).await?.0)
-    }
-
-    /// Also returns the headers of the response.
-    pub(super) async fn store_part(
-        &self,
-        upload: &Upload,
-        number: u32,
-        part: Change<'_>,
-    ) -> Result<(Part, HeaderMap)> {
-        let key = self.bucket.absolute(&upload.key);
-        let written = self.bucket.write(&key, &part).await;
-        let written = written.map_err(|refused| refused.error)?;
-        let route = self.bucket.route();
-        let part = written
-            .and_then(|w| Some((route.writes().part(upload, number, &w.headers)?, w.headers)));
-        part.ok_or_else(|| self.incomplete(&key, "the response has no etag"))
     }
 
     /// Deletes the version `expected` of the object with an absolute key.
@@ -137,7 +93,7 @@ impl ObjectStore {
     }
 
     /// The fingerprint of an object, if this upload has made it. One without room for the mark is known by its `etag`.
-    async fn made_by(
+    pub(super) async fn made_by(
         &self,
         key: &Bytes,
         mark: &str,
@@ -174,21 +130,42 @@ impl ObjectStore {
 
 #[async_trait]
 impl StoreWriter for ObjectStore {
-    fn limits(&self) -> Limits {
-        self.bucket.route().writes().limits()
+    fn capabilities(&self) -> Capabilities {
+        let route = self.bucket.route();
+        let writes = route.writes();
+        let any = Precondition::Version(Fingerprint::default());
+        // Google compares the generation that was looked up before.
+        let has_safe_deletes = writes.compares(Purpose::Delete, &any) || !writes.may_compare();
+        Capabilities {
+            limits: writes.limits(),
+            max_copy: writes.max_copy(),
+            // Only a service with a limit has the request.
+            copies_parts: writes.max_copy() < u64::MAX,
+            creates_exclusively: writes.compares(Purpose::Replace, &Precondition::Absent),
+            has_safe_deletes,
+            has_safe_renames: has_safe_deletes,
+            has_tags: writes.tagging().is_some(),
+            serves_gateways: true,
+        }
     }
 
-    fn max_copy(&self) -> u64 {
-        self.bucket.route().writes().max_copy()
-    }
-
-    fn copies_parts_of(&self, original: &Description) -> bool {
-        // Only a service with a limit has the request.
-        self.max_copy() < u64::MAX && self.has(original)
-    }
-
-    fn object_api(&self) -> Option<&dyn ObjectApi> {
-        Some(self)
+    fn relation(&self, object: &Description) -> Relation {
+        let base = &self.bucket.base;
+        let can_copy = self.has(object);
+        let is_inside = can_copy && object.key.starts_with(base);
+        let mut drops = object.dropped_by(&self.service, true);
+        drops.extend(
+            self.bucket
+                .route()
+                .writes()
+                .properties()
+                .drops(&object.headers),
+        );
+        Relation {
+            can_copy,
+            keys: Vec::from_iter(is_inside.then(|| object.key.slice(base.len()..))),
+            drops,
+        }
     }
 
     fn check_key(&self, key: &[u8]) -> Result<()> {
@@ -202,41 +179,17 @@ impl StoreWriter for ObjectStore {
         })
     }
 
-    fn spares_later_versions(&self, _: Request) -> bool {
-        let (route, any) = (
-            self.bucket.route(),
-            Precondition::Version(Fingerprint::default()),
-        );
-        // Google compares the generation that was looked up before.
-        route.writes().compares(Purpose::Delete, &any) || !route.writes().may_compare()
-    }
-
-    fn unanswered(&self) -> u64 {
-        self.bucket.counter.unanswered()
-    }
-
-    fn drops(&self, original: &Description) -> Vec<&'static str> {
-        let mut dropped = original.dropped_by(&self.service, true);
-        dropped.extend(
-            self.bucket
-                .route()
-                .writes()
-                .properties()
-                .drops(&original.headers),
-        );
-        dropped
-    }
-
     async fn enforces_conditions(&self) -> Result<bool> {
-        let absent = Precondition::Absent;
-        if self.compared_here(Purpose::Replace, &absent).is_none() {
+        if self.capabilities().creates_exclusively {
             return Ok(true);
         }
+        let absent = Precondition::Absent;
         let (mark, content) = (new_mark(), Bytes::from_static(b"probe"));
         let name = format!("{PROBE_PREFIX}{mark}");
         let key = self.bucket.absolute(name.as_bytes());
         let properties = self.properties(&key, Origin::New(&key)).await?;
-        let created = self.put(name.as_bytes(), content.clone(), &absent).await?;
+        let probe = NewObject::new(name.as_bytes(), content.clone(), &absent);
+        let created = self.put(probe).await?.content;
         let other = Precondition::Version(Fingerprint {
             etag: format!("\"{mark}\""),
             ..created
@@ -266,207 +219,117 @@ impl StoreWriter for ObjectStore {
         is_enforced
     }
 
-    async fn put(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let key = self.bucket.absolute(key);
-        let old = match condition {
-            Precondition::Absent => None,
-            Precondition::Version(_) => self.bucket.compare(&key, condition).await?,
+    async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let key = self.bucket.absolute(object.key);
+        let (properties, old) = self.properties_of(&key, &object).await?;
+        let mark = &object.mark.map_or_else(new_mark, str::to_owned);
+        let put = match &object.content {
+            Content::Whole(content) => Change::Put {
+                content,
+                mark,
+                replaces: &ANYTHING,
+                properties: &properties,
+            },
+            &Content::Large(content) => Change::PutLarge {
+                content,
+                mark,
+                replaces: &ANYTHING,
+                properties: &properties,
+            },
         };
-        let origin = old.as_ref().map_or(Origin::New(&key), Origin::Edit);
-        let properties = self.properties(&key, origin).await?;
-        self.put_whole(&key, &content, &properties, (condition, old))
+        match self
+            .send_if(Purpose::Replace, &key, object.condition, put, old)
             .await
-    }
-
-    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        let properties = self.properties_at(&self.bucket.absolute(key)).await?;
-        self.start_upload(key, &properties).await
-    }
-
-    async fn put_with(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        original: &Description,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        if self.takes_nothing_of(original) {
-            return self.put(key, content, condition).await;
-        }
-        let key = self.bucket.absolute(key);
-        let properties = self.properties_of_copy(&key, original).await?;
-        self.put_whole(&key, &content, &properties, (condition, None))
-            .await
-    }
-
-    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
-        let properties = self
-            .properties_of_copy(&self.bucket.absolute(key), original)
-            .await?;
-        let upload = self.start_upload(key, &properties).await?;
-        Ok(Upload {
-            original: Some(Box::new(original.clone())),
-            ..upload
-        })
-    }
-
-    async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
-        let part = Change::UploadPart {
-            upload,
-            number,
-            content: &content,
-            has_checksum: true,
-        };
-        self.send_part(upload, number, part).await
-    }
-
-    async fn upload_unchecked_part(
-        &self,
-        upload: &Upload,
-        number: u32,
-        content: Bytes,
-    ) -> Result<Part> {
-        if !self.demands_checksums.load(Relaxed) {
-            let part = Change::UploadPart {
-                upload,
-                number,
-                content: &content,
-                has_checksum: false,
-            };
-            match self.send_part(upload, number, part).await {
-                // Services word the demand differently.
-                Err(error) if !error.code.is_transient() => {}
-                sent => return sent,
+        {
+            Ok(Some(written)) if written.headers.contains_key(ETAG) => Ok(Receipt {
+                content: fingerprint(&written.headers, object.content.length()),
+                encryption: named_encryption(&written.headers),
+            }),
+            Ok(_) => Err(self.incomplete(&key, "the response has no etag")),
+            Err(refused) if object.mark.is_none() => {
+                Ok(self.made_before(&key, mark, refused).await?.into())
+            }
+            Err(refused) => {
+                // The earlier attempt may have been that of another process.
+                let refused = Refused {
+                    retried: true,
+                    ..refused
+                };
+                Ok(Receipt {
+                    content: self.made_before(&key, mark, refused).await?,
+                    encryption: named_encryption(&self.bucket.head(&key).await?.1),
+                })
             }
         }
-        let part = self.upload_part(upload, number, content).await?;
-        self.demands_checksums.store(true, Relaxed);
-        Ok(part)
     }
 
-    async fn upload_large_part(
+    async fn create_upload(&self, key: &[u8], properties: PropertiesFrom<'_>) -> Result<Upload> {
+        self.start_upload(key, properties).await
+    }
+
+    async fn upload_part(
         &self,
         upload: &Upload,
         number: u32,
-        content: &dyn LargePart,
+        content: PartContent<'_>,
     ) -> Result<Part> {
-        self.send_part(
-            upload,
-            number,
-            Change::UploadLargePart {
-                upload,
-                number,
-                content,
-            },
-        )
-        .await
-    }
-
-    async fn copy_part(
-        &self,
-        upload: &Upload,
-        number: u32,
-        version: &Fingerprint,
-        range: Range<u64>,
-    ) -> Result<Part> {
-        let id = self
-            .copy_range(upload, number, version, &range)
-            .await?
-            .content
-            .etag;
-        Ok(Part { number, id })
-    }
-
-    async fn reuse_part(
-        &self,
-        upload: &Upload,
-        number: u32,
-        version: &Fingerprint,
-        range: Range<u64>,
-    ) -> Result<Part> {
-        if self.max_copy() == u64::MAX {
-            return Err(Error::new(Code::Unsupported, "the store cannot copy parts"));
-        }
-        let copied = self
-            .copy_range_of(
-                (&self.bucket.absolute(&upload.key), version),
-                &range,
-                upload,
-                number,
-            )
-            .await?;
-        Ok(Part {
-            number,
-            id: copied.content.etag,
-        })
+        self.store_part(upload, number, content).await
     }
 
     async fn complete_upload(
         &self,
         upload: &Upload,
         parts: &[Part],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let key = self.bucket.absolute(&upload.key);
-        let mut properties = HeaderMap::new();
-        if !self.bucket.route().writes().has_uploads() {
-            properties = match &upload.original {
-                Some(original) => self.properties_of_copy(&key, original).await?,
-                None => self.properties_at(&key).await?,
-            };
-        }
-        let complete = Change::CompleteUpload {
-            properties: &properties,
-            upload,
-            parts,
-            replaces: &Expected::Unchecked(condition),
-        };
-        match self
-            .change(Purpose::CompleteUpload, &key, condition, complete, None)
-            .await
-        {
-            // The response has no size, and the etag in another form at some stores.
-            Ok(written) => {
-                let etag = written.and_then(|it| {
-                    self.document(&key, &it)
-                        .ok()?
-                        .etag
-                        .or_else(|| Some(it.headers.get(ETAG)?.to_str().ok()?.to_owned()))
-                });
-                let made = self.made_by(&key, &upload.mark, etag.as_deref()).await?;
-                made.ok_or_else(|| {
-                    let uri = self.bucket.uri(&key);
-                    let text = format!("{uri} was replaced right after it was written");
-                    Error::new(Code::Stale, text)
-                })
-            }
-            Err(refused) => self.made_before(&key, &upload.mark, refused).await,
-        }
+        condition: Option<&Precondition>,
+    ) -> Result<Completed> {
+        self.join_parts(upload, parts, condition).await
     }
 
-    async fn abort_upload(&self, upload: &Upload) -> Result<()> {
+    async fn abort_upload(&self, upload: &Upload) -> Result<bool> {
         let key = self.bucket.absolute(&upload.key);
         let abort = Change::AbortUpload { upload };
         match self.bucket.write(&key, &abort).await {
-            Err(refused) if refused.error.code != Code::NotFound => Err(refused.error),
-            _ => Ok(()),
+            Ok(_) => Ok(true),
+            // The first attempt may have aborted it.
+            Err(Refused { error, retried }) if error.code == Code::NotFound => Ok(retried),
+            Err(refused) => Err(refused.error),
         }
+    }
+
+    async fn list_parts(&self, upload: &Upload) -> Result<Vec<ListedPart>> {
+        self.stored_parts(upload).await
+    }
+
+    async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
+        self.incomplete_uploads(prefix).await
     }
 
     async fn copy(
         &self,
-        from: &[u8],
+        from: CopySource<'_>,
         expected: &Fingerprint,
         to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        self.look_and_copy((self.bucket.absolute(from), expected), to, condition)
-            .await
+    ) -> Result<Receipt> {
+        let (from, condition) = match from {
+            CopySource::Key(key, condition) => (self.bucket.absolute(key), condition),
+            CopySource::Mount {
+                uri,
+                key,
+                condition,
+            } => {
+                let source = Location::parse(uri)?;
+                if source.root() != self.bucket.root {
+                    let text = format!("{uri} is in another bucket");
+                    return Err(Error::new(Code::Unsupported, text));
+                }
+                ([source.prefix.as_bytes(), key].concat().into(), condition)
+            }
+            CopySource::Described(original, headers) => {
+                let to = self.bucket.absolute(to);
+                return self.copy_as((original, expected), &to, headers).await;
+            }
+        };
+        self.look_and_copy((from, expected), to, condition).await
     }
 
     async fn rename(
@@ -490,7 +353,8 @@ impl StoreWriter for ObjectStore {
             return Ok(moved);
         }
         let copy = self.copy_to(&source, &new, (condition, &replaces)).await?;
-        delete_original(self, from, expected).await.map(|()| copy)
+        delete_original(self, from, expected).await?;
+        Ok(copy.content)
     }
 
     async fn check_copyable(&self, prefix: &[u8]) -> Result<()> {
@@ -510,59 +374,50 @@ impl StoreWriter for ObjectStore {
             Err(error) if error.code != Code::NotFound => return Err(error),
             _ => return Ok(false),
         };
-        self.remove_directory(to).await?;
+        self.remove_directory(to, Leftovers::Delete).await?;
         let moved = self.try_move(&old, &directory.fingerprint, &new, &Precondition::Absent);
         Ok(moved.await?.is_some())
     }
 
-    async fn import(
-        &self,
-        uri: &str,
-        from: &[u8],
-        expected: &Fingerprint,
-        to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let source = Location::parse(uri)?;
-        if source.root() != self.bucket.root {
-            return Err(Error::new(
-                Code::Unsupported,
-                format!("{uri} is in another bucket"),
-            ));
+    async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
+        let key = self.bucket.absolute(key);
+        if let Deletion::Any(expected) = deletion {
+            let condition = Precondition::Version(expected.clone());
+            let saves_head = self.compared_here(Purpose::Delete, &condition).is_some()
+                && self.bucket.route().writes().may_compare();
+            let delete = Change::Delete {
+                version: Some(&Expected::Unchecked(&condition)),
+            };
+            if saves_head && self.bucket.try_write(&key, &delete).await.is_ok() {
+                return Ok(());
+            }
         }
-        let from = [source.prefix.as_bytes(), from].concat().into();
-        self.look_and_copy((from, expected), to, condition).await
+        self.delete_object(&key, deletion.expected()).await
     }
 
-    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        self.delete_object(&self.bucket.absolute(key), expected)
-            .await
-    }
-
-    async fn delete_any(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        let (key, condition) = (
-            self.bucket.absolute(key),
-            Precondition::Version(expected.clone()),
-        );
-        let saves_head = self.compared_here(Purpose::Delete, &condition).is_some()
-            && self.bucket.route().writes().may_compare();
-        let delete = Change::Delete {
-            version: Some(&Expected::Unchecked(&condition)),
-        };
-        if saves_head && self.bucket.try_write(&key, &delete).await.is_ok() {
+    async fn set_property(&self, key: &[u8], property: Property<'_>) -> Result<()> {
+        let Property::Tags(tags) = property else {
             return Ok(());
+        };
+        if !self.capabilities().has_tags {
+            return Err(unable("keep tags"));
         }
-        self.delete_object(&key, expected).await
+        let key = self.bucket.absolute(key);
+        // A store that does not know the request would take it for an upload.
+        self.read_tags(&key, None).await?;
+        let tagged = self.bucket.write(&key, &Change::Tag { tags }).await;
+        tagged.map(drop).map_err(|refused| refused.error)
     }
 
     async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
-        match self.put(prefix, Bytes::new(), &Precondition::Absent).await {
+        let marker = NewObject::new(prefix, Bytes::new(), &Precondition::Absent);
+        match self.put(marker).await {
             Err(error) if error.code != Code::Stale => Err(error),
             _ => Ok(()),
         }
     }
 
-    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
+    async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {
         let key = self.bucket.absolute(prefix);
         for folder in self.bucket.folders_of(&key).await? {
             match self.delete_object(&folder.key, &folder.fingerprint).await {

@@ -3,9 +3,9 @@
 
 use super::parent;
 use crate::{
-    directory::writer,
     error::Result,
     under_store::{Depth, UnderStore},
+    writer::{Leftovers, writer_of},
 };
 use bytes::Bytes;
 use forebay_types::Code;
@@ -17,14 +17,17 @@ pub async fn create_parent(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
     if parent.is_empty() || store.has_directory(parent).await? {
         return Ok(());
     }
-    writer(store)?.create_directory(parent).await
+    writer_of(store)?.create_directory(parent).await
 }
 
 /// Removes a directory with the empty ones below. As in a bucket, it is no error that files keep it in place.
 pub(super) async fn remove(store: &dyn UnderStore, prefix: &[u8]) -> Result<()> {
     let mut waiting = vec![(Bytes::copy_from_slice(prefix), false)];
     while let Some((prefix, is_listed)) = waiting.pop() {
-        match writer(store)?.remove_directory(&prefix).await {
+        match writer_of(store)?
+            .remove_directory(&prefix, Leftovers::Delete)
+            .await
+        {
             Err(error) if error.code == Code::NotEmpty && !is_listed => {
                 let mut pages = store.list(&prefix, Depth::Directory);
                 waiting.push((prefix, true));

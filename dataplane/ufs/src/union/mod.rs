@@ -3,7 +3,6 @@
 //! The union has no state, and a fingerprint does not say which store it is from: a version is read wherever it is found.
 //! So files keep their fingerprints when a secondary store is added or removed.
 
-mod api;
 mod directories;
 mod in_use;
 mod listing;
@@ -13,6 +12,7 @@ mod reading;
 mod tests;
 mod writer;
 
+use crate::{description::Detail, writer::writer_of};
 pub use directories::create_parent;
 pub use in_use::{SecondariesInUse, secondary_id};
 pub(crate) use overlap::require_apart;
@@ -20,7 +20,6 @@ pub(crate) use overlap::require_apart;
 use crate::{
     description::Description,
     error::{Error, Result},
-    object_api::Headers,
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
@@ -57,12 +56,20 @@ impl Union {
         }
     }
 
+    /// The store whose object the union would show.
+    async fn side_with(&self, key: &[u8]) -> Result<Side> {
+        Ok(match self.primary.version(key).await? {
+            Some(_) => Side::Primary,
+            None => Side::Secondary,
+        })
+    }
+
     fn writer_of(&self, side: Side) -> Result<&dyn StoreWriter> {
         if side == Side::Secondary && !self.is_secondary_writable {
             let text = "the secondary store has this name, and is read-only";
             return Err(Error::new(Code::ReadOnly, text));
         }
-        crate::directory::writer(&**self.store(side))
+        writer_of(&**self.store(side))
     }
 }
 
@@ -107,22 +114,14 @@ impl UnderStore for Union {
         self.primary.stat(key).await
     }
 
-    async fn describe(&self, key: &[u8]) -> Result<Description> {
-        match self.primary.version(key).await? {
-            Some(_) => self.primary.describe(key).await,
-            None => self.secondary.describe(key).await,
-        }
-    }
-
-    async fn headers(
+    async fn describe(
         &self,
         key: &[u8],
-        expected: &Fingerprint,
-    ) -> Result<Option<(Fingerprint, Headers)>> {
-        match self.primary.version(key).await? {
-            Some(_) => self.primary.headers(key, expected).await,
-            None => self.secondary.headers(key, expected).await,
-        }
+        expected: Option<&Fingerprint>,
+        detail: Detail,
+    ) -> Result<Description> {
+        let store = self.store(self.side_with(key).await?);
+        store.describe(key, expected, detail).await
     }
 
     fn side(&self, side: Side) -> Option<&Arc<dyn UnderStore>> {
@@ -130,32 +129,10 @@ impl UnderStore for Union {
     }
 
     async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {
+        // The last file may move between the first two requests.
         Ok(self.primary.has_directory(prefix).await?
             || self.secondary.has_directory(prefix).await?
-// Its last file may have moved between the two requests.
-|| self.primary.has_directory(prefix).await?)
-    }
-
-    fn file_system(&self) -> Option<String> {
-        let ids = Side::BOTH.map(|side| self.store(side).file_system());
-        let is_known = ids.iter().any(Option::is_some);
-        is_known.then(|| ids.map(Option::unwrap_or_default).join("\n"))
-    }
-
-    async fn identity(&self, key: &[u8]) -> Result<Option<crate::Identity>> {
-        self.primary.identity(key).await
-    }
-
-    async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
-        self.primary.file_system_at(key).await
-    }
-
-    fn expect_file_system(&self, ids: &str) {
-        for (side, id) in Side::BOTH.into_iter().zip(ids.split('\n')) {
-            if !id.is_empty() {
-                self.store(side).expect_file_system(id);
-            }
-        }
+            || self.primary.has_directory(prefix).await?)
     }
 
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
@@ -177,8 +154,10 @@ impl UnderStore for Union {
     }
 
     fn requests(&self) -> Requests {
-        self.primary
-            .requests()
-            .combine(self.secondary.requests(), u64::saturating_add)
+        let mut secondary = self.secondary.requests();
+        if !self.is_secondary_writable {
+            secondary.unanswered = 0;
+        }
+        secondary.combine(self.primary.requests(), u64::saturating_add)
     }
 }

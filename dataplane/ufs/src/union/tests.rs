@@ -1,5 +1,5 @@
 use super::*;
-use crate::{UnderStores, conformance};
+use crate::{NewObject, UnderStores, conformance};
 use forebay_types::SyncPolicy;
 use futures::TryStreamExt as _;
 use std::{fs, path::PathBuf};
@@ -116,7 +116,11 @@ async fn conditions_are_about_what_the_union_shows() {
     let put = async |key: &str, condition: Option<Fingerprint>| {
         let stored = two
             .writer()
-            .put(key.as_bytes(), "new".into(), &condition.into())
+            .put(NewObject::new(
+                key.as_bytes(),
+                "new".into(),
+                &condition.into(),
+            ))
             .await;
         stored.err().map(|error| error.code)
     };

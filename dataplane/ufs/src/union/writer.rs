@@ -2,27 +2,28 @@
 
 use super::{Union, changed, directories};
 use crate::{
-    description::Description,
+    description::{Description, Detail},
     error::{Error, Result},
-    object_api::ObjectApi,
     same_bytes::has_same_bytes,
-    writer::{LargePart, Limits, Part, Precondition, Request, StoreWriter, Upload},
+    writer::{
+        Capabilities, Completed, CopySource, Deletion, Leftovers, ListedPart, ListedUpload,
+        NewObject, Part, PartContent, Precondition, PropertiesFrom, Property, Relation,
+        StoreWriter, Upload, unable,
+    },
 };
 use async_trait::async_trait;
-use bytes::Bytes;
-use forebay_types::{Code, Fingerprint, Side};
+use forebay_types::{Code, Fingerprint, Side, object::Receipt};
 use futures::future::try_join;
-use std::ops::Range;
 
 /// What the stores have under a key.
-pub(super) struct Present {
+struct Present {
     primary: Option<Fingerprint>,
     secondary: Option<Fingerprint>,
 }
 
 impl Present {
     /// The condition that a store still has the same.
-    pub(super) fn condition(&self, side: Side) -> Precondition {
+    fn condition(&self, side: Side) -> Precondition {
         match side {
             Side::Primary => self.primary.clone().into(),
             Side::Secondary => self.secondary.clone().into(),
@@ -75,7 +76,7 @@ impl Union {
     }
 
     /// What the stores have, if that meets a condition.
-    pub(super) async fn expect(&self, key: &[u8], condition: &Precondition) -> Result<Present> {
+    async fn expect(&self, key: &[u8], condition: &Precondition) -> Result<Present> {
         let Precondition::Version(expected) = condition else {
             // The primary store checks its own part.
             return match self.secondary.version(key).await? {
@@ -91,19 +92,40 @@ impl Union {
         Ok(present)
     }
 
+    /// What a condition on the union means for the primary store, without a request to that one if possible.
+    async fn narrowed(
+        &self,
+        key: &[u8],
+        condition: Option<&Precondition>,
+    ) -> Result<Option<Precondition>> {
+        let Some(condition) = condition else {
+            return Ok(None);
+        };
+        if self.secondary.version(key).await?.is_none() {
+            return Ok(Some(condition.clone()));
+        }
+        let present = self.expect(key, condition).await?;
+        Ok(Some(present.condition(Side::Primary)))
+    }
+
+    fn primary_writer(&self) -> &dyn StoreWriter {
+        let writer = self.primary.writer();
+        writer.expect("a union is a writer only if its primary store is")
+    }
+
     /// What an edit keeps of a file that only the secondary store has.
     async fn inherited(&self, key: &[u8], present: &Present) -> Result<Option<Description>> {
         if !matches!(present.shown(), Some((Side::Secondary, _))) {
             return Ok(None);
         }
-        match self.secondary.describe(key).await {
+        match self.secondary.describe(key, None, Detail::All).await {
             Err(error) if error.code == Code::NotFound => Err(changed(key)),
             described => Ok(Some(described?.edited())),
         }
     }
 
     /// The stores that have a directory, the secondary one first. Fails if one of them is read-only.
-    pub(super) async fn sides_with(&self, prefix: &[u8]) -> Result<Vec<Side>> {
+    async fn sides_with(&self, prefix: &[u8]) -> Result<Vec<Side>> {
         let mut sides = Vec::new();
         for side in [Side::Secondary, Side::Primary] {
             if self.store(side).has_directory(prefix).await? {
@@ -117,140 +139,83 @@ impl Union {
 
 #[async_trait]
 impl StoreWriter for Union {
-    fn limits(&self) -> Limits {
-        self.primary
-            .writer()
-            .map_or(Limits::NONE, StoreWriter::limits)
+    fn capabilities(&self) -> Capabilities {
+        let primary = self.primary_writer().capabilities();
+        let secondary = self.writer_of(Side::Secondary);
+        let secondary = secondary.map_or(primary, StoreWriter::capabilities);
+        // A rename may delete from either store.
+        let has_safe_deletes = primary.has_safe_deletes && secondary.has_safe_deletes;
+        Capabilities {
+            max_copy: primary.max_copy.min(secondary.max_copy),
+            has_safe_deletes,
+            has_safe_renames: has_safe_deletes,
+            ..primary
+        }
     }
 
-    fn max_copy(&self) -> u64 {
-        Side::BOTH
-            .iter()
-            .filter_map(|side| self.writer_of(*side).ok())
-            .map(StoreWriter::max_copy)
-            .fold(u64::MAX, u64::min)
-    }
-
-    fn copies_parts_of(&self, original: &Description) -> bool {
-        self.primary
-            .writer()
-            .is_some_and(|writer| writer.copies_parts_of(original))
-    }
-
-    fn object_api(&self) -> Option<&dyn ObjectApi> {
-        self.primary
-            .writer()?
-            .object_api()
-            .map(|_| self as &dyn ObjectApi)
-    }
-
-    fn spares_later_versions(&self, _: Request) -> bool {
-        Side::BOTH
-            .iter()
-            .filter_map(|side| self.writer_of(*side).ok())
-            .all(|writer| writer.spares_later_versions(Request::Delete))
-    }
-
-    fn unanswered(&self) -> u64 {
-        Side::BOTH
-            .iter()
-            .filter_map(|side| self.writer_of(*side).ok())
-            .map(StoreWriter::unanswered)
-            .sum()
-    }
-
-    fn drops(&self, original: &Description) -> Vec<&'static str> {
-        self.primary
-            .writer()
-            .map_or_else(Vec::new, |writer| writer.drops(original))
-    }
-
-    async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
-        self.writer_of(Side::Primary)?
-            .copy_mode(key, original)
-            .await
+    fn relation(&self, object: &Description) -> Relation {
+        let mut relation = self.primary_writer().relation(object);
+        if let Some(secondary) = self.secondary.writer() {
+            relation.keys.extend(secondary.relation(object).keys);
+        }
+        relation
     }
 
     fn check_key(&self, key: &[u8]) -> Result<()> {
-        self.writer_of(Side::Primary)?.check_key(key)
+        self.primary_writer().check_key(key)
     }
 
     async fn enforces_conditions(&self) -> Result<bool> {
-        self.writer_of(Side::Primary)?.enforces_conditions().await
+        self.primary_writer().enforces_conditions().await
     }
 
-    async fn put(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (present, writer) = (
-            self.expect(key, condition).await?,
-            self.writer_of(Side::Primary)?,
-        );
-        let there = present.condition(Side::Primary);
-        match self.inherited(key, &present).await? {
-            Some(original) => writer.put_with(key, content, &original, &there).await,
-            None => writer.put(key, content, &there).await,
+    async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let mut inherited = None;
+        let condition = match (object.properties, object.condition) {
+            (PropertiesFrom::Client { .. }, _) | (_, None) => {
+                self.narrowed(object.key, object.condition).await?
+            }
+            (properties, Some(condition)) => {
+                let present = self.expect(object.key, condition).await?;
+                if matches!(properties, PropertiesFrom::Replaced) {
+                    inherited = self.inherited(object.key, &present).await?;
+                }
+                Some(present.condition(Side::Primary))
+            }
+        };
+        let object = NewObject {
+            condition: condition.as_ref(),
+            properties: inherited
+                .as_ref()
+                .map_or(object.properties, PropertiesFrom::Original),
+            ..object
+        };
+        self.primary_writer().put(object).await
+    }
+
+    async fn create_upload(&self, key: &[u8], properties: PropertiesFrom<'_>) -> Result<Upload> {
+        let mut inherited = None;
+        if matches!(properties, PropertiesFrom::Replaced) {
+            inherited = self.inherited(key, &self.present(key).await?).await?;
         }
+        let properties = inherited
+            .as_ref()
+            .map_or(properties, PropertiesFrom::Original);
+        self.primary_writer().create_upload(key, properties).await
     }
 
-    async fn put_with(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        original: &Description,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (present, writer) = (
-            self.expect(key, condition).await?,
-            self.writer_of(Side::Primary)?,
-        );
-        writer
-            .put_with(key, content, original, &present.condition(Side::Primary))
-            .await
-    }
-
-    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        match self.inherited(key, &self.present(key).await?).await? {
-            Some(original) => self.create_upload_with(key, &original).await,
-            None => self.writer_of(Side::Primary)?.create_upload(key).await,
-        }
-    }
-
-    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
-        self.writer_of(Side::Primary)?
-            .create_upload_with(key, original)
-            .await
-    }
-
-    async fn upload_large_part(
+    async fn upload_part(
         &self,
         upload: &Upload,
         number: u32,
-        content: &dyn LargePart,
+        content: PartContent<'_>,
     ) -> Result<Part> {
-        self.writer_of(Side::Primary)?
-            .upload_large_part(upload, number, content)
-            .await
-    }
-
-    async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
-        self.writer_of(Side::Primary)?
+        if matches!(content, PartContent::Copied { original: None, .. }) {
+            // That object may be in the secondary store.
+            return Err(unable("reuse parts in a mount with two stores"));
+        }
+        self.primary_writer()
             .upload_part(upload, number, content)
-            .await
-    }
-
-    async fn copy_part(
-        &self,
-        upload: &Upload,
-        number: u32,
-        version: &Fingerprint,
-        range: Range<u64>,
-    ) -> Result<Part> {
-        self.writer_of(Side::Primary)?
-            .copy_part(upload, number, version, range)
             .await
     }
 
@@ -258,29 +223,37 @@ impl StoreWriter for Union {
         &self,
         upload: &Upload,
         parts: &[Part],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (present, writer) = (
-            self.expect(&upload.key, condition).await?,
-            self.writer_of(Side::Primary)?,
-        );
-        writer
-            .complete_upload(upload, parts, &present.condition(Side::Primary))
+        condition: Option<&Precondition>,
+    ) -> Result<Completed> {
+        let condition = self.narrowed(&upload.key, condition).await?;
+        self.primary_writer()
+            .complete_upload(upload, parts, condition.as_ref())
             .await
     }
 
-    async fn abort_upload(&self, upload: &Upload) -> Result<()> {
-        self.writer_of(Side::Primary)?.abort_upload(upload).await
+    async fn abort_upload(&self, upload: &Upload) -> Result<bool> {
+        self.primary_writer().abort_upload(upload).await
     }
 
-    /// The copy is in the store of its original.
+    async fn list_parts(&self, upload: &Upload) -> Result<Vec<ListedPart>> {
+        self.primary_writer().list_parts(upload).await
+    }
+
+    async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
+        self.primary_writer().list_uploads(prefix).await
+    }
+
+    /// The copy of a key is in the store of its original.
     async fn copy(
         &self,
-        from: &[u8],
+        from: CopySource<'_>,
         expected: &Fingerprint,
         to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
+    ) -> Result<Receipt> {
+        if matches!(from, CopySource::Described(..)) {
+            return self.primary_writer().copy(from, expected, to).await;
+        }
+        let (from, condition) = from.own()?;
         let (source, target) = try_join(self.present(from), self.expect(to, condition)).await?;
         self.check(from, &source, expected).await?;
         let (side, version) = source.shown().ok_or_else(|| changed(from))?;
@@ -293,8 +266,16 @@ impl StoreWriter for Union {
             ));
         }
         self.writer_of(side)?
-            .copy(from, version, to, &target.condition(side))
+            .copy(CopySource::Key(from, &target.condition(side)), version, to)
             .await
+    }
+
+    async fn set_property(&self, key: &[u8], property: Property<'_>) -> Result<()> {
+        let side = match property {
+            Property::Tags(_) => self.side_with(key).await?,
+            Property::Mode(_) => Side::Primary,
+        };
+        self.writer_of(side)?.set_property(key, property).await
     }
 
     async fn rename(
@@ -305,13 +286,13 @@ impl StoreWriter for Union {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let there = self.expect(to, condition).await?.condition(Side::Primary);
-        self.writer_of(Side::Primary)?
+        self.primary_writer()
             .rename(from, expected, to, &there)
             .await
     }
 
-    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        self.writer_of(Side::Primary)?.delete(key, expected).await
+    async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
+        self.primary_writer().delete(key, deletion).await
     }
 
     async fn check_copyable(&self, prefix: &[u8]) -> Result<()> {
@@ -331,14 +312,19 @@ impl StoreWriter for Union {
     }
 
     async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
-        self.writer_of(Side::Primary)?
-            .create_directory(prefix)
-            .await
+        self.primary_writer().create_directory(prefix).await
     }
 
-    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
+    async fn remove_directory(&self, prefix: &[u8], leftovers: Leftovers) -> Result<()> {
         for side in self.sides_with(prefix).await? {
-            directories::remove(&**self.store(side), prefix).await?;
+            match leftovers {
+                Leftovers::Delete => directories::remove(&**self.store(side), prefix).await?,
+                Leftovers::Keep => {
+                    self.writer_of(side)?
+                        .remove_directory(prefix, leftovers)
+                        .await?;
+                }
+            }
         }
         Ok(())
     }

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use forebay_types::Code;
-use forebay_ufs::{Precondition, UnderStore, conformance};
+use forebay_ufs::{CopySource, Deletion, NewObject, Precondition, UnderStore, conformance};
 use parking_lot::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::{
@@ -354,17 +354,24 @@ async fn a_change_right_after_the_comparison_is_noticed() {
     for change in ["put", "copy", "delete"] {
         gcs.lock().is_contended = false;
         let key = change.as_bytes();
-        let put = writer.put(key, Bytes::from_static(b"old"), &Precondition::Absent);
-        let old = put.await.unwrap();
+        let put = writer.put(NewObject::new(
+            key,
+            Bytes::from_static(b"old"),
+            &Precondition::Absent,
+        ));
+        let old = put.await.unwrap().content;
         let version = Precondition::Version(old.clone());
         gcs.lock().is_contended = true;
         let refused = match change {
-            "put" => writer.put(key, Bytes::new(), &version).await.err(),
-            "copy" => writer
-                .copy(key, &old, b"to", &Precondition::Absent)
+            "put" => writer
+                .put(NewObject::new(key, Bytes::new(), &version))
                 .await
                 .err(),
-            _ => writer.delete(key, &old).await.err(),
+            "copy" => writer
+                .copy(CopySource::Key(key, &Precondition::Absent), &old, b"to")
+                .await
+                .err(),
+            _ => writer.delete(key, Deletion::Only(&old)).await.err(),
         };
         assert_eq!(
             refused.map(|error| error.code()),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
-use forebay_ufs::{Depth, Precondition, UnderStore};
+use forebay_ufs::{Depth, NewObject, Precondition, UnderStore};
 use futures::TryStreamExt as _;
 use parking_lot::Mutex;
 use std::{
@@ -493,7 +493,7 @@ async fn new_objects_get_the_storage_class_of_the_mount() {
     let (_server, store) = serve_with(script, &options).await;
     let writer = store.writer().expect("S3 can be written");
     let put = writer
-        .put(b"key", Bytes::new(), &Precondition::Absent)
+        .put(NewObject::new(b"key", Bytes::new(), &Precondition::Absent))
         .await;
     assert_eq!(put.expect_err("it is refused").code, Code::PermissionDenied);
     let heads = heads.lock();

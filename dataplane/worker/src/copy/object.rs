@@ -5,7 +5,7 @@ use bytes::Bytes;
 use forebay_client::{Error, Result};
 use forebay_proto::v1::LocalPut;
 use forebay_types::{Code, FileRef, object::Receipt};
-use forebay_ufs::{Content, Description, LargePart, PART_SIZE, UnderStore};
+use forebay_ufs::{Content, Description, Detail, LargePart, PART_SIZE, UnderStore};
 use futures::{
     StreamExt as _, TryFutureExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
@@ -33,7 +33,7 @@ impl Object<'_> {
             return Ok(Description::default());
         };
         store
-            .describe_file(&self.file.key, &self.file.fingerprint)
+            .describe(&self.file.key, Some(&self.file.fingerprint), Detail::All)
             .await
             .map_err(|error| match error.code {
                 Code::NotFound => Error::new(Code::Stale, error.message),
@@ -106,7 +106,7 @@ impl Object<'_> {
         put(
             target,
             to,
-            Content::Whole(&self.read(range).await?.0),
+            Content::Whole(self.read(range).await?.0),
             Some(&original),
         )
         .await

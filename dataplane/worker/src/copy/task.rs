@@ -12,7 +12,10 @@ use crate::{
 use forebay_client::{Error, Result, Upload};
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
 use forebay_types::{Code, FileRef, Fingerprint, MountId, SCRATCH_PREFIX, ShownMount, Side};
-use forebay_ufs::{Description, PART_SIZE, Part, StoreWriter, UnderStore};
+use forebay_ufs::{
+    Content, Deletion, Description, NewObject, PART_SIZE, Part, PartContent, PropertiesFrom,
+    StoreWriter, UnderStore,
+};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::try_join, stream};
 use std::{io::Write as _, ops::Range, sync::Arc};
 use tokio::sync::OnceCell;
@@ -82,7 +85,7 @@ pub(super) async fn run(
     let dropped = writer
         .zip(copy.original.get())
         .into_iter()
-        .flat_map(|(writer, original)| writer.drops(original));
+        .flat_map(|(writer, original)| writer.relation(original).drops);
     Ok(CopyEvent {
         copy: version.map(Into::into),
         dropped: dropped.map(str::to_owned).collect(),
@@ -210,7 +213,8 @@ impl Task<'_> {
         let writer = self.store.as_deref().map(writer_of).transpose()?;
         if let Some(writer) = writer
             && self.all().end > PART_SIZE
-            && writer.copies_parts_of(self.original().await?)
+            && writer.capabilities().copies_parts
+            && writer.relation(self.original().await?).can_copy
         {
             match self.store_inside(writer).boxed().await {
                 Err(error)
@@ -245,7 +249,7 @@ impl Task<'_> {
     ) -> Result<Fingerprint> {
         if let Some(writer) = writer {
             writer
-                .delete(&self.to.key, stored)
+                .delete(&self.to.key, Deletion::Only(stored))
                 .await
                 .map_err(|error| from_ufs(&error))?;
         }
@@ -257,23 +261,19 @@ impl Task<'_> {
         let _room = self.engine.uploads.upload_room(self.all().end).await;
         let ((bytes, sum), original) =
             try_join(self.source.read(self.all()), self.original()).await?;
-        let stored = writer
-            .put_with(
-                &self.to.key,
-                bytes,
-                original,
-                &self.to.replaces.clone().into(),
-            )
-            .await;
+        let condition = self.to.replaces.clone().into();
+        let copy = NewObject::new(&self.to.key, bytes, &condition).copy_of(original);
+        let stored = writer.put(copy).await;
         Ok((
-            stored.map_err(|error| from_ufs(&error))?,
+            stored.map_err(|error| from_ufs(&error))?.content,
             vec![(self.all(), sum)],
         ))
     }
 
     fn part_size(&self, writer: &dyn StoreWriter) -> Result<u64> {
         writer
-            .limits()
+            .capabilities()
+            .limits
             .part_size(self.all().end)
             .map_err(|error| from_ufs(&error))
     }
@@ -289,12 +289,17 @@ impl Task<'_> {
         let parts = async {
             let copy = |(range, number)| async move {
                 self.ask(Kind::Part, &range).await?;
+                let content = PartContent::Copied {
+                    original: upload.original.as_deref(),
+                    version: fingerprint,
+                    range,
+                };
                 writer
-                    .copy_part(upload, number, fingerprint, range)
+                    .upload_part(upload, number, content)
                     .await
                     .map_err(|error| from_ufs(&error))
             };
-            let parts = stream::iter(ranges.zip(0..))
+            let parts = stream::iter(ranges.zip(1..))
                 .map(copy)
                 .buffered(COPIED_PARTS)
                 .try_collect()
@@ -329,7 +334,7 @@ impl Task<'_> {
     async fn store_parts(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
         let ranges = steps(self.all(), self.part_size(writer)?);
         let (started, mut sums) = (self.start_upload(writer).await?, Sums::new());
-        let parts = stream::iter(ranges.zip(0..))
+        let parts = stream::iter(ranges.zip(1..))
             .map(|(range, number)| self.store_part(writer, &started.upload, number, range));
         let parts = parts
             .buffered(self.engine.uploads.parts)
@@ -345,7 +350,10 @@ impl Task<'_> {
 
     async fn start_upload(&self, writer: &dyn StoreWriter) -> Result<Incomplete> {
         let created = writer
-            .create_upload_with(&self.to.key, self.original().await?)
+            .create_upload(
+                &self.to.key,
+                PropertiesFrom::Original(self.original().await?),
+            )
             .await;
         let (created, side) = (
             created.map_err(|error| from_ufs(&error))?,
@@ -368,10 +376,9 @@ impl Task<'_> {
         let stored = async {
             let parts = parts?;
             self.ask(Kind::Ready, &self.all()).await?;
-            writer
-                .complete_upload(&started.upload, &parts, &self.to.replaces.clone().into())
-                .await
-                .map_err(|error| from_ufs(&error))
+            let condition = self.to.replaces.clone().into();
+            let completed = writer.complete_upload(&started.upload, &parts, Some(&condition));
+            Ok(completed.await.map_err(|error| from_ufs(&error))?.version)
         };
         let stored = stored.await;
         match stored {
@@ -391,19 +398,17 @@ impl Task<'_> {
         self.ask(Kind::Part, &range).await?;
         let length = range.end - range.start;
         let _room = self.engine.uploads.upload_room(length.min(PART_SIZE)).await;
-        let (part, sum) = if length <= PART_SIZE {
-            let (bytes, sum) = self.source.read(range.clone()).await?;
-            let sent = if self.hides_a_version() {
-                writer.upload_part(upload, number, bytes)
-            } else {
-                writer.upload_unchecked_part(upload, number, bytes)
-            };
-            (sent.await, sum)
-        } else {
+        let slice = Slice(&self.source, range.clone());
+        let (content, sum) = if length > PART_SIZE {
             let sum = self.source.checksum(range.clone()).await?;
-            let slice = Slice(&self.source, range.clone());
-            (writer.upload_large_part(upload, number, &slice).await, sum)
+            (PartContent::Sent(Content::Large(&slice)), sum)
+        } else {
+            match self.source.read(range.clone()).await? {
+                (bytes, sum) if self.hides_a_version() => (bytes.into(), sum),
+                (bytes, sum) => (PartContent::Unchecked(bytes), sum),
+            }
         };
+        let part = writer.upload_part(upload, number, content).await;
         Ok((part.map_err(|error| from_ufs(&error))?, (range, sum)))
     }
 

@@ -10,7 +10,7 @@ use forebay_cache::layout::{UPLOADS, parse_random};
 use forebay_client::Result;
 use forebay_proto::v1::UploadRecord;
 use forebay_types::{Media, MountId, ShownMount, Side};
-use forebay_ufs::{StoreWriter, Upload};
+use forebay_ufs::{PropertiesFrom, StoreWriter, Upload};
 use prost::Message as _;
 use std::{
     fs::{self, File},
@@ -74,7 +74,7 @@ impl Uploads {
     ) -> Result<Incomplete> {
         let mounted = self.drafts.written(mount).await?;
         let upload = writer
-            .create_upload(key)
+            .create_upload(key, PropertiesFrom::Replaced)
             .await
             .map_err(|error| from_ufs(&error))?;
         Ok(self
@@ -121,7 +121,7 @@ impl Uploads {
 
     pub(crate) async fn abort_upload(&self, writer: &dyn StoreWriter, failed: Incomplete) {
         match writer.abort_upload(&failed.upload).await {
-            Ok(()) => self.end_upload(failed).await,
+            Ok(_) => self.end_upload(failed).await,
             Err(error) => {
                 tracing::warn!(%error, key = %failed.upload.key.escape_ascii(), "cannot abort a failed upload; retrying later");
             }
@@ -150,12 +150,7 @@ impl Uploads {
                 else {
                     continue;
                 };
-                let upload = Upload {
-                    key: record.key,
-                    id: record.id,
-                    mark: String::new(),
-                    original: None,
-                };
+                let upload = Upload::with_id(&record.key, &record.id);
                 let abort = async {
                     let mut mounted = self.drafts.written(mount).await?;
                     let store = self.sources.open(&mut mounted).await?;
@@ -168,7 +163,7 @@ impl Uploads {
                         .map_err(|error| from_ufs(&error))
                 };
                 match abort.await {
-                    Ok(()) => self.remove_record(path).await,
+                    Ok(_) => self.remove_record(path).await,
                     Err(error) => {
                         tracing::warn!(%error, key = %upload.key.escape_ascii(), "cannot abort an abandoned upload; retrying later");
                     }

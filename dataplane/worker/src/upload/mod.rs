@@ -21,7 +21,10 @@ use forebay_client::{DraftRecord, Error, Master, Result, Upload, disk::Disk};
 use forebay_proto::v1::BehaviorRequest;
 use forebay_service::Shutdown;
 use forebay_types::{Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
-use forebay_ufs::{Limits, PART_SIZE, Part, Precondition, StoreWriter, UnderStore, UploadId};
+use forebay_ufs::{
+    Content, Deletion, Limits, NewObject, PART_SIZE, Part, PartContent, Precondition, StoreWriter,
+    UnderStore,
+};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
 use large_part::FilePart;
@@ -217,7 +220,7 @@ impl Uploads {
         if let Some(found) = self.find(store, &content, &from.key).await?
             && let Some(writer) = store.writer()
         {
-            let deleted = writer.delete(&from.key, &found).await;
+            let deleted = writer.delete(&from.key, Deletion::Only(&found)).await;
             deleted.map_err(|error| from_ufs(&error))?;
         }
         Ok(())
@@ -268,7 +271,8 @@ impl Uploads {
         let condition = to.replaces.clone();
         let condition = condition.map_or(Precondition::Absent, Precondition::Version);
         let part_size = writer
-            .limits()
+            .capabilities()
+            .limits
             .part_size(size)
             .map_err(|error| from_ufs(&error));
         // Streamed parts have the usual size.
@@ -305,8 +309,8 @@ impl Uploads {
         if size <= PART_SIZE {
             let _room = self.upload_room(size).await;
             let bytes = self.drafts.part(content, 0..size).await?;
-            let stored = writer.put(&to.key, bytes, &condition).await;
-            return stored.map_err(|error| from_ufs(&error));
+            let stored = writer.put(NewObject::new(&to.key, bytes, &condition)).await;
+            return Ok(stored.map_err(|error| from_ufs(&error))?.content);
         }
         let (mut attempts, mut edits) = (0, to.edits.as_ref());
         loop {
@@ -354,17 +358,20 @@ impl Uploads {
             (&started.upload, &[false; 2].map(AtomicBool::new));
         let starts = (0..size).step_by(part_size as usize).skip(parts.len());
         let rest = stream::iter(starts).map(|start| {
-            let (number, range) = (
-                (start / part_size) as u32,
-                start..size.min(start + part_size),
-            );
+            let number = (start / part_size) as u32 + 1;
+            let range = start..size.min(start + part_size);
             async move {
                 if let (Precondition::Version(old), Some(edits)) = (condition, edits)
                     && range.end <= old.size
                     && edits.bytes(range.clone()) == 0
                     && !is_refused.load(Relaxed)
                 {
-                    match writer.reuse_part(upload, number, old, range.clone()).await {
+                    let unchanged = PartContent::Copied {
+                        original: None,
+                        version: old,
+                        range: range.clone(),
+                    };
+                    match writer.upload_part(upload, number, unchanged).await {
                         Ok(part) => {
                             has_reused.store(true, Relaxed);
                             return Ok(part);
@@ -385,9 +392,9 @@ impl Uploads {
                 ));
             }
             let completed = writer
-                .complete_upload(&started.upload, &parts, condition)
+                .complete_upload(&started.upload, &parts, Some(condition))
                 .await;
-            completed.map_err(|error| from_ufs(&error))
+            Ok(completed.map_err(|error| from_ufs(&error))?.version)
         };
         let stored = stored.await;
         match stored {
@@ -407,9 +414,8 @@ impl Uploads {
         let length = range.end - range.start;
         let part = if length <= large_part::MEMORY || !takes_streams(writer) {
             let _room = self.upload_room(length).await;
-            writer
-                .upload_part(upload, number, self.drafts.part(content, range).await?)
-                .await
+            let bytes = self.drafts.part(content, range).await?;
+            writer.upload_part(upload, number, bytes.into()).await
         } else {
             let _room = self.upload_room(large_part::MEMORY).await;
             let part = FilePart {
@@ -417,7 +423,8 @@ impl Uploads {
                 content,
                 range,
             };
-            writer.upload_large_part(upload, number, &part).await
+            let large = PartContent::Sent(Content::Large(&part));
+            writer.upload_part(upload, number, large).await
         };
         part.map_err(|error| from_ufs(&error))
     }
@@ -441,23 +448,15 @@ impl Uploads {
 
 /// The size of all parts. A store that ignores the range of a copy would make a wrong object of them.
 async fn listed_bytes(writer: &dyn StoreWriter, upload: &forebay_ufs::Upload) -> Option<u64> {
-    let parts = writer
-        .object_api()?
-        .list_parts(UploadId {
-            key: &upload.key,
-            id: &upload.id,
-        })
-        .await
-        .ok()?;
+    let parts = writer.list_parts(upload).await.ok()?;
     Some(parts.iter().map(|part| part.size).sum())
 }
 
 /// Whether a part can be read while it is sent. Stores that limit the number of parts need that for large ones.
 fn takes_streams(writer: &dyn StoreWriter) -> bool {
-    writer.limits() != Limits::NONE
+    writer.capabilities().limits != Limits::NONE
 }
 
 pub(crate) fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
-    let read_only = || Error::new(Code::ReadOnly, "the under store can only be read");
-    store.writer().ok_or_else(read_only)
+    forebay_ufs::writer_of(store).map_err(|error| from_ufs(&error))
 }

@@ -2,15 +2,15 @@
 //!
 //! The client owns these uploads: they have no record here, and nothing aborts them.
 
-use super::{
-    large_part::{FilePart, MEMORY},
-    writer_of,
-};
+use super::large_part::{FilePart, MEMORY};
 use crate::{draft::size, source::from_ufs, upload::Uploads};
 use forebay_client::{Error, Result};
 use forebay_proto::v1::{LocalPut, local_put::What};
 use forebay_types::{Code, MountId, object::Receipt};
-use forebay_ufs::{Content, Description, NewObject, Precondition, UnderStore, UploadId};
+use forebay_ufs::{
+    Content, Description, NewObject, PartContent, Precondition, PropertiesFrom, UnderStore, Upload,
+    writer_for_gateway,
+};
 use std::{fs::File, sync::Arc};
 
 impl Uploads {
@@ -21,10 +21,9 @@ impl Uploads {
         }
         let (store, size) = (self.writable_store(&to).await?, size(&content)?);
         let _room = self.upload_room(size.min(MEMORY)).await;
-        let (whole, large);
+        let large;
         let content = if size <= MEMORY {
-            whole = self.drafts.part(&content, 0..size).await?;
-            Content::Whole(&whole)
+            Content::Whole(self.drafts.part(&content, 0..size).await?)
         } else {
             large = FilePart {
                 drafts: &self.drafts,
@@ -52,16 +51,8 @@ pub(crate) async fn put(
     content: Content<'_>,
     original: Option<&Description>,
 ) -> Result<Receipt> {
-    let none = || {
-        Error::new(
-            Code::Unsupported,
-            "the store takes no objects from a gateway",
-        )
-    };
-    let (api, key) = (
-        writer_of(store)?.object_api().ok_or_else(none)?,
-        &to.key[..],
-    );
+    let writer = writer_for_gateway(store).map_err(|error| from_ufs(&error))?;
+    let key = &to.key[..];
     let stored = match to.what {
         Some(What::Object(object)) => {
             let version = object.replaces.map(|it| Precondition::Version(it.into()));
@@ -69,17 +60,19 @@ pub(crate) async fn put(
             let object = NewObject {
                 key,
                 content,
-                headers: &object.headers,
                 condition: condition.as_ref(),
-                mark: &object.mark,
-                original,
+                properties: PropertiesFrom::Client {
+                    headers: &object.headers,
+                    original,
+                },
+                mark: Some(&object.mark),
             };
-            api.put_object(object).await
+            writer.put(object).await
         }
         Some(What::Part(part)) => {
-            let id = &part.upload;
-            api.put_part(UploadId { key, id }, part.number, content)
-                .await
+            let upload = Upload::with_id(key, &part.upload);
+            let stored = writer.upload_part(&upload, part.number, PartContent::Sent(content));
+            stored.await.map(Into::into)
         }
         None => {
             return Err(Error::new(

@@ -115,9 +115,10 @@ impl Uploads {
         };
         let writer = writer_of(&*store)?;
         let parts = complete_parts(written).map_ok(|start| {
-            let (number, upload) = (start / PART_SIZE, &started.upload);
+            let number = start / PART_SIZE + 1;
+            let upload = &started.upload;
             async move {
-                if number >= writer.limits().parts {
+                if number > writer.capabilities().limits.parts {
                     return Err(Error::new(Code::TooLarge, "the file needs larger parts"));
                 }
                 self.upload_part(

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use forebay_ufs::{Depth, Object, PART_SIZE, Precondition, UnderStore};
+use forebay_ufs::{Depth, NewObject, Object, PART_SIZE, Precondition, PropertiesFrom, UnderStore};
 use futures::{StreamExt, TryStreamExt, stream};
 use std::{
     collections::BTreeMap,
@@ -143,8 +143,10 @@ impl Bare {
         let size = file.metadata()?.len();
         self.runtime.block_on(async {
             let writer = self.store.writer().context("the store is read-only")?;
-            let upload = &writer.create_upload(key.as_bytes()).await?;
-            let parts = stream::iter((0..size).step_by(PART_SIZE as usize).zip(0..));
+            let upload = &writer
+                .create_upload(key.as_bytes(), PropertiesFrom::Replaced)
+                .await?;
+            let parts = stream::iter((0..size).step_by(PART_SIZE as usize).zip(1..));
             let parts = parts.map(|(start, number)| {
                 let file = file.clone();
                 async move {
@@ -152,13 +154,13 @@ impl Bare {
                     let read = tokio::task::spawn_blocking(move || {
                         file.read_exact_at(&mut bytes, start).map(|()| bytes)
                     });
-                    let bytes = read.await??.into();
-                    anyhow::Ok(writer.upload_part(upload, number, bytes).await?)
+                    let bytes = Bytes::from(read.await??);
+                    anyhow::Ok(writer.upload_part(upload, number, bytes.into()).await?)
                 }
             });
             let parts: Vec<_> = parts.buffered(PARTS).try_collect().await?;
             let new = Precondition::Absent;
-            writer.complete_upload(upload, &parts, &new).await?;
+            writer.complete_upload(upload, &parts, Some(&new)).await?;
             anyhow::Ok(())
         })?;
         Ok(size as f64 / begun.elapsed().as_secs_f64() / f64::from(1 << 20))
@@ -181,7 +183,9 @@ impl Bare {
                 tokio::spawn(async move {
                     let writer = store.writer().context("the store is read-only")?;
                     let new = Precondition::Absent;
-                    writer.put(key.as_bytes(), content, &new).await?;
+                    writer
+                        .put(NewObject::new(key.as_bytes(), content, &new))
+                        .await?;
                     anyhow::Ok(())
                 })
             });

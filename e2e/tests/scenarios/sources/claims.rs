@@ -4,7 +4,9 @@ use super::names;
 use crate::world::World;
 use bytes::Bytes;
 use forebay_types::Code;
-use forebay_ufs::{Depth, Precondition, UnderStore};
+use forebay_ufs::{
+    CopySource, Deletion, Depth, NewObject, Precondition, PropertiesFrom, UnderStore,
+};
 use futures::{TryStreamExt as _, future::join_all};
 use rustix::{
     fs::{CWD, RenameFlags, renameat_with},
@@ -65,7 +67,11 @@ async fn nothing_leads_out_of_the_directory() {
         assert_eq!(store.version(key).await.unwrap(), None);
         assert!(store.read(key, 0..5, &version).await.is_err());
         writer
-            .copy(key, &version, b"copy", &Precondition::Absent)
+            .copy(
+                CopySource::Key(key, &Precondition::Absent),
+                &version,
+                b"copy",
+            )
             .await
             .unwrap_err();
         writer
@@ -73,10 +79,14 @@ async fn nothing_leads_out_of_the_directory() {
             .await
             .unwrap_err();
         writer
-            .put(key, Bytes::new(), &Precondition::Version(version.clone()))
+            .put(NewObject::new(
+                key,
+                Bytes::new(),
+                &Precondition::Version(version.clone()),
+            ))
             .await
             .unwrap_err();
-        let _ = writer.delete(key, &version).await;
+        let _ = writer.delete(key, Deletion::Only(&version)).await;
     }
     writer.create_directory(b"out/new/").await.unwrap_err();
     writer
@@ -130,7 +140,11 @@ async fn a_directory_that_is_swapped_with_a_link_leads_nowhere_either() {
     });
     while !swapping.is_finished() {
         assert!(store.read(b"dir/key", 0..5, &version).await.is_err());
-        let _ = store.writer().unwrap().create_upload(b"dir/new").await;
+        let _ = store
+            .writer()
+            .unwrap()
+            .create_upload(b"dir/new", PropertiesFrom::Replaced)
+            .await;
     }
     swapping.join().unwrap();
     assert_eq!(names(&claim.path().join("other")), ["key"]);

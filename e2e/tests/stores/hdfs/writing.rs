@@ -8,9 +8,9 @@ use bytes::Bytes;
 use forebay_testkit::{hdfs::Hdfs, process::Forebay, s3::synthetic};
 use forebay_types::Code;
 use forebay_ufs::{
-    Depth, PART_SIZE,
+    Depth, Leftovers, NewObject, PART_SIZE,
     Precondition::{Absent, Version},
-    UnderStore,
+    PropertiesFrom, UnderStore,
 };
 use futures::{TryStreamExt as _, future::join_all};
 use std::{
@@ -92,10 +92,11 @@ fn store(hdfs: &Hdfs, path: &str, options: &[(&str, &str)]) -> Arc<dyn UnderStor
 async fn one_of_many_clients_creates_a_file(hdfs: &Hdfs) {
     let puts = (0..8).map(async |client| {
         let (store, content) = (store(hdfs, "/race", &[]), client.to_string());
-        let put = store
-            .writer()
-            .unwrap()
-            .put(b"f", content.clone().into(), &Absent);
+        let put =
+            store
+                .writer()
+                .unwrap()
+                .put(NewObject::new(b"f", content.clone().into(), &Absent));
         put.await.map(|_| content).map_err(|error| error.code)
     });
     let mut results = join_all(puts).await;
@@ -109,17 +110,23 @@ async fn parts_arrive_in_any_order(hdfs: &Hdfs) {
     let writer = store.writer().unwrap();
     let contents = [("a", PART_SIZE), ("b", PART_SIZE), ("c", 5)];
     let contents = contents.map(|(letter, size)| letter.repeat(size as usize));
-    let upload = writer.create_upload(b"f").await.unwrap();
+    let upload = writer
+        .create_upload(b"f", PropertiesFrom::Replaced)
+        .await
+        .unwrap();
     let mut parts = Vec::new();
-    for number in [2, 1, 0] {
-        let content = contents[number as usize].clone().into();
+    for number in [3, 2, 1] {
+        let content = Bytes::from(contents[number as usize - 1].clone());
         parts.insert(
             0,
-            writer.upload_part(&upload, number, content).await.unwrap(),
+            writer
+                .upload_part(&upload, number, content.into())
+                .await
+                .unwrap(),
         );
     }
     writer
-        .complete_upload(&upload, &parts, &Absent)
+        .complete_upload(&upload, &parts, Some(&Absent))
         .await
         .unwrap();
     assert!(hdfs.dfs("-cat /order/f").unwrap() == contents.concat());
@@ -134,7 +141,12 @@ async fn unfinished_uploads_are_hidden_and_deleted(hdfs: &Hdfs) {
     let writer = first.writer().unwrap();
     let mut uploads = Vec::new();
     for key in ["recorded", "abandoned", "directory/f", "slow"] {
-        uploads.push(writer.create_upload(key.as_bytes()).await.unwrap());
+        uploads.push(
+            writer
+                .create_upload(key.as_bytes(), PropertiesFrom::Replaced)
+                .await
+                .unwrap(),
+        );
     }
     let path = |n: usize| format!("/unfinished/{}", uploads[n].id);
     hdfs.dfs(&format!(
@@ -144,7 +156,7 @@ async fn unfinished_uploads_are_hidden_and_deleted(hdfs: &Hdfs) {
     ))
     .unwrap();
     writer
-        .upload_part(&uploads[3], 0, "x".into())
+        .upload_part(&uploads[3], 1, Bytes::from("x").into())
         .await
         .unwrap();
     let list = async |store: &dyn UnderStore| {
@@ -168,12 +180,14 @@ async fn unfinished_uploads_are_hidden_and_deleted(hdfs: &Hdfs) {
         .unwrap();
     next.writer()
         .unwrap()
-        .remove_directory(b"directory/")
+        .remove_directory(b"directory/", Leftovers::Delete)
         .await
         .unwrap();
     list(&*next).await;
     assert_eq!(hdfs.files("/unfinished").unwrap(), [path(3)]);
-    let dropped = writer.upload_part(&uploads[1], 0, "x".into()).await;
+    let dropped = writer
+        .upload_part(&uploads[1], 1, Bytes::from("x").into())
+        .await;
     assert_eq!(dropped.unwrap_err().code, Code::NotFound);
     drop(first);
     eventually("a closed store leaves nothing", || {
@@ -196,7 +210,7 @@ async fn a_replaced_file_keeps_its_properties(hdfs: &Hdfs) {
     store
         .writer()
         .unwrap()
-        .put(b"f", "new".into(), &version)
+        .put(NewObject::new(b"f", "new".into(), &version))
         .await
         .unwrap();
     assert_eq!(properties(), before);
@@ -217,13 +231,16 @@ async fn a_lost_response_is_no_conflict(hdfs: &Hdfs) {
         }
     });
     let writer = store.writer().unwrap();
-    let first = writer.put(b"a/f", "1".into(), &Absent).await.unwrap();
+    let first = writer
+        .put(NewObject::new(b"a/f", "1".into(), &Absent))
+        .await
+        .unwrap();
     let second = writer
-        .put(b"a/f", "2".into(), &Version(first))
+        .put(NewObject::new(b"a/f", "2".into(), &Version(first.content)))
         .await
         .unwrap();
     writer
-        .rename(b"a/f", &second, b"a/g", &Absent)
+        .rename(b"a/f", &second.content, b"a/g", &Absent)
         .await
         .unwrap();
     writer.rename_directory(b"a/", b"b/").await.unwrap();
@@ -272,10 +289,11 @@ async fn refusals_have_their_codes(hdfs: &Hdfs) {
         ("/missing", &[], "a/f", Code::Unavailable),
     ] {
         let store = store(hdfs, path, options);
-        let put = store
-            .writer()
-            .unwrap()
-            .put(key.as_bytes(), Bytes::from("x"), &Absent);
+        let put =
+            store
+                .writer()
+                .unwrap()
+                .put(NewObject::new(key.as_bytes(), Bytes::from("x"), &Absent));
         let error = put.await.unwrap_err();
         assert_eq!(
             (error.code, error.message.lines().count()),
@@ -286,7 +304,11 @@ async fn refusals_have_their_codes(hdfs: &Hdfs) {
     let store = store(hdfs, "/", &[]);
     let writer = store.writer().unwrap();
     assert_eq!(
-        writer.remove_directory(b"race/").await.unwrap_err().code,
+        writer
+            .remove_directory(b"race/", Leftovers::Delete)
+            .await
+            .unwrap_err()
+            .code,
         Code::NotEmpty
     );
     assert!(!writer.enforces_conditions().await.unwrap());

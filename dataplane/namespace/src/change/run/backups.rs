@@ -1,10 +1,13 @@
 //! Writes to the store of the masters' backups. No mount has its keys, and none is used twice, so nothing needs a fence.
 
-use super::{relay::upload, writer};
+use super::relay::upload;
 use crate::error::{Result, blocking};
 use bytes::Bytes;
 use forebay_types::Code;
-use forebay_ufs::{Depth, Description, PART_SIZE, Precondition::Absent, UnderStore};
+use forebay_ufs::{
+    Deletion, Depth, Description, Leftovers, NewObject, PART_SIZE, Precondition::Absent,
+    UnderStore, writer_of,
+};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
@@ -12,7 +15,9 @@ pub struct BackupWriter<'a>(pub &'a dyn UnderStore);
 
 impl BackupWriter<'_> {
     pub async fn put(&self, key: &[u8], content: Bytes) -> Result<()> {
-        writer(self.0)?.put(key, content, &Absent).await?;
+        writer_of(self.0)?
+            .put(NewObject::new(key, content, &Absent))
+            .await?;
         Ok(())
     }
 
@@ -27,7 +32,7 @@ impl BackupWriter<'_> {
         upload(
             (&read, size),
             &Description::default(),
-            (writer(self.0)?, key),
+            (writer_of(self.0)?, key),
             &Absent,
         )
         .await
@@ -36,10 +41,10 @@ impl BackupWriter<'_> {
 
     /// Deletes the backup in `dir`, of which `files` is a subdirectory.
     pub async fn delete(&self, dir: &[u8], manifest: &[u8], files: &[u8]) -> Result<()> {
-        let writer = writer(self.0)?;
+        let writer = writer_of(self.0)?;
         // First, so that the rest is no damaged backup.
         if let Some(version) = self.0.version(manifest).await? {
-            writer.delete(manifest, &version).await?;
+            writer.delete(manifest, Deletion::Only(&version)).await?;
         }
         let mut pages = self.0.list(files, Depth::Directory);
         while let Some(page) = pages.try_next().await? {
@@ -48,11 +53,13 @@ impl BackupWriter<'_> {
                 .into_iter()
                 .filter(|object| object.key != files)
             {
-                writer.delete(&object.key, &object.fingerprint).await?;
+                writer
+                    .delete(&object.key, Deletion::Only(&object.fingerprint))
+                    .await?;
             }
         }
-        writer.remove_directory(files).await?;
-        Ok(writer.remove_directory(dir).await?)
+        writer.remove_directory(files, Leftovers::Delete).await?;
+        Ok(writer.remove_directory(dir, Leftovers::Delete).await?)
     }
 }
 

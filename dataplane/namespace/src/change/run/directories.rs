@@ -1,9 +1,12 @@
 //! Creates, removes and renames directories.
 
-use super::{Activity, Removal, Runner, writer};
+use super::{Activity, Removal, Request, Runner};
 use crate::error::Result;
 use forebay_types::{Code, MountId, Side};
-use forebay_ufs::{Copied, Description, Object, Request, is_marker, rename_directory};
+use forebay_ufs::{
+    Copied, Description, Leftovers, Object, Property, is_marker, on_disk, rename_directory,
+    writer_of,
+};
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 
 /// Deletions that are under way.
@@ -11,7 +14,7 @@ const PARALLEL: usize = 32;
 
 impl Runner {
     pub(crate) async fn create_directory(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
-        Ok(writer(&*self.mounts.store(mount)?)?
+        Ok(writer_of(&*self.mounts.store(mount)?)?
             .create_directory(prefix)
             .await?)
     }
@@ -22,15 +25,15 @@ impl Runner {
         key: &[u8],
         original: &Description,
     ) -> Result<()> {
-        Ok(writer(&*self.mounts.store(mount)?)?
-            .copy_mode(key, original)
+        Ok(writer_of(&*self.mounts.store(mount)?)?
+            .set_property(key, Property::Mode(original))
             .await?)
     }
 
     /// Removes an empty directory.
     pub(crate) async fn remove_directory(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
-        Ok(writer(&*self.mounts.store(mount)?)?
-            .remove_directory(prefix)
+        Ok(writer_of(&*self.mounts.store(mount)?)?
+            .remove_directory(prefix, Leftovers::Delete)
             .await?)
     }
 
@@ -38,7 +41,7 @@ impl Runner {
         if side == Side::Secondary {
             self.require_own_secondary(mount).await?;
         }
-        Ok(writer(&*self.side(mount, side)?)?.remove_link(key).await?)
+        Ok(on_disk::remove_link(&*self.side(mount, side)?, key).await?)
     }
 
     /// Fails unless objects may leave a directory.
@@ -65,11 +68,8 @@ impl Runner {
         self.require_changeable(mount, from).await?;
         let store = &*self.mounts.store(mount)?;
         let target = self.fence.open(mount, to);
-        let (writer, old, new) = (
-            writer(store)?,
-            &self.scope(mount, from, Request::Rename).await?,
-            &target,
-        );
+        let old = &self.scope(mount, from, Request::Rename).await?;
+        let new = &target;
         let delete = |object: Object| {
             async move {
                 // After a failure, the copies are deleted.
@@ -92,7 +92,7 @@ impl Runner {
         };
         let renamed = old
             .send(
-                || writer.unanswered(),
+                store,
                 self.in_one_turn(mount, rename_directory(store, from, to, &delete).err_into()),
             )
             .await;
@@ -108,12 +108,9 @@ impl Runner {
     ) -> Result<bool> {
         self.require_changeable(mount, from).await?;
         let (store, scope) = (self.mounts.store(mount)?, self.fence.open(mount, from));
-        let writer = writer(&*store)?;
+        let writer = writer_of(&*store)?;
         let is_renamed = scope
-            .send(
-                || writer.unanswered(),
-                writer.rename_directory(from, to).err_into(),
-            )
+            .send(&*store, writer.rename_directory(from, to).err_into())
             .await?;
         if !is_renamed {
             writer.check_copyable(from).await?;

@@ -1,6 +1,6 @@
 //! Removes, renames and copies single objects.
 
-use super::{Activity, Runner, writer};
+use super::{Activity, Request, Runner};
 use crate::{
     change::{
         fence::Scope,
@@ -14,7 +14,8 @@ use forebay_types::{
     strict::is_columnar,
 };
 use forebay_ufs::{
-    Object, PART_SIZE, Request, UnderStore, copy_object, create_parent, has_same_bytes,
+    CopySource, Deletion, Object, PART_SIZE, UnderStore, copy_object, create_parent,
+    has_same_bytes, on_disk, writer_of,
 };
 use futures::{TryFutureExt as _, future::try_join};
 
@@ -203,10 +204,9 @@ impl Runner {
     /// of the old name over this one. A directory is renamed by a system call, which ends with its process.
     pub(crate) async fn await_earlier_rename(&self, mount: MountId, key: &[u8]) -> Result<()> {
         let store = &*self.side(mount, Side::Primary)?;
-        let writer = writer(store)?;
-        let is_native = writer.spares_later_versions(Request::Rename)
-            && !writer.spares_later_versions(Request::Delete);
-        if is_native && store.file_system_at(b"").await?.is_none() {
+        let can = writer_of(store)?.capabilities();
+        let is_native = can.has_safe_renames && !can.has_safe_deletes;
+        if is_native && on_disk::file_system_at(store, b"").await?.is_none() {
             self.fence.inherit(mount, key).await?;
             self.fence.give_way(mount, key).await;
         }
@@ -215,11 +215,10 @@ impl Runner {
 
     /// Whether the two stores have one and the same file under a key.
     async fn is_shared(&self, mount: MountId, key: &[u8]) -> Result<bool> {
-        let primary = self.side(mount, Side::Primary)?.identity(key).await?;
-        Ok(
-            primary.is_some()
-                && primary == self.side(mount, Side::Secondary)?.identity(key).await?,
-        )
+        let identity =
+            async |side| Result::Ok(on_disk::identity(&*self.side(mount, side)?, key).await?);
+        let primary = identity(Side::Primary).await?;
+        Ok(primary.is_some() && primary == identity(Side::Secondary).await?)
     }
 
     /// Returns what the steps have put under the second key.
@@ -242,16 +241,16 @@ impl Runner {
                 self.require_own_secondary(mount).await?;
             }
             let store = &*self.side(mount, side)?;
-            let writer = writer(store)?;
-            let missed = || writer.unanswered();
+            let writer = writer_of(store)?;
             match step {
                 Step::Delete(_, version) => {
-                    let delete = if why != Removal::Copied && side == Side::Primary {
-                        writer.delete_any(key, &version)
+                    let deletion = if why != Removal::Copied && side == Side::Primary {
+                        Deletion::Any(&version)
                     } else {
-                        writer.delete(key, &version)
+                        Deletion::Only(&version)
                     };
-                    match scope.send(missed, delete.err_into()).await {
+                    let delete = writer.delete(key, deletion);
+                    match scope.send(store, delete.err_into()).await {
                         // What was stored there since the copy is a new file.
                         Err(error) if error.code == Code::Stale && placed.is_some() => {}
                         deleted => deleted?,
@@ -266,7 +265,7 @@ impl Runner {
                     let kept = [dir, copy.as_bytes()].concat();
                     scope
                         .send(
-                            missed,
+                            store,
                             writer.rename(key, &version, &kept, &None.into()).err_into(),
                         )
                         .await?;
@@ -318,15 +317,14 @@ impl Runner {
             &*self.side(mount, side)?,
             self.has_two_stores(mount).then_some(side),
         );
-        let writer = writer(store)?;
-        let missed = || writer.unanswered();
+        let writer = writer_of(store)?;
         if side.is_some() {
             create_parent(store, to).await?;
         }
-        if version.size <= writer.max_copy() {
+        if version.size <= writer.capabilities().max_copy {
             return scope
                 .send(
-                    missed,
+                    store,
                     writer.rename(key, version, to, &replaces.into()).err_into(),
                 )
                 .await;
@@ -338,7 +336,10 @@ impl Runner {
             )
             .await?;
         match scope
-            .send(missed, writer.delete(key, version).err_into())
+            .send(
+                store,
+                writer.delete(key, Deletion::Only(version)).err_into(),
+            )
             .await
         {
             Err(error) if error.code != Code::Stale => Err(error),
@@ -469,16 +470,9 @@ impl Runner {
     pub(crate) async fn link(&self, file: &FileRef, key: &[u8]) -> Result<Fingerprint> {
         self.enter(file.mount, Activity::Changing).await?;
         let store = self.mounts.store(file.mount)?;
-        let (writer, scope) = (
-            writer(&*store)?,
-            self.scope(file.mount, key, Request::Delete).await?,
-        );
-        scope
-            .send(
-                || writer.unanswered(),
-                self.copy(file, None, (file.mount, key), None),
-            )
-            .await
+        let scope = self.scope(file.mount, key, Request::Delete).await?;
+        let copy = self.copy(file, None, (file.mount, key), None);
+        scope.send(&*store, copy).await
     }
 
     /// Copies a file of a volume: inside the store if it can, and by a worker otherwise. `uri`: that of the original's mount, if
@@ -491,20 +485,33 @@ impl Runner {
         replaces: Option<Fingerprint>,
     ) -> Result<Fingerprint> {
         let (target, condition) = (self.mounts.store(mount)?, &replaces.clone().into());
-        let (target, from, version) = (writer(&*target)?, &original.key[..], &original.fingerprint);
+        let (target, from, version) = (
+            writer_of(&*target)?,
+            &original.key[..],
+            &original.fingerprint,
+        );
         let inside = if original.mount == mount {
-            Some(target.copy(from, version, key, condition).await)
+            Some(
+                target
+                    .copy(CopySource::Key(from, condition), version, key)
+                    .await,
+            )
         } else if let Some(uri) = uri {
             // The credentials of the target must not fetch what those of the source cannot read.
             self.mounts.store(original.mount)?.stat(from).await?;
-            Some(target.import(uri, from, version, key, condition).await)
+            let source = CopySource::Mount {
+                uri,
+                key: from,
+                condition,
+            };
+            Some(target.copy(source, version, key).await)
         } else {
             None
         };
         match inside {
             Some(Err(error))
                 if matches!(error.code, Code::Unsupported | Code::PermissionDenied) => {}
-            Some(copied) => return Ok(copied?),
+            Some(copied) => return Ok(copied?.content),
             None => {}
         }
         if self.spec(mount)?.is_isolated() || self.spec(original.mount)?.is_isolated() {

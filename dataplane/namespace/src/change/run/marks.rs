@@ -2,10 +2,10 @@
 //!
 //! A mark is an empty directory below [`MARKS`], which every kind of store can hold, and tools for files skip.
 
-use super::{Runner, require_apart, writer};
+use super::{Runner, require_apart};
 use crate::error::{Error, Result};
 use forebay_types::{Code, MountId, Side};
-use forebay_ufs::{Depth, UnderStore, generation};
+use forebay_ufs::{Depth, Leftovers, UnderStore, generation, on_disk, writer_of};
 use futures::TryStreamExt as _;
 use std::{convert::Infallible, sync::Arc, time::Duration};
 use tokio::{sync::OwnedMutexGuard, time::Instant};
@@ -59,7 +59,7 @@ pub(super) async fn list(store: &dyn UnderStore) -> Result<Vec<String>> {
 }
 
 pub(super) async fn add(store: &dyn UnderStore, mark: &str) -> Result<()> {
-    let added = writer(store)?
+    let added = writer_of(store)?
         .create_directory(format!("{MARKS}{mark}/").as_bytes())
         .await;
     added.map_err(|error| {
@@ -68,9 +68,9 @@ pub(super) async fn add(store: &dyn UnderStore, mark: &str) -> Result<()> {
 }
 
 pub(super) async fn remove(store: &dyn UnderStore, mark: &str) {
-    if let Ok(writer) = writer(store)
+    if let Ok(writer) = writer_of(store)
         && let Err(error) = writer
-            .remove_directory(format!("{MARKS}{mark}/").as_bytes())
+            .remove_directory(format!("{MARKS}{mark}/").as_bytes(), Leftovers::Delete)
             .await
     {
         tracing::debug!(%error, "an obsolete mark stays");
@@ -156,7 +156,7 @@ impl Runner {
     pub(crate) async fn require_secondary_mounted(&self, mount: MountId) -> Result<()> {
         let (spec, secondary) = (self.spec(mount)?, &*self.side(mount, Side::Secondary)?);
         if let Some(uri) = spec.secondary().filter(|_| spec.is_secondary_writable())
-            && secondary.file_system_at(b"").await?.is_some()
+            && on_disk::file_system_at(secondary, b"").await?.is_some()
             && list(secondary).await?.is_empty()
         {
             // It may just be getting its mark.

@@ -1,4 +1,4 @@
-//! Sends the leader's changes to the stores of mounts. No other module has a [`StoreWriter`]. Callers hold the key locks.
+//! Sends the leader's changes to the stores of mounts. No other module has a [`StoreWriter`](forebay_ufs::StoreWriter). Callers hold the key locks.
 
 mod backups;
 mod directories;
@@ -11,6 +11,7 @@ mod turns;
 
 pub use backups::BackupWriter;
 pub(crate) use files::Removal;
+use forebay_ufs::writer_of;
 pub use marks::MARKS;
 pub(crate) use parts::Parts;
 pub(crate) use proof::{Anchor, probe, require_apart};
@@ -27,7 +28,7 @@ use forebay_meta::Meta;
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, Fingerprint, MountId, MountSpec, Side};
-use forebay_ufs::{Description, Request, StoreWriter, UnderStore, generation};
+use forebay_ufs::{Description, UnderStore, generation};
 use futures::{TryStreamExt as _, stream::BoxStream};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
@@ -49,28 +50,30 @@ pub(crate) struct Runner {
     shutdown: Shutdown,
 }
 
-fn writer(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
-    let none = || Error::new(Code::ReadOnly, "the under store can only be read");
-    store.writer().ok_or_else(none)
+/// A request that takes an object away.
+#[derive(Clone, Copy)]
+enum Request {
+    Delete,
+    Rename,
 }
 
 /// Fails for a key that the store would refuse or rewrite.
 pub(crate) fn check_key(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
-    Ok(writer(store)?.check_key(key)?)
+    Ok(writer_of(store)?.check_key(key)?)
 }
 
 /// The properties that a copy in this store would lack.
 pub(crate) fn drops(store: &dyn UnderStore, original: &Description) -> Result<Vec<&'static str>> {
-    Ok(writer(store)?.drops(original))
+    Ok(writer_of(store)?.relation(original).drops)
 }
 
 pub(crate) async fn enforces_conditions(store: &dyn UnderStore) -> Result<bool> {
-    Ok(writer(store)?.enforces_conditions().await?)
+    Ok(writer_of(store)?.enforces_conditions().await?)
 }
 
 /// Most bytes of a file.
 pub fn max_file_size(store: &dyn UnderStore) -> Option<u64> {
-    Some(store.writer()?.limits().size)
+    Some(store.writer()?.capabilities().limits.size)
 }
 
 impl Runner {
@@ -109,14 +112,14 @@ impl Runner {
     }
 
     /// A scope for requests that take away what was copied. Later leaders continue it unless the store protects other versions.
-    pub(super) async fn scope(
-        &self,
-        mount: MountId,
-        key: &[u8],
-        request: Request,
-    ) -> Result<Scope> {
+    async fn scope(&self, mount: MountId, key: &[u8], request: Request) -> Result<Scope> {
         let scope = self.fence.open(mount, key);
-        if writer(&*self.mounts.store(mount)?)?.spares_later_versions(request) {
+        let store = writer_of(&*self.mounts.store(mount)?)?.capabilities();
+        let is_safe = match request {
+            Request::Delete => store.has_safe_deletes,
+            Request::Rename => store.has_safe_renames,
+        };
+        if is_safe {
             return Ok(scope);
         }
         scope.recorded().await

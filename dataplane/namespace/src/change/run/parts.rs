@@ -1,47 +1,52 @@
 //! What only the clients of an S3 gateway ask of a store. None of it deletes an object.
 
-use super::{Activity, Runner, writer};
+use super::{Activity, Runner};
 use crate::error::{Error, Result};
 use forebay_proto::v1::{CopyTask, LocalPut, local_put::Part};
-use forebay_types::{Code, FileRef, Fingerprint, MountId, object::Receipt};
+use forebay_types::{
+    Code, FileRef, Fingerprint, MountId,
+    object::{Headers, Receipt},
+};
 use forebay_ufs::{
-    Description, Headers, ListedPart, ListedUpload, ObjectApi, Precondition, UnderStore, UploadId,
+    Completed, CopySource, Description, Leftovers, ListedPart, ListedUpload, PartContent,
+    Precondition, PropertiesFrom, Property, StoreWriter, UnderStore, Upload, writer_for_gateway,
 };
 use futures::{TryFutureExt as _, TryStreamExt as _};
 use std::ops::Range;
 use tokio::sync::mpsc;
 
-pub(crate) struct Parts<'a>(&'a dyn ObjectApi);
+pub(crate) struct Parts<'a>(&'a dyn StoreWriter);
 
 impl Parts<'_> {
     pub(crate) fn of(store: &dyn UnderStore) -> Result<Parts<'_>> {
-        let none = || {
-            Error::new(
-                Code::Unsupported,
-                "the store takes no objects from a gateway",
-            )
-        };
-        writer(store)?.object_api().map(Parts).ok_or_else(none)
+        Ok(Parts(writer_for_gateway(store)?))
     }
 
     pub(crate) async fn start_parts(self, key: &[u8], headers: &Headers) -> Result<String> {
-        Ok(self.0.start_parts(key, headers).await?)
+        let properties = PropertiesFrom::Client {
+            headers,
+            original: None,
+        };
+        Ok(self.0.create_upload(key, properties).await?.id)
     }
 
     pub(crate) async fn join_parts(
         self,
-        upload: UploadId<'_>,
-        parts: &[(u32, String)],
+        upload: &Upload,
+        parts: &[forebay_ufs::Part],
         condition: Option<&Precondition>,
-    ) -> Result<(Fingerprint, Headers)> {
-        Ok(self.0.join_parts(upload, parts, condition).await?)
+    ) -> Result<Completed> {
+        Ok(self.0.complete_upload(upload, parts, condition).await?)
     }
 
-    pub(crate) async fn drop_parts(self, upload: UploadId<'_>) -> Result<()> {
-        Ok(self.0.drop_parts(upload).await?)
+    pub(crate) async fn drop_parts(self, upload: &Upload) -> Result<()> {
+        if self.0.abort_upload(upload).await? {
+            return Ok(());
+        }
+        Err(Error::new(Code::NotFound, "no such upload"))
     }
 
-    pub(crate) async fn list_parts(self, upload: UploadId<'_>) -> Result<Vec<ListedPart>> {
+    pub(crate) async fn list_parts(self, upload: &Upload) -> Result<Vec<ListedPart>> {
         Ok(self.0.list_parts(upload).await?)
     }
 
@@ -50,19 +55,19 @@ impl Parts<'_> {
     }
 
     pub(crate) async fn prune(self, prefix: &[u8]) -> Result<()> {
-        Ok(self.0.prune(prefix).await?)
+        Ok(self.0.remove_directory(prefix, Leftovers::Keep).await?)
     }
 
     pub(crate) fn leads_to(self, key: &[u8], object: &Description) -> bool {
-        self.0.leads_to(key, object)
+        self.0.relation(object).keys.iter().any(|own| own == key)
     }
 
     pub(crate) fn has_tags(self) -> bool {
-        self.0.has_tags()
+        self.0.capabilities().has_tags
     }
 
     pub(crate) async fn set_tags(self, key: &[u8], tags: &str) -> Result<()> {
-        Ok(self.0.set_tags(key, tags).await?)
+        Ok(self.0.set_property(key, Property::Tags(tags)).await?)
     }
 }
 
@@ -76,41 +81,49 @@ impl Runner {
     ) -> Result<Receipt> {
         self.enter(mount, Activity::Changing).await?;
         let store = &*self.mounts.store(mount)?;
-        let (writer, api) = (writer(store)?, Parts::of(store)?.0);
-        if !api.copies(original.0) {
+        let writer = writer_for_gateway(store)?;
+        if !writer.relation(original.0).can_copy {
             return Err(Error::new(
                 Code::Unsupported,
                 "the source is in another store",
             ));
         }
         let scope = self.fence.open(mount, key).recorded().await?;
-        scope
-            .send(
-                || writer.unanswered(),
-                api.copy_object(original, key, headers).err_into(),
-            )
-            .await
+        let copy = writer.copy(CopySource::Described(original.0, headers), original.1, key);
+        scope.send(store, copy.err_into()).await
     }
 
     /// The same from a range to a part.
     pub(crate) async fn copy_to_part(
         &self,
-        original: (&Description, &Fingerprint),
+        (source, original): (&FileRef, &Description),
         range: Range<u64>,
         (mount, key): (MountId, &[u8]),
         part: &Part,
     ) -> Result<Receipt> {
-        let (store, upload) = (
-            &*self.mounts.store(mount)?,
-            UploadId {
-                key,
-                id: &part.upload,
-            },
-        );
-        Ok(Parts::of(store)?
-            .0
-            .copy_to_part(original, range, (upload, part.number))
-            .await?)
+        let store = &*self.mounts.store(mount)?;
+        let upload = &Upload::with_id(key, &part.upload);
+        let content = PartContent::Copied {
+            original: Some(original),
+            version: &source.fingerprint,
+            range,
+        };
+        let copied = writer_for_gateway(store)?
+            .upload_part(upload, part.number, content)
+            .await?;
+        // Some stores ignore the conditions of parts.
+        let now = self
+            .mounts
+            .store(source.mount)?
+            .version(&source.key)
+            .await?;
+        if now.as_ref() != Some(&source.fingerprint) {
+            return Err(Error::new(
+                Code::Stale,
+                "the source has changed while it was copied",
+            ));
+        }
+        Ok(copied.into())
     }
 
     /// Has a worker upload a range of a file, as it would the body of a request.

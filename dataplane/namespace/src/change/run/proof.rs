@@ -1,6 +1,5 @@
 //! Has stores show what their addresses do not: what they enforce, and that a copy is somewhere else than its source.
 
-use super::writer;
 use crate::{
     error::{Error, Result},
     sync::events::check_feed,
@@ -11,7 +10,9 @@ use forebay_types::{
     Code, Fingerprint, MountSpec, MovePolicy, Side,
     mount_option::{LOCKS, LOCKS_CLUSTER},
 };
-use forebay_ufs::{Depth, PROBE_PREFIX, Precondition, UnderStore};
+use forebay_ufs::{
+    Deletion, Depth, NewObject, PROBE_PREFIX, Precondition, UnderStore, on_disk, writer_of,
+};
 use futures::TryStreamExt as _;
 use std::{
     ffi::OsStr,
@@ -69,8 +70,10 @@ type Place<'a> = (&'a dyn UnderStore, &'a [u8]);
 /// Fails if an empty object that is put into one place shows in the other: directly, or with [`Depth::Recursive`] anywhere below.
 pub(crate) async fn require_apart(written: Place<'_>, seen: Place<'_>, depth: Depth) -> Result<()> {
     let name = format!("{PROBE_PREFIX}{}", uuid::Uuid::new_v4().simple());
-    let (writer, key) = (writer(written.0)?, [written.1, name.as_bytes()].concat());
-    let probe = writer.put(&key, Bytes::new(), &Precondition::Absent).await;
+    let (writer, key) = (writer_of(written.0)?, [written.1, name.as_bytes()].concat());
+    let probe = writer
+        .put(NewObject::new(&key, Bytes::new(), &Precondition::Absent))
+        .await;
     let probe = probe.map_err(|error| {
         Error::from(error).context("cannot prove that source and target are different places")
     })?;
@@ -93,7 +96,7 @@ pub(crate) async fn require_apart(written: Place<'_>, seen: Place<'_>, depth: De
                 .await
         }
     };
-    writer.delete(&key, &probe).await?;
+    writer.delete(&key, Deletion::Only(&probe.content)).await?;
     if is_seen? {
         return Err(Error::new(
             Code::InvalidArgument,
@@ -109,12 +112,6 @@ pub(crate) struct Anchor {
     file_system: Option<String>,
     /// The root of a directory store, and the mount points below it.
     shares: (PathBuf, Vec<PathBuf>),
-}
-
-fn primary(store: &dyn UnderStore) -> &dyn UnderStore {
-    store
-        .side(Side::Primary)
-        .map_or(store, |primary| &**primary)
 }
 
 fn mount_table() -> Result<MountTable> {
@@ -136,7 +133,7 @@ fn unmounted() -> Error {
 impl Anchor {
     pub(crate) async fn of(target: &dyn UnderStore, key: Bytes) -> Result<Anchor> {
         let mut shares = (PathBuf::new(), Vec::new());
-        if let Some(root) = primary(target).real_root().await? {
+        if let Some(root) = on_disk::real_root(target).await? {
             let below = mount_table()?
                 .points()
                 .filter(|point| point.starts_with(&root) && *point != root)
@@ -146,14 +143,14 @@ impl Anchor {
         }
         Ok(Anchor {
             shares,
-            file_system: target.file_system_at(&key).await?,
+            file_system: on_disk::file_system_at(target, &key).await?,
             key,
         })
     }
 
     /// Fails if a disk or share was unmounted since.
     pub(crate) async fn require_mounted(&self, target: &dyn UnderStore) -> Result<()> {
-        if target.file_system_at(&self.key).await? == self.file_system {
+        if on_disk::file_system_at(target, &self.key).await? == self.file_system {
             return Ok(());
         }
         Err(unmounted())
@@ -166,7 +163,7 @@ impl Anchor {
         copy: &Fingerprint,
         source: &Fingerprint,
     ) -> Result<()> {
-        let links = primary(target).links(key).await?;
+        let links = on_disk::links(target, key).await?;
         // In a file system, a fingerprint has the number of its inode.
         if self.file_system.is_some() && copy == source || links.iter().any(|link| link.key == key)
         {

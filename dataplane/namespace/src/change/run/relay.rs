@@ -1,10 +1,13 @@
 //! Uploads by the leader itself, of bytes that no worker may have: backups, and clones of isolated Datasets (decision 26).
 
-use super::{Runner, writer};
+use super::Runner;
 use crate::error::Result;
 use bytes::Bytes;
 use forebay_types::{FileRef, Fingerprint, MountId};
-use forebay_ufs::{Description, LargePart, PART_SIZE, Precondition, StoreWriter};
+use forebay_ufs::{
+    Content, Description, Detail, LargePart, NewObject, PART_SIZE, PartContent, Precondition,
+    PropertiesFrom, StoreWriter, writer_of,
+};
 use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream::BoxStream};
 use std::ops::Range;
 
@@ -47,23 +50,31 @@ pub(super) async fn upload<'a>(
 ) -> Result<Fingerprint> {
     if size <= PART_SIZE {
         let content = Slice(read, 0..size).whole().await?;
-        return Ok(target.put_with(key, content, original, condition).await?);
+        let copy = NewObject::new(key, content, condition).copy_of(original);
+        return Ok(target.put(copy).await?.content);
     }
-    let part_size = target.limits().part_size(size)?;
-    let upload = &target.create_upload_with(key, original).await?;
+    let part_size = target.capabilities().limits.part_size(size)?;
+    let upload = &target
+        .create_upload(key, PropertiesFrom::Original(original))
+        .await?;
     let stored = async {
         let mut parts = Vec::new();
-        for (start, number) in (0..size).step_by(part_size as usize).zip(0..) {
+        for (start, number) in (0..size).step_by(part_size as usize).zip(1..) {
             let slice = Slice(read, start..size.min(start + part_size));
-            parts.push(if part_size == PART_SIZE {
-                target
-                    .upload_part(upload, number, slice.whole().await?)
-                    .await?
+            let content = if part_size == PART_SIZE {
+                Content::Whole(slice.whole().await?)
             } else {
-                target.upload_large_part(upload, number, &slice).await?
-            });
+                Content::Large(&slice)
+            };
+            parts.push(
+                target
+                    .upload_part(upload, number, PartContent::Sent(content))
+                    .await?,
+            );
         }
-        target.complete_upload(upload, &parts, condition).await
+        target
+            .complete_upload(upload, &parts, Some(condition))
+            .await
     };
     let stored = stored.await;
     if stored.is_err()
@@ -71,7 +82,7 @@ pub(super) async fn upload<'a>(
     {
         tracing::warn!(%error, "parts of a failed upload remain in the under store");
     }
-    Ok(stored?)
+    Ok(stored?.version)
 }
 
 impl Runner {
@@ -96,11 +107,13 @@ impl Runner {
                 .try_flatten_stream()
                 .boxed()
         };
-        let original = source.describe_file(&file.key, &file.fingerprint).await?;
+        let original = source
+            .describe(&file.key, Some(&file.fingerprint), Detail::All)
+            .await?;
         upload(
             (&read, file.size()),
             &original,
-            (writer(target)?, key),
+            (writer_of(target)?, key),
             condition,
         )
         .await

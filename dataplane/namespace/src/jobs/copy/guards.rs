@@ -8,7 +8,10 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{Code, FileKind, Ino, MountId, Name, Side};
-use forebay_ufs::{Depth, Identity, UnderStore};
+use forebay_ufs::{
+    Depth, UnderStore,
+    on_disk::{self, Identity},
+};
 use futures::TryStreamExt as _;
 use std::{
     collections::{HashMap, HashSet},
@@ -133,7 +136,7 @@ impl Guards {
             }
         }
         for side in sides {
-            for link in runner.side(from.mount, side)?.links(&from.key).await? {
+            for link in on_disk::links(&*runner.side(from.mount, side)?, &from.key).await? {
                 if link.key.len() >= from.key.len() {
                     guards
                         .links
@@ -159,11 +162,8 @@ async fn identity(context: &Context, dir: Ino) -> Result<Option<Identity>> {
     else {
         return Ok(None);
     };
-    Ok(context
-        .mounts
-        .store(mount)?
-        .identity(state.prefix.strip_suffix(b"/").unwrap_or_default())
-        .await?)
+    let key = state.prefix.strip_suffix(b"/").unwrap_or_default();
+    Ok(on_disk::identity(&*context.mounts.store(mount)?, key).await?)
 }
 
 /// Fails if a link or bind mount in the target would make a copy replace another one, or a source.

@@ -12,6 +12,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_meta::Meta;
 use forebay_types::{Attr, FileKind, Ino, Name};
+use forebay_ufs::Detail;
 use futures::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
     future::BoxFuture,
@@ -60,7 +61,7 @@ impl Item {
                 stored(context, self.from.0, &self.from.1)?,
                 stored(context, above, &self.to.1)?,
             ] {
-                match from.store.describe(&from.key).await {
+                match from.store.describe(&from.key, None, Detail::All).await {
                     // The directories of a bucket have no properties.
                     Err(error) if !error.code.is_transient() => {}
                     original => {

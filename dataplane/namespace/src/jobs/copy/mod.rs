@@ -26,6 +26,7 @@ use file::FileCopier;
 use forebay_proto::v1::{self, CopyRequest, CopyTask};
 use forebay_service::audit::Entry;
 use forebay_types::{ByteSize, Code, FileKind, Fingerprint, Ino, Name, Op, policy::is_within};
+use forebay_ufs::Detail;
 use futures::{FutureExt as _, TryStreamExt as _};
 use guards::{Guards, require_distinct, stored};
 use items::{Above, Item};
@@ -225,7 +226,9 @@ impl Requested {
             && !self.skips(item)
             && let Ok(store) = context.mounts.store(source.mount)
             && let Some(to) = stored(context, top.above(context).await?, &top.to.1)?
-            && let Ok(original) = store.describe_file(&source.key, &source.fingerprint).await
+            && let Ok(original) = store
+                .describe(&source.key, Some(&source.fingerprint), Detail::All)
+                .await
         {
             job.dropped(drops(&*to.store, &original)?);
         }

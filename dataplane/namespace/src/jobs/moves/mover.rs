@@ -18,7 +18,7 @@ use bytes::Bytes;
 use forebay_meta::{Command, Relocate, Relocation, RelocationState};
 use forebay_proto::v1::{CopyTask, MoveStatus, copy_task::Store};
 use forebay_types::{Code, FileRef, Fingerprint, Ino, Name, Op, Side};
-use forebay_ufs::Object;
+use forebay_ufs::{Object, on_disk};
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 
@@ -256,7 +256,7 @@ impl Mover<'_> {
 
     /// Fails if a copy under this key would also have another one.
     async fn require_unlinked(&self, key: &[u8]) -> Result<()> {
-        let links = self.route.target()?.links(key).await?;
+        let links = on_disk::links(&*self.route.target()?, key).await?;
         match links
             .iter()
             .find(|link| link.key.len() < key.len() && link.target.is_some())

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use forebay_meta::{Command, Relocation, RelocationState};
 use forebay_proto::v1::MoveStatus;
 use forebay_types::{Ino, MountId, MovePolicy};
-use forebay_ufs::{Depth, Object, UnderStore};
+use forebay_ufs::{Depth, Detail, Object, UnderStore, on_disk};
 use futures::{
     StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
@@ -78,7 +78,7 @@ impl Route<'_> {
     pub(super) async fn find_links(&mut self) -> Result<()> {
         self.linked.clear();
         if self.policy.delete_source_after.is_some() {
-            for link in self.source()?.links(b"").await? {
+            for link in on_disk::links(&*self.source()?, b"").await? {
                 let target = link.target.filter(|_| link.is_listed);
                 self.linked.extend(target.into_iter().chain([link.key]));
             }
@@ -144,7 +144,10 @@ impl Route<'_> {
             }
         }
         if let Some(job) = dry_run.filter(|_| found == Standing::Wanted)
-            && let Ok(original) = self.source()?.describe(&source.key).await
+            && let Ok(original) = self
+                .source()?
+                .describe(&source.key, None, Detail::All)
+                .await
         {
             job.dropped(drops(&*target, &original)?);
         }

@@ -15,7 +15,7 @@ use crate::{
 };
 use forebay_meta::{Command, DirState, Invalidated, UfsEntry, UfsKind};
 use forebay_types::{Code, Ino, MountId, Name};
-use forebay_ufs::UnderStore;
+use forebay_ufs::{UnderStore, on_disk};
 use forebay_ufs_spec::{claim, hdfs, local, store_of};
 use futures::{TryFutureExt as _, future::join_all};
 use std::collections::HashMap;
@@ -197,7 +197,10 @@ impl Comparer {
         let key = |name: &Name| [&dir.prefix, name.as_bytes()].concat();
         let keys = names.iter().map(|(name, _)| key(name)).collect();
         // After an error, each name gets an answer of its own.
-        if let Ok(Some(page)) = self.ask(dir, store.list_keys(keys).err_into()).await {
+        if let Ok(Some(page)) = self
+            .ask(dir, on_disk::list_keys(store, keys).err_into())
+            .await
+        {
             let entries = name_page(&dir.prefix, page).entries.into_iter();
             let mut found: HashMap<_, _> = entries.map(|it| (it.name, it.kind)).collect();
             return names

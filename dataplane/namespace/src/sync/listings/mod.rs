@@ -29,7 +29,7 @@ use bytes::Bytes;
 use forebay_meta::{Command, DirState, Problem, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, Name};
-use forebay_ufs::{Depth, ListPage, UnderStore};
+use forebay_ufs::{Depth, ListPage, UnderStore, on_disk};
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
     future::OptionFuture,
@@ -358,7 +358,7 @@ impl Listings {
                 })
                 .await?;
         }
-        let file_system = store.file_system();
+        let file_system = on_disk::file_system(&*store);
         if let Some(id) = file_system
             && self.context.meta.file_system(mount_id)?.as_ref() != Some(&id)
         {

@@ -108,7 +108,7 @@ impl WriteProtocol for Azure {
     }
 
     fn mark_of<'a>(&self, upload: &'a str) -> Option<&'a str> {
-        upload.split(SCOPE_MARK).next()
+        Some(mark_in(upload))
     }
 
     fn has_uploads(&self) -> bool {
@@ -168,9 +168,9 @@ impl WriteProtocol for Azure {
                 .with_header(SOURCE_IF_MATCH, &version.etag)?,
             Change::CompleteUpload { upload, parts, .. } => put()
                 .with_query("comp", b"blocklist")
-                .with_body(list(parts))
+                .with_body(list(upload, parts))
                 .with_patience(completion_patience(parts))
-                .with_header(MARK, &upload.mark)?,
+                .with_header(MARK, mark_in(&upload.id))?,
             Change::Copy { from, version, .. } => {
                 let source = format!("{endpoint}{}", Draft::path(&endpoint.base, from));
                 put()
@@ -189,9 +189,8 @@ impl WriteProtocol for Azure {
         }))
     }
 
-    fn part(&self, upload: &Upload, number: u32, _response: &HeaderMap) -> Option<Part> {
-        let id = block_id(upload, number);
-        Some(Part { number, id })
+    fn etag_of_part(&self, upload: &Upload, number: u32, _: &HeaderMap) -> Option<String> {
+        Some(block_id(upload, number))
     }
 
     fn copy_state(&self, headers: &HeaderMap) -> CopyState {
@@ -223,15 +222,21 @@ pub(super) fn authorize_source(request: &mut Draft) {
     }
 }
 
-/// Valid Base64, as the service demands, of the same length for all blocks.
-fn block_id(upload: &Upload, number: u32) -> String {
-    format!("{}{number:08x}", upload.mark)
+fn mark_in(upload: &str) -> &str {
+    upload
+        .split_once(SCOPE_MARK)
+        .map_or(upload, |(mark, _)| mark)
 }
 
-fn list(parts: &[Part]) -> Bytes {
+/// Valid Base64, as the service demands, of the same length for all blocks. Released versions count them from 0.
+fn block_id(upload: &Upload, number: u32) -> String {
+    format!("{}{:08x}", mark_in(&upload.id), number.saturating_sub(1))
+}
+
+fn list(upload: &Upload, parts: &[Part]) -> Bytes {
     let blocks = parts
         .iter()
-        .map(|Part { id, .. }| format!("<Latest>{id}</Latest>"));
+        .map(|part| format!("<Latest>{}</Latest>", block_id(upload, part.number)));
     let blocks: String = blocks.collect();
     format!("<BlockList>{blocks}</BlockList>").into()
 }

@@ -6,8 +6,8 @@ use super::{
     tree::{Tree, object},
     uploads::Uploads,
 };
-use crate::description::Description;
 use crate::{
+    description::{Description, Detail},
     error::{Error, Result},
     location::Location,
     options::Options,
@@ -62,7 +62,15 @@ impl UnderStore for HdfsStore {
         Err(HdfsStore::missing(key))
     }
 
-    async fn describe(&self, key: &[u8]) -> Result<Description> {
+    async fn describe(
+        &self,
+        key: &[u8],
+        _: Option<&Fingerprint>,
+        detail: Detail,
+    ) -> Result<Description> {
+        if detail == Detail::Shown {
+            return Ok(Description::default());
+        }
         self.tree.counter.stat();
         let place = self.tree.path(key).ok_or_else(|| HdfsStore::missing(key))?;
         let status = self
@@ -132,6 +140,11 @@ impl UnderStore for HdfsStore {
     }
 
     fn requests(&self) -> Requests {
-        self.tree.counter.get()
+        let requests = self.tree.counter.get();
+        // The client library does not say whether a failed call has reached the NameNode.
+        Requests {
+            unanswered: requests.retried,
+            ..requests
+        }
     }
 }

@@ -55,7 +55,7 @@ impl Uploads {
     ) -> Result<String> {
         let whole = Staged::create(tree, &target, model).await?;
         let id = whole.name().to_owned();
-        let (next, mut progress) = watch::channel(0);
+        let (next, mut progress) = watch::channel(1);
         let upload = OpenUpload {
             tree: tree.clone(),
             target,
@@ -129,7 +129,7 @@ impl OpenUpload {
     /// Closes the file, which must have exactly this number of parts.
     pub(super) async fn finish(&self, parts: usize) -> Result<Staged> {
         let whole = self.take(&mut *self.files.lock().await)?;
-        let written = *self.next.borrow();
+        let written = *self.next.borrow() - 1;
         if written as usize != parts {
             return Err(self.invalid(&format!("{written} of {parts} parts were written")));
         }

@@ -13,11 +13,13 @@ use crate::{
     description::Description,
     error::{Error, Result},
     retry::{Attempts, Failure, Retry},
-    writer::{Part, Precondition, Request, StoreWriter, Upload},
+    writer::{
+        Capabilities, Completed, CopySource, Deletion, Leftovers, Limits, NewObject, Part,
+        PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload, unable,
+    },
 };
 use async_trait::async_trait;
-use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, object::Receipt};
 use hdfs_native::{Client, client::FileStatus};
 use std::sync::Arc;
 
@@ -35,18 +37,15 @@ impl HdfsStore {
         })
     }
 
-    async fn start_upload(&self, key: &[u8], model: &str) -> Result<Upload> {
-        let model = self.tree.file(model).await?.map(Arc::new);
-        let id = self
-            .uploads
-            .start(&self.tree, self.target(key)?, model)
-            .await?;
-        Ok(Upload {
-            key: Bytes::copy_from_slice(key),
-            id,
-            mark: String::new(),
-            original: None,
-        })
+    /// The path of the file of this HDFS that a new one is a copy of.
+    fn original<'a>(&self, properties: PropertiesFrom<'a>) -> Result<Option<&'a str>> {
+        match properties {
+            PropertiesFrom::Original(original) if original.service == self.tree.host => {
+                Ok(Some(&original.place))
+            }
+            PropertiesFrom::Original(_) | PropertiesFrom::Replaced => Ok(None),
+            PropertiesFrom::Client { .. } => Err(unable("take objects from a gateway")),
+        }
     }
 
     /// Deletes the staged files of a directory that has nothing else: listings show it as empty.
@@ -78,6 +77,23 @@ impl HdfsStore {
 
 #[async_trait]
 impl StoreWriter for HdfsStore {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            limits: Limits::NONE,
+            max_copy: u64::MAX,
+            copies_parts: false,
+            creates_exclusively: true,
+            has_safe_deletes: false,
+            has_safe_renames: true,
+            has_tags: false,
+            serves_gateways: false,
+        }
+    }
+
+    fn relation(&self, object: &Description) -> Relation {
+        Relation::foreign(object.dropped_by(&self.tree.host, false))
+    }
+
     fn check_key(&self, key: &[u8]) -> Result<()> {
         self.target(key).map(drop)
     }
@@ -86,19 +102,10 @@ impl StoreWriter for HdfsStore {
         Ok(false)
     }
 
-    fn spares_later_versions(&self, request: Request) -> bool {
-        request == Request::Rename
-    }
-
-    fn unanswered(&self) -> u64 {
-        self.tree.counter.get().retried
-    }
-
-    fn drops(&self, original: &Description) -> Vec<&'static str> {
-        original.dropped_by(&self.tree.host, false)
-    }
-
-    async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
+    async fn set_property(&self, key: &[u8], property: Property<'_>) -> Result<()> {
+        let Property::Mode(original) = property else {
+            return Err(unable("keep tags"));
+        };
         let Some(mode) = original.mode.filter(|_| original.service == self.tree.host) else {
             return Ok(());
         };
@@ -107,26 +114,22 @@ impl StoreWriter for HdfsStore {
         self.tree.change("write", path, set).await
     }
 
-    async fn creates_exclusively(&self) -> Result<bool> {
-        Ok(true)
-    }
-
-    async fn put(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (tree, target) = (&self.tree, self.target(key)?);
-        let model = match condition {
-            Precondition::Absent => None,
-            Precondition::Version(version) => Some(tree.expect(&target, version).await?),
+    async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let tree = &self.tree;
+        let target = self.target(object.key)?;
+        let condition = object.required_condition()?;
+        let model = match (self.original(object.properties)?, condition) {
+            (Some(original), _) => tree.file(original).await?,
+            (None, Precondition::Absent) => None,
+            (None, Precondition::Version(version)) => Some(tree.expect(&target, version).await?),
         };
-        let (model, mut attempts) = (model.map(Arc::new), Attempts::default());
+        let content = object.content.whole()?;
+        let model = model.map(Arc::new);
+        let mut attempts = Attempts::default();
         loop {
             let staged = Staged::create(tree, &target, model.clone()).await?;
             match async { staged.write(content.clone()).await?.close().await }.await {
-                Ok(staged) => return staged.publish(condition).await,
+                Ok(staged) => return Ok(staged.publish(condition).await?.into()),
                 Err(error) if error.code.is_transient() => {
                     let failure = Failure {
                         error,
@@ -140,87 +143,70 @@ impl StoreWriter for HdfsStore {
         }
     }
 
-    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        self.start_upload(key, &self.target(key)?).await
+    async fn create_upload(&self, key: &[u8], properties: PropertiesFrom<'_>) -> Result<Upload> {
+        let target = self.target(key)?;
+        let model = self.original(properties)?.unwrap_or(&target);
+        let model = self.tree.file(model).await?.map(Arc::new);
+        let id = self.uploads.start(&self.tree, target, model).await?;
+        Ok(Upload::with_id(key, &id))
     }
 
-    async fn put_with(
+    async fn upload_part(
         &self,
-        key: &[u8],
-        content: Bytes,
-        original: &Description,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        if original.service != self.tree.host {
-            return self.put(key, content, condition).await;
-        }
-        let model = self.tree.file(&original.place).await?.map(Arc::new);
-        let staged = Staged::create(&self.tree, &self.target(key)?, model).await?;
-        staged
-            .write(content)
-            .await?
-            .close()
-            .await?
-            .publish(condition)
-            .await
-    }
-
-    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
-        if original.service != self.tree.host {
-            return self.create_upload(key).await;
-        }
-        self.start_upload(key, &original.place).await
-    }
-
-    async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
+        upload: &Upload,
+        number: u32,
+        content: PartContent<'_>,
+    ) -> Result<Part> {
+        let content = content.sent()?.whole()?;
         let Some(open) = self.uploads.get(&upload.id) else {
             return Err(dropped(&self.tree, &self.target(&upload.key)?));
         };
         open.write(number, content).await?;
-        let id = number.to_string();
-        Ok(Part { number, id })
+        Ok(Part::new(number, ""))
     }
 
     async fn complete_upload(
         &self,
         upload: &Upload,
         parts: &[Part],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
+        condition: Option<&Precondition>,
+    ) -> Result<Completed> {
+        let condition = condition.ok_or_else(|| unable("store a file without a condition"))?;
         let Some(open) = self.uploads.remove(&upload.id) else {
             return Err(dropped(&self.tree, &self.target(&upload.key)?));
         };
-        open.finish(parts.len()).await?.publish(condition).await
+        let staged = open.finish(parts.len()).await?;
+        Ok(staged.publish(condition).await?.into())
     }
 
-    async fn abort_upload(&self, upload: &Upload) -> Result<()> {
+    async fn abort_upload(&self, upload: &Upload) -> Result<bool> {
         self.uploads.remove(&upload.id);
         if upload.id.contains('/') || !is_staged(&upload.id) {
-            return Ok(());
+            return Ok(false);
         }
         let path = sibling(&self.target(&upload.key)?, &upload.id);
-        self.tree.delete(&path).await
+        self.tree.delete(&path).await.map(|()| true)
     }
 
     /// HDFS cannot copy, so the bytes pass through this process.
     async fn copy(
         &self,
-        from: &[u8],
+        from: CopySource<'_>,
         expected: &Fingerprint,
         to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
+    ) -> Result<Receipt> {
+        let (from, condition) = from.own()?;
         let source = Arc::new(self.tree.expect(&self.target(from)?, expected).await?);
         let staged = Staged::create(&self.tree, &self.target(to)?, Some(source.clone())).await?;
         let staged = append(&self.tree, staged, &source).await?;
-        staged.close().await?.publish(condition).await
+        Ok(staged.close().await?.publish(condition).await?.into())
     }
 
-    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
+    async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
         let (tree, path) = (&self.tree, &self.target(key)?);
         let mut attempts = Attempts::default();
         while let Some(found) = tree.file(path).await? {
-            if fingerprint(&found) != *expected {
+            if fingerprint(&found) != *deletion.expected() {
                 return Err(tree.changed(path));
             }
             let delete = |client: Client| async move { client.delete(path, false).await };
@@ -277,7 +263,7 @@ impl StoreWriter for HdfsStore {
         self.tree.create_directory(&self.target(prefix)?).await
     }
 
-    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
+    async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {
         let path = self.target(prefix)?;
         // The same call would delete a file.
         if !self.tree.status(&path).await?.is_some_and(|it| it.isdir) {

@@ -1,5 +1,7 @@
 //! A repository of the Hugging Face Hub at one commit, read as `huggingface_hub` reads it without Xet (decision 78).
 
+pub use store::commit_of;
+
 use crate::{
     descriptor::Descriptor,
     environment::{self, variable},

@@ -29,7 +29,7 @@ use http::{StatusCode, response::Parts};
 use quick_cache::sync::Cache;
 use reqwest::Url;
 use serde::de::DeserializeOwned;
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{any::Any, ops::Range, sync::Arc, time::Duration};
 use tokio::sync::OnceCell;
 
 const MAX_DOCUMENT_BYTES: usize = 24 << 20;
@@ -333,6 +333,14 @@ impl Ranges for Hub {
     }
 }
 
+/// The commit that a repository shows. `None`: the store is none.
+pub async fn commit_of(store: &dyn UnderStore) -> Result<Option<String>> {
+    match (store as &dyn Any).downcast_ref() {
+        Some(HubStore(hub)) => Ok(Some(hub.commit(PATIENCE).await?.0.clone())),
+        None => Ok(None),
+    }
+}
+
 #[async_trait]
 impl UnderStore for HubStore {
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
@@ -370,10 +378,6 @@ impl UnderStore for HubStore {
 
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
         reading::read(self.0.clone(), Bytes::copy_from_slice(key), range, expected).await
-    }
-
-    async fn commit(&self) -> Result<Option<String>> {
-        Ok(Some(self.0.commit(PATIENCE).await?.0.clone()))
     }
 
     async fn probe(&self) -> Result<()> {

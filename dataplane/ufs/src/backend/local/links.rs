@@ -3,7 +3,7 @@
 use super::{root::Root, writer::at};
 use crate::{
     error::{Error, Result},
-    under_store::{Identity, Link},
+    on_disk::{Identity, Link},
 };
 use bytes::Bytes;
 use forebay_types::Code;

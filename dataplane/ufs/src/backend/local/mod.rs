@@ -19,11 +19,12 @@ use forebay_types::{Code, Credentials};
 use forebay_ufs_spec::claim;
 use std::sync::Arc;
 
-mod api;
 mod file;
 mod inotify;
 mod links;
 mod modes;
+mod on_disk;
+mod parts;
 mod reading;
 mod root;
 mod store;

@@ -1,9 +1,9 @@
 //! A directory as an [`UnderStore`].
 
 use super::{
-    file::{failed, file_system, has_entries, is_absent, mount_of, object, usable},
+    file::{failed, file_system, has_entries, is_absent, object, usable},
     inotify::Inotify,
-    links, modes,
+    modes,
     reading::Reading,
     root::{LISTING, Root},
     threads::{Threads, ended_early},
@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     counter::Counter,
-    description::Description,
+    description::{Description, Detail},
     error::{Error, Result},
     events::ChangeSource,
-    under_store::{Body, Depth, Identity, Link, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
     writer::StoreWriter,
 };
 use async_trait::async_trait;
@@ -117,7 +117,7 @@ impl LocalStore {
     }
 
     /// Blocks. Waking a thread costs more than a `stat`, so one looks for all keys.
-    fn find_all(&self, keys: Vec<Vec<u8>>) -> Result<ListPage> {
+    pub(super) fn find_all(&self, keys: Vec<Vec<u8>>) -> Result<ListPage> {
         let (root, mut page, wanted) = (self.open_root()?, ListPage::default(), keys.len());
         for key in keys {
             self.counter.stat();
@@ -145,6 +145,14 @@ impl LocalStore {
         Ok(page)
     }
 
+    pub(crate) fn file_system(&self) -> Option<String> {
+        self.file_system.lock().clone()
+    }
+
+    pub(crate) fn expect_file_system(&self, id: &str) {
+        *self.file_system.lock() = Some(id.to_owned());
+    }
+
     /// Refuses to write into the bare mount point of a disk or share.
     pub(super) fn require_mounted(&self) -> Result<()> {
         let root = self.open_root()?;
@@ -156,7 +164,7 @@ impl LocalStore {
     }
 
     /// As [`LocalStore::path`], with the root for the empty key.
-    fn path_or_root(&self, key: &[u8]) -> Result<PathBuf> {
+    pub(super) fn path_or_root(&self, key: &[u8]) -> Result<PathBuf> {
         if key.is_empty() {
             Ok(self.root.path.to_path_buf())
         } else {
@@ -224,13 +232,6 @@ impl UnderStore for LocalStore {
         stream::once(begin).map_ok(pages).try_flatten().boxed()
     }
 
-    async fn list_keys(&self, keys: Vec<Vec<u8>>) -> Result<Option<ListPage>> {
-        let store = self.clone();
-        self.threads
-            .run(move || store.find_all(keys).map(Some))
-            .await
-    }
-
     async fn stat(&self, key: &[u8]) -> Result<Object> {
         self.counter.stat();
         let (store, key) = (self.clone(), key.to_vec());
@@ -275,63 +276,20 @@ impl UnderStore for LocalStore {
         looking.await
     }
 
-    async fn describe(&self, key: &[u8]) -> Result<Description> {
+    async fn describe(
+        &self,
+        key: &[u8],
+        _: Option<&Fingerprint>,
+        detail: Detail,
+    ) -> Result<Description> {
+        if detail == Detail::Shown {
+            return Ok(Description::default());
+        }
         let path = self.path_or_root(key)?;
         let root = self.root.clone();
         self.threads
             .run(move || modes::describe(&root, &path).map_err(|error| at("stat", &path, &error)))
             .await
-    }
-
-    async fn links(&self, key: &[u8]) -> Result<Vec<Link>> {
-        let (root, start, permit) = (
-            self.root.clone(),
-            self.path_or_root(key)?,
-            self.threads.permit().await?,
-        );
-        // It takes as long as a listing of everything.
-        spawn_blocking(move || {
-            let _permit = permit;
-            links::find(&root, &start)
-        })
-        .await
-        .map_err(ended_early)?
-    }
-
-    async fn identity(&self, key: &[u8]) -> Result<Option<Identity>> {
-        let (root, path) = (self.root.clone(), self.path_or_root(key)?);
-        self.threads
-            .run(move || Ok(links::identity(&root, &path)))
-            .await
-    }
-
-    async fn file_system_at(&self, key: &[u8]) -> Result<Option<String>> {
-        let (root, path) = (self.root.clone(), self.path_or_root(key)?);
-        self.threads
-            .run(move || {
-                let nearest = path
-                    .ancestors()
-                    .find_map(|dir| root.open(dir, LISTING).ok());
-                nearest
-                    .map(|dir| mount_of(&dir).map_err(|errno| failed("stat", &path, errno)))
-                    .transpose()
-            })
-            .await
-    }
-
-    async fn real_root(&self) -> Result<Option<PathBuf>> {
-        let root = self.root.clone();
-        self.threads
-            .run(move || Ok(root.canonicalize(&root.path).ok()))
-            .await
-    }
-
-    fn file_system(&self) -> Option<String> {
-        self.file_system.lock().clone()
-    }
-
-    fn expect_file_system(&self, id: &str) {
-        *self.file_system.lock() = Some(id.to_owned());
     }
 
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
@@ -475,7 +433,7 @@ mod tests {
                 .into()
         };
         let listed = store.list(b"", Depth::Directory).try_next().await.unwrap();
-        assert_eq!(store.list_keys(keys()).await.unwrap(), listed);
+        assert_eq!(store.list_keys(keys()).await.ok(), listed);
         drop(dir);
         assert_eq!(
             store.list_keys(keys()).await.unwrap_err().code,

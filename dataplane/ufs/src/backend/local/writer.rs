@@ -9,14 +9,21 @@ use super::{
     store::LocalStore,
 };
 use crate::{
-    description::Description,
+    description::{Description, Detail},
     error::{Error, Result},
-    object_api::ObjectApi,
-    writer::{PART_SIZE, PROBE_PREFIX, Part, Precondition, Request, StoreWriter, Upload},
+    under_store::UnderStore as _,
+    writer::{
+        Capabilities, Completed, CopySource, Deletion, Leftovers, Limits, ListedPart, ListedUpload,
+        NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent, Precondition, PropertiesFrom,
+        Property, Relation, StoreWriter, Upload, unable,
+    },
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{
+    Code, Fingerprint,
+    object::{Receipt, is_encryption},
+};
 use rustix::{fs::OFlags, io::Errno};
 use std::{
     fs::File,
@@ -46,7 +53,7 @@ pub(super) fn at(what: &str, path: &Path, error: &io::Error) -> Error {
     Error::caused(code, format!("cannot {what} {}", path.display()), errno)
 }
 
-fn changed(path: &Path) -> Error {
+pub(super) fn changed(path: &Path) -> Error {
     let text = format!("cannot write {}: it has changed", path.display());
     Error::new(Code::Stale, text)
 }
@@ -111,8 +118,27 @@ fn sync_directory_of(root: &Root, path: &Path) -> Result<()> {
     }
 }
 
+/// What a new file takes its mode from. `None`: it is that of a client, and takes nothing.
+fn model(properties: PropertiesFrom<'_>) -> Result<Option<Description>> {
+    match properties {
+        PropertiesFrom::Replaced => Ok(Some(Description::default())),
+        PropertiesFrom::Original(original) => Ok(Some(original.clone())),
+        PropertiesFrom::Client { headers, .. }
+            if headers.keys().any(|name| is_encryption(name)) =>
+        {
+            Err(unable("encrypt files"))
+        }
+        PropertiesFrom::Client { .. } => Ok(None),
+    }
+}
+
+/// Whether its parts can have any size, and are therefore [kept apart](super::parts).
+fn is_of_client(upload: &Upload) -> bool {
+    !is_upload(upload.id.as_bytes())
+}
+
 impl LocalStore {
-    fn target(&self, key: &[u8]) -> Result<PathBuf> {
+    pub(super) fn target(&self, key: &[u8]) -> Result<PathBuf> {
         self.path(key).map_err(|_| {
             let text = format!("'{}' cannot be the path of a file", key.escape_ascii());
             Error::new(Code::InvalidArgument, text)
@@ -125,7 +151,7 @@ impl LocalStore {
     }
 
     /// Refuses to delete through a linked directory: a mount shows no link, so `rm -r` would empty what it leads to.
-    fn require_direct(&self, path: &Path) -> Result<()> {
+    pub(super) fn require_direct(&self, path: &Path) -> Result<()> {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
         let real = |dir: &Path| {
             self.root
@@ -154,13 +180,8 @@ impl LocalStore {
 
     /// Creates the hidden file of a new upload.
     pub(super) fn start(&self, key: &[u8]) -> Result<(Upload, PathBuf, File)> {
-        let mark = format!("{:032x}", rand::random::<u128>());
-        let upload = Upload {
-            key: Bytes::copy_from_slice(key),
-            id: format!("{TEMPORARY_PREFIX}{mark}"),
-            mark,
-            original: None,
-        };
+        let id = format!("{TEMPORARY_PREFIX}{:032x}", rand::random::<u128>());
+        let upload = Upload::with_id(key, &id);
         let path = self.draft(&upload)?;
         let directory = path.parent().expect("it is below the root");
         let create = || {
@@ -197,7 +218,11 @@ impl LocalStore {
     }
 
     /// Ends what [`LocalStore::start_like`] has begun.
-    fn publish_like(&self, upload: &Upload, condition: &Precondition) -> Result<Fingerprint> {
+    fn publish_like(
+        &self,
+        upload: &Upload,
+        condition: Option<&Precondition>,
+    ) -> Result<Fingerprint> {
         let path = self.draft(upload)?;
         if let Some(original) = &upload.original {
             self.root
@@ -205,7 +230,7 @@ impl LocalStore {
                 .and_then(|file| modes::apply(&file, original, 0))
                 .map_err(|error| at("write", &path, &error))?;
         }
-        self.publish(&path, &upload.key, Some(condition))
+        self.publish(&path, &upload.key, condition)
     }
 
     /// Gives a written file its place; removes it if that fails.
@@ -241,6 +266,20 @@ impl LocalStore {
         Ok(fingerprint(&stat))
     }
 
+    /// Writes to the hidden file of an upload.
+    async fn write_at(&self, upload: &Upload, offset: u64, content: Bytes) -> Result<()> {
+        let path = self.draft(upload)?;
+        let write = move |store: &LocalStore| {
+            let opened = store.root.file(&path, OFlags::WRONLY);
+            let written = opened.and_then(|file| {
+                file.write_all_at(&content, offset)?;
+                file.sync_data()
+            });
+            written.map_err(|error| at("write", &path, &error))
+        };
+        self.change(write).await
+    }
+
     /// Copies a file piece by piece: the time of each is limited.
     async fn copy_content(
         &self,
@@ -261,8 +300,7 @@ impl LocalStore {
                 Ok(piece)
             };
             let piece = self.change(read).await?;
-            self.upload_part(upload, number as u32, piece.into())
-                .await?;
+            self.write_at(upload, offset, piece.into()).await?;
         }
         let (source, expected) = (source.to_owned(), expected.clone());
         let compare = move |store: &LocalStore| match present(&store.root, &source)? {
@@ -287,20 +325,136 @@ impl LocalStore {
 
 #[async_trait]
 impl StoreWriter for LocalStore {
-    fn object_api(&self) -> Option<&dyn ObjectApi> {
-        Some(self)
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            limits: Limits::NONE,
+            max_copy: u64::MAX,
+            copies_parts: false,
+            creates_exclusively: true,
+            has_safe_deletes: false,
+            has_safe_renames: true,
+            has_tags: false,
+            serves_gateways: true,
+        }
     }
 
-    fn spares_later_versions(&self, request: Request) -> bool {
-        request == Request::Rename
+    fn relation(&self, object: &Description) -> Relation {
+        Relation::foreign(object.dropped_by(modes::SERVICE, false))
     }
 
-    fn drops(&self, original: &Description) -> Vec<&'static str> {
-        original.dropped_by(modes::SERVICE, false)
+    async fn enforces_conditions(&self) -> Result<bool> {
+        Ok(true)
     }
 
-    async fn copy_mode(&self, key: &[u8], original: &Description) -> Result<()> {
-        let (path, original) = (self.target(key)?, original.clone());
+    async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
+        let Some(original) = model(object.properties)? else {
+            return self.put_for_client(object).await;
+        };
+        let key = object.key.to_vec();
+        let condition = object.condition.cloned();
+        let content = object.content.whole()?;
+        let put = move |store: &LocalStore| {
+            let (upload, path, file) = store.start_like(&key, original)?;
+            match file.write_all_at(&content, 0) {
+                Ok(()) => store.publish_like(&upload, condition.as_ref()),
+                Err(error) => {
+                    let _ = store.root.remove_file(&path);
+                    Err(at("write", &path, &error))
+                }
+            }
+        };
+        Ok(self.change(put).await?.into())
+    }
+
+    async fn create_upload(&self, key: &[u8], properties: PropertiesFrom<'_>) -> Result<Upload> {
+        let original = model(properties)?;
+        if let PropertiesFrom::Client { headers, .. } = properties {
+            return self.start_parts(key, headers).await;
+        }
+        let key = key.to_vec();
+        self.change(move |store| Ok(store.start_like(&key, original.unwrap_or_default())?.0))
+            .await
+    }
+
+    async fn upload_part(
+        &self,
+        upload: &Upload,
+        number: u32,
+        content: PartContent<'_>,
+    ) -> Result<Part> {
+        if is_of_client(upload) {
+            return self.keep_part(upload, number, content.sent()?).await;
+        }
+        let offset = u64::from(number - 1) * PART_SIZE;
+        self.write_at(upload, offset, content.sent()?.whole()?)
+            .await?;
+        Ok(Part::new(number, ""))
+    }
+
+    async fn complete_upload(
+        &self,
+        upload: &Upload,
+        parts: &[Part],
+        condition: Option<&Precondition>,
+    ) -> Result<Completed> {
+        if is_of_client(upload) {
+            return self.join_parts(upload, parts, condition).await;
+        }
+        let upload = upload.clone();
+        let condition = condition.cloned();
+        let finish = move |store: &LocalStore| store.publish_like(&upload, condition.as_ref());
+        Ok(self.change(finish).await?.into())
+    }
+
+    async fn abort_upload(&self, upload: &Upload) -> Result<bool> {
+        if is_of_client(upload) {
+            return self.drop_parts(upload).await;
+        }
+        let path = self.draft(upload)?;
+        let abort = move |store: &LocalStore| match store.root.remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(at("delete", &path, &error))
+            }
+            removed => Ok(removed.is_ok()),
+        };
+        self.change(abort).await
+    }
+
+    async fn list_parts(&self, upload: &Upload) -> Result<Vec<ListedPart>> {
+        self.kept_parts(upload).await
+    }
+
+    async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
+        self.uploads_of_clients(prefix).await
+    }
+
+    async fn copy(
+        &self,
+        from: CopySource<'_>,
+        expected: &Fingerprint,
+        to: &[u8],
+    ) -> Result<Receipt> {
+        let (from, condition) = from.own()?;
+        let source = self.target(from)?;
+        let original = self.describe(from, None, Detail::All).await?;
+        let upload = self
+            .create_upload(to, PropertiesFrom::Original(&original))
+            .await?;
+        let copied = self.copy_content(&source, expected, &upload).await;
+        if copied.is_err() {
+            let _ = self.abort_upload(&upload).await;
+        }
+        copied?;
+        let copy = self.complete_upload(&upload, &[], Some(condition)).await?;
+        Ok(copy.version.into())
+    }
+
+    async fn set_property(&self, key: &[u8], property: Property<'_>) -> Result<()> {
+        let Property::Mode(original) = property else {
+            return Err(unable("keep tags"));
+        };
+        let path = self.target(key)?;
+        let original = original.clone();
         // Its files have yet to be written.
         self.change(move |store| {
             store
@@ -312,121 +466,9 @@ impl StoreWriter for LocalStore {
         .await
     }
 
-    async fn remove_link(&self, key: &[u8]) -> Result<()> {
+    async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
         let path = self.target(key)?;
-        self.change(move |store| {
-            if !store.root.is_link(&path) {
-                return Err(changed(&path));
-            }
-            store.require_direct(&path)?;
-            store
-                .root
-                .remove_file(&path)
-                .map_err(|error| at("delete", &path, &error))
-        })
-        .await
-    }
-
-    async fn put(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        self.put_with(key, content, &Description::default(), condition)
-            .await
-    }
-
-    async fn put_with(
-        &self,
-        key: &[u8],
-        content: Bytes,
-        original: &Description,
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (key, original, condition) = (key.to_vec(), original.clone(), condition.clone());
-        let put = move |store: &LocalStore| {
-            let (upload, path, file) = store.start_like(&key, original)?;
-            match file.write_all_at(&content, 0) {
-                Ok(()) => store.publish_like(&upload, &condition),
-                Err(error) => {
-                    let _ = store.root.remove_file(&path);
-                    Err(at("write", &path, &error))
-                }
-            }
-        };
-        self.change(put).await
-    }
-
-    async fn create_upload(&self, key: &[u8]) -> Result<Upload> {
-        self.create_upload_with(key, &Description::default()).await
-    }
-
-    async fn create_upload_with(&self, key: &[u8], original: &Description) -> Result<Upload> {
-        let (key, original) = (key.to_vec(), original.clone());
-        self.change(move |store| Ok(store.start_like(&key, original)?.0))
-            .await
-    }
-
-    async fn upload_part(&self, upload: &Upload, number: u32, content: Bytes) -> Result<Part> {
-        let path = self.draft(upload)?;
-        let write = move |store: &LocalStore| {
-            let opened = store.root.file(&path, OFlags::WRONLY);
-            let offset = u64::from(number) * PART_SIZE;
-            let written = opened.and_then(|file| {
-                file.write_all_at(&content, offset)?;
-                file.sync_data()
-            });
-            written.map_err(|error| at("write", &path, &error))
-        };
-        self.change(write).await?;
-        let id = number.to_string();
-        Ok(Part { number, id })
-    }
-
-    async fn complete_upload(
-        &self,
-        upload: &Upload,
-        _parts: &[Part],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (upload, condition) = (upload.clone(), condition.clone());
-        let finish = move |store: &LocalStore| store.publish_like(&upload, &condition);
-        self.change(finish).await
-    }
-
-    async fn abort_upload(&self, upload: &Upload) -> Result<()> {
-        let path = self.draft(upload)?;
-        let abort = move |store: &LocalStore| match store.root.remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(at("delete", &path, &error))
-            }
-            _ => Ok(()),
-        };
-        self.change(abort).await
-    }
-
-    async fn copy(
-        &self,
-        from: &[u8],
-        expected: &Fingerprint,
-        to: &[u8],
-        condition: &Precondition,
-    ) -> Result<Fingerprint> {
-        let (source, expected) = (self.target(from)?, expected.clone());
-        let upload = self
-            .create_upload_with(to, &crate::UnderStore::describe(self, from).await?)
-            .await?;
-        let copied = self.copy_content(&source, &expected, &upload).await;
-        if copied.is_err() {
-            let _ = self.abort_upload(&upload).await;
-        }
-        copied?;
-        self.complete_upload(&upload, &[], condition).await
-    }
-
-    async fn delete(&self, key: &[u8], expected: &Fingerprint) -> Result<()> {
-        let (path, expected) = (self.target(key)?, expected.clone());
+        let expected = deletion.expected().clone();
         let delete = move |store: &LocalStore| match present(&store.root, &path)? {
             None => Ok(()),
             Some(found) if found != expected => Err(changed(&path)),
@@ -514,9 +556,14 @@ impl StoreWriter for LocalStore {
         self.change(create).await
     }
 
-    async fn remove_directory(&self, prefix: &[u8]) -> Result<()> {
+    async fn remove_directory(&self, prefix: &[u8], leftovers: Leftovers) -> Result<()> {
         let path = self.directory(prefix)?;
         let remove = move |store: &LocalStore| {
+            if leftovers == Leftovers::Keep {
+                // It has entries, is gone, or is a link or a mount point.
+                let _ = store.root.remove_dir(&path);
+                return Ok(());
+            }
             if store.root.stat(&path).is_ok() {
                 store.require_direct(&path)?;
             }
@@ -534,9 +581,7 @@ impl StoreWriter for LocalStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::UnderStore as _;
-    use std::fs;
-    use std::os::unix::fs::symlink;
+    use std::{fs, os::unix::fs::symlink};
 
     #[tokio::test]
     async fn a_rename_succeeds_although_another_process_follows_it_at_once() {
@@ -572,11 +617,16 @@ mod tests {
         symlink(&shared, root.join("link")).unwrap();
         symlink(&root, &alias).unwrap();
         let store = LocalStore::new(alias);
-        let delete =
-            async |key: &[u8]| store.delete(key, &store.stat(key).await?.fingerprint).await;
+        let delete = async |key: &[u8]| {
+            store
+                .delete(key, Deletion::Only(&store.stat(key).await?.fingerprint))
+                .await
+        };
         for refused in [
             delete(b"link/file").await,
-            store.remove_directory(b"link/empty/").await,
+            store
+                .remove_directory(b"link/empty/", Leftovers::Delete)
+                .await,
         ] {
             assert_eq!(refused.unwrap_err().code, Code::PermissionDenied);
         }

@@ -11,6 +11,7 @@ use crate::{
         },
         properties::{Names, Properties, is_archive},
         request::Draft,
+        xml,
         xml::tag_document,
     },
     writer::{Limits, Part, Precondition, Upload},
@@ -147,7 +148,7 @@ impl Dialect {
         let object = |method| Draft::object(method, endpoint, key);
         // In alphabetical order, as signatures want them.
         let part = |upload, number: u32| {
-            let number = (number + 1).to_string();
+            let number = number.to_string();
             of_upload(
                 object(Method::PUT).with_query("partNumber", number.as_bytes()),
                 upload,
@@ -210,7 +211,8 @@ fn of_upload(draft: Draft, upload: &Upload) -> Draft {
 fn list(parts: &[Part]) -> Bytes {
     let mut document = "<CompleteMultipartUpload>".to_owned();
     for part in parts {
-        let (number, etag) = (part.number + 1, quick_xml::escape::escape(&part.id));
+        let number = part.number;
+        let etag = quick_xml::escape::escape(xml::etag(&part.etag));
         let _ = write!(
             document,
             "<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"

@@ -17,7 +17,7 @@ use super::{Delivery, Event};
 use crate::{
     error::{Error, Result},
     under_store::{Depth, Object, UnderStore},
-    writer::{Precondition, StoreWriter},
+    writer::{Deletion, NewObject, Precondition, StoreWriter},
 };
 use forebay_types::Code;
 use futures::{TryStreamExt as _, future::join_all};
@@ -96,7 +96,8 @@ impl Feed {
 
     /// Refuses a store in which two writers could take the same number.
     pub async fn check(store: &dyn UnderStore) -> Result<()> {
-        if writer(store)?.creates_exclusively().await? {
+        let writer = writer(store)?;
+        if writer.capabilities().creates_exclusively || writer.enforces_conditions().await? {
             return Ok(());
         }
         let text = "events=feed needs conditional uploads, which the store does not enforce: use another source of events";
@@ -240,7 +241,7 @@ impl Feed {
         }
         let (key, batch) = (key_of(&self.prefix, cursor.next()), cursor.unsent.encode());
         writer(store)?
-            .put(&key, batch, &Precondition::Absent)
+            .put(NewObject::new(&key, batch, &Precondition::Absent))
             .await?;
         (cursor.last, cursor.unsent) = (Some(cursor.next()), Batch::default());
         Ok(())
@@ -266,7 +267,7 @@ async fn delete_some(store: &dyn UnderStore, expired: &mut Vec<Object>) {
     let batches = expired.split_off(expired.len().saturating_sub(PARALLEL));
     let deletions = batches
         .iter()
-        .map(|batch| writer.delete(&batch.key, &batch.fingerprint));
+        .map(|batch| writer.delete(&batch.key, Deletion::Only(&batch.fingerprint)));
     if let Some(error) = join_all(deletions).await.into_iter().find_map(Result::err) {
         tracing::warn!(%error, "cannot delete old batches of the feed; retrying in an hour");
         expired.clear();

@@ -1,6 +1,7 @@
 use super::server::{Answer, MISSING, Server, version};
+use bytes::Bytes;
 use forebay_types::Code;
-use forebay_ufs::{Depth, Precondition};
+use forebay_ufs::{Depth, Precondition, PropertiesFrom};
 use futures::TryStreamExt as _;
 
 const BLOB: Answer = (
@@ -164,10 +165,14 @@ async fn every_request_of_an_upload_has_the_encryption_scope() {
     let store = server.open_signed("az://c", "encryption_scope=own storage_class=COOL");
     let writer = store.writer().unwrap();
     let upload = async {
-        let upload = writer.create_upload(b"a.html").await?;
-        let part = writer.upload_part(&upload, 0, "x".into()).await?;
+        let upload = writer
+            .create_upload(b"a.html", PropertiesFrom::Replaced)
+            .await?;
+        let part = writer
+            .upload_part(&upload, 1, Bytes::from("x").into())
+            .await?;
         writer
-            .complete_upload(&upload, &[part], &Precondition::Absent)
+            .complete_upload(&upload, &[part], Some(&Precondition::Absent))
             .await
     };
     let stored = ("PUT", (201, "etag: \"e\"", ""));

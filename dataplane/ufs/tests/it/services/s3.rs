@@ -1,7 +1,10 @@
 use super::server::{Answer, MISSING, Server, version};
 use bytes::Bytes;
 use forebay_types::Code;
-use forebay_ufs::{Depth, Part, Precondition, Upload};
+use forebay_ufs::{
+    CopySource, Deletion, Depth, Leftovers, NewObject, Part, PartContent, Precondition,
+    PropertiesFrom, Upload,
+};
 use futures::TryStreamExt as _;
 use std::{
     io::{Read as _, Write as _},
@@ -35,12 +38,20 @@ async fn edits_and_copies_keep_properties() {
         ("PUT /b/t.csv", STORED),
     ];
     let (stored, put) = server
-        .expect(&script, writer.put(b"t.csv", "new".into(), &old))
+        .expect(
+            &script,
+            writer.put(NewObject::new(b"t.csv", "new".into(), &old)),
+        )
         .await;
     stored.unwrap();
     let created = (200, "", "<R><UploadId>u</UploadId></R>");
     let script = [script[0], script[1], ("POST /b/t.csv?uploads", created)];
-    let (_, upload) = server.expect(&script, writer.create_upload(b"t.csv")).await;
+    let (_, upload) = server
+        .expect(
+            &script,
+            writer.create_upload(b"t.csv", PropertiesFrom::Replaced),
+        )
+        .await;
     for request in [&put[2], &upload[2]] {
         let names = [
             "content-type",
@@ -73,7 +84,11 @@ async fn edits_and_copies_keep_properties() {
     let (_, copy) = server
         .expect(
             &script,
-            writer.copy(b"t.csv", &version(3), b"u", &Precondition::Absent),
+            writer.copy(
+                CopySource::Key(b"t.csv", &Precondition::Absent),
+                &version(3),
+                b"u",
+            ),
         )
         .await;
     assert_eq!(
@@ -90,10 +105,11 @@ async fn a_new_object_has_the_options_a_type_and_a_checksum_even_if_it_is_empty(
         "anonymous=true sse_kms_key_id=alias/k acl=private storage_class=standard_ia",
     );
     let put = || {
-        store
-            .writer()
-            .unwrap()
-            .put(b"a.b/c.JSON", Bytes::new(), &Precondition::Absent)
+        store.writer().unwrap().put(NewObject::new(
+            b"a.b/c.JSON",
+            Bytes::new(),
+            &Precondition::Absent,
+        ))
     };
     let (_, seen) = server
         .expect(&[("HEAD", MISSING), ("PUT", STORED)], put())
@@ -152,7 +168,7 @@ async fn a_retry_spares_what_another_program_has_stored_meanwhile() {
     let writer = store.writer().unwrap();
     let script = [old, ("DELETE", (500, "", "")), newer, newer, newer];
     let (deleted, seen) = server
-        .expect(&script, writer.delete(b"a", &version(3)))
+        .expect(&script, writer.delete(b"a", Deletion::Only(&version(3))))
         .await;
     assert_eq!(deleted.unwrap_err().code, Code::Stale);
     assert_eq!(seen[1].header("if-match"), "\"e\"");
@@ -161,7 +177,11 @@ async fn a_retry_spares_what_another_program_has_stored_meanwhile() {
     let (stored, _) = server
         .expect(
             &script,
-            writer.put(b"a", "x".into(), &Precondition::Version(version(3))),
+            writer.put(NewObject::new(
+                b"a",
+                "x".into(),
+                &Precondition::Version(version(3)),
+            )),
         )
         .await;
     assert_eq!(stored.unwrap_err().code, Code::Stale);
@@ -175,17 +195,14 @@ async fn an_upload_is_complete_only_if_the_store_says_so() {
         original: None,
         key: "k".into(),
         id: "u".to_owned(),
-        mark: "m".to_owned(),
+        mark: Some("m".to_owned()),
     };
-    let parts = [Part {
-        number: 0,
-        id: "p".to_owned(),
-    }];
+    let parts = [Part::new(1, "p")];
     let complete = || {
         store
             .writer()
             .unwrap()
-            .complete_upload(&upload, &parts, &Precondition::Absent)
+            .complete_upload(&upload, &parts, Some(&Precondition::Absent))
     };
     let script = [
         ("HEAD", MISSING),
@@ -202,7 +219,7 @@ async fn an_upload_is_complete_only_if_the_store_says_so() {
         ),
     ];
     assert_eq!(
-        server.expect(&script, complete()).await.0.unwrap(),
+        server.expect(&script, complete()).await.0.unwrap().version,
         version(3)
     );
 
@@ -261,7 +278,7 @@ async fn listings_show_folder_markers_and_reveal_archived_objects() {
         ("DELETE /b/d/a/", (204, "", "")),
     ];
     server
-        .expect(&script, writer.remove_directory(b"d/a/"))
+        .expect(&script, writer.remove_directory(b"d/a/", Leftovers::Delete))
         .await
         .0
         .unwrap();
@@ -310,7 +327,7 @@ fn upload() -> Upload {
         original: None,
         key: "k".into(),
         id: "u".to_owned(),
-        mark: String::new(),
+        mark: Some(String::new()),
     }
 }
 
@@ -339,7 +356,7 @@ async fn a_refusal_that_interrupts_an_upload_is_reported_as_such() {
     let (writer, content) = (store.writer().unwrap(), Bytes::from(vec![0; 8 << 20]));
     for _ in 0..ROUNDS {
         let error = writer
-            .upload_part(&upload(), 0, content.clone())
+            .upload_part(&upload(), 1, content.clone().into())
             .await
             .unwrap_err();
         assert_eq!(error.code, Code::PermissionDenied, "{error}");
@@ -362,10 +379,11 @@ async fn an_unchecked_part_gets_a_checksum_once_the_store_has_demanded_one() {
             .iter()
             .map(|(answer, _)| ("PUT /b/k?part", *answer))
             .collect();
-        let sent = store
-            .writer()
-            .unwrap()
-            .upload_unchecked_part(&upload, 0, "abc".into());
+        let sent =
+            store
+                .writer()
+                .unwrap()
+                .upload_part(&upload, 1, PartContent::Unchecked("abc".into()));
         let (part, requests) = server.expect(&script, sent).await;
         part.unwrap();
         for (request, (_, has_checksum)) in requests.iter().zip(step) {
@@ -378,7 +396,7 @@ async fn an_unchecked_part_gets_a_checksum_once_the_store_has_demanded_one() {
 async fn the_deletion_of_any_version_needs_a_head_only_after_a_refusal() {
     let (server, other) = (Server::start().await, version(4));
     let store = server.open("s3://b", "anonymous=true");
-    let delete = || store.writer().unwrap().delete_any(b"k", &other);
+    let delete = || store.writer().unwrap().delete(b"k", Deletion::Any(&other));
     let (deleted, requests) = server
         .expect(&[("DELETE /b/k", (204, "", ""))], delete())
         .await;

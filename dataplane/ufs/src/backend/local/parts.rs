@@ -1,4 +1,4 @@
-//! The [`ObjectApi`] of a directory.
+//! The objects and uploads of the clients of a gateway in a directory. Their parts have any size, and come from any process.
 //!
 //! An upload is a directory below a hidden one in the root. It has the file `upload` with key and headers, and a file
 //! `NUMBER-MD5` for each part. Files have no content headers and no metadata.
@@ -11,16 +11,14 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    object_api::{
-        Content, Headers, ListedPart, ListedUpload, MAX_LISTED, NewObject, ObjectApi, UploadId,
-        too_many_uploads, unable,
+    writer::{
+        Completed, Content, ListedPart, ListedUpload, MAX_LISTED, NewObject, PART_SIZE, Part,
+        Precondition, Upload, too_many_uploads,
     },
-    writer::{PART_SIZE, Precondition},
 };
-use async_trait::async_trait;
 use forebay_types::{
     Code, Fingerprint, input,
-    object::{Receipt, is_encryption},
+    object::{Headers, Receipt},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use md5::{Digest as _, Md5};
@@ -50,13 +48,6 @@ impl Drop for Temporary {
     fn drop(&mut self) {
         let _ = self.root.remove_file(&self.path);
     }
-}
-
-fn require_plain(headers: &Headers) -> Result<()> {
-    if headers.keys().any(|name| is_encryption(name)) {
-        return Err(unable("encrypt files"));
-    }
-    Ok(())
 }
 
 fn new_id() -> String {
@@ -124,8 +115,8 @@ impl LocalStore {
     }
 
     /// The directory and the headers of an upload.
-    async fn find(&self, upload: UploadId<'_>) -> Result<(PathBuf, Headers)> {
-        let (key, id) = (upload.key.to_vec(), upload.id.to_owned());
+    async fn find(&self, upload: &Upload) -> Result<(PathBuf, Headers)> {
+        let Upload { key, id, .. } = upload.clone();
         let find = move |store: &LocalStore| {
             let directory = store.uploads().join(&id);
             match is_digest(&id)
@@ -161,7 +152,7 @@ impl LocalStore {
         mut digest: Option<Md5>,
     ) -> Result<Option<Md5>> {
         let mut pieces = match content {
-            Content::Whole(bytes) => stream::iter([Ok(bytes.clone())]).boxed(),
+            Content::Whole(bytes) => stream::iter([Ok(bytes)]).boxed(),
             Content::Large(part) => part.pieces(),
         };
         let mut unsynced = 0;
@@ -218,19 +209,14 @@ impl LocalStore {
             move |store: &LocalStore| store.publish(&written.path, &key, condition.as_ref());
         self.change(publish).await
     }
-}
 
-#[async_trait]
-impl ObjectApi for LocalStore {
-    async fn put_object(&self, object: NewObject<'_>) -> Result<Receipt> {
-        require_plain(object.headers)?;
+    pub(super) async fn put_for_client(&self, object: NewObject<'_>) -> Result<Receipt> {
         let to = self.temporary(object.key).await?;
         self.fill(&to, object.content, None).await?;
         Ok(self.finish(to, object.key, object.condition).await?.into())
     }
 
-    async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<String> {
-        require_plain(headers)?;
+    pub(super) async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<Upload> {
         let record = postcard::to_allocvec(&(key, headers)).expect("texts can be encoded");
         let start = move |store: &LocalStore| {
             let id = new_id();
@@ -247,15 +233,15 @@ impl ObjectApi for LocalStore {
             written.map_err(|error| at("write", &directory, &error))?;
             Ok(id)
         };
-        self.change(start).await
+        Ok(Upload::with_id(key, &self.change(start).await?))
     }
 
-    async fn put_part(
+    pub(super) async fn keep_part(
         &self,
-        upload: UploadId<'_>,
+        upload: &Upload,
         number: u32,
         content: Content<'_>,
-    ) -> Result<Receipt> {
+    ) -> Result<Part> {
         let path = self.find(upload).await?.0.join(new_id());
         let create = move |store: &LocalStore| {
             let file = store
@@ -280,47 +266,51 @@ impl ObjectApi for LocalStore {
             kept.map_err(|error| at("write", &path, &error))
         };
         self.change(keep).await?;
-        Ok(Receipt::of_part(format!("{digest:032x}")))
+        Ok(Part::new(number, &format!("{digest:032x}")))
     }
 
-    async fn join_parts(
+    pub(super) async fn join_parts(
         &self,
-        upload: UploadId<'_>,
-        parts: &[(u32, String)],
+        upload: &Upload,
+        parts: &[Part],
         condition: Option<&Precondition>,
-    ) -> Result<(Fingerprint, Headers)> {
+    ) -> Result<Completed> {
         let (directory, headers) = self.find(upload).await?;
-        if !parts.iter().all(|(_, etag)| is_digest(etag)) {
+        if !parts.iter().all(|part| is_digest(&part.etag)) {
             return Err(Error::new(
                 Code::InvalidArgument,
                 "a part has an invalid ETag",
             ));
         }
-        let to = self.temporary(upload.key).await?;
-        for (number, etag) in parts {
+        let to = self.temporary(&upload.key).await?;
+        for Part { number, etag, .. } in parts {
             self.append(&to, directory.join(format!("{number}-{etag}")))
                 .await?;
         }
-        let made = self.finish(to, upload.key, condition).await?;
+        let version = self.finish(to, &upload.key, condition).await?;
         if let Err(error) = self.drop_parts(upload).await {
             tracing::warn!(%error, "cannot delete the parts of a completed upload");
         }
-        Ok((made, headers))
+        Ok(Completed { version, headers })
     }
 
-    async fn drop_parts(&self, upload: UploadId<'_>) -> Result<()> {
-        let (directory, _) = self.find(upload).await?;
+    /// Returns whether there was such an upload.
+    pub(super) async fn drop_parts(&self, upload: &Upload) -> Result<bool> {
+        let directory = match self.find(upload).await {
+            Err(error) if error.code == Code::NotFound => return Ok(false),
+            found => found?.0,
+        };
         let remove = move |store: &LocalStore| {
             remove_upload(&store.root, &directory)
                 .map_err(|error| at("delete", &directory, &error))?;
             // It stays while it has other uploads.
             let _ = store.root.remove_dir(&store.uploads());
-            Ok(())
+            Ok(true)
         };
         self.change(remove).await
     }
 
-    async fn list_parts(&self, upload: UploadId<'_>) -> Result<Vec<ListedPart>> {
+    pub(super) async fn kept_parts(&self, upload: &Upload) -> Result<Vec<ListedPart>> {
         let (directory, _) = self.find(upload).await?;
         let list = move |store: &LocalStore| {
             parts_in(&store.root, &directory).map_err(|error| at("list", &directory, &error))
@@ -328,7 +318,7 @@ impl ObjectApi for LocalStore {
         self.change(list).await
     }
 
-    async fn list_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
+    pub(super) async fn uploads_of_clients(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
         let prefix = prefix.to_vec();
         let list = move |store: &LocalStore| {
             let all = store.uploads();
@@ -353,15 +343,5 @@ impl ObjectApi for LocalStore {
             Ok(uploads)
         };
         self.change(list).await
-    }
-
-    async fn prune(&self, prefix: &[u8]) -> Result<()> {
-        let path = self.directory(prefix)?;
-        let remove = move |store: &LocalStore| {
-            // It has entries, is gone, or is a link or a mount point.
-            let _ = store.root.remove_dir(&path);
-            Ok(())
-        };
-        self.change(remove).await
     }
 }
