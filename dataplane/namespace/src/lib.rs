@@ -6,11 +6,12 @@
 //! - [`tree`] answers reads, and [`sync`] compares with the stores for it; [`mounts`] opens those;
 //! - [`change`] changes stores for clients, for [`keys`] of S3 gateways, and for [`jobs`];
 //! - [`term`] starts all of that for a leader.
+//!
+//! No module uses one that uses it: `mounts`, `sync`, `tree`, `change`, `keys` and `jobs`, and `term` build on each other in this
+//! order.
 
 pub mod change;
-pub mod dirty;
 pub mod error;
-mod event_metrics;
 pub mod following;
 pub mod jobs;
 pub mod keys;
@@ -19,9 +20,13 @@ mod live;
 pub mod metrics;
 mod moments;
 pub mod mounts;
+pub mod paths;
 pub mod pipeline;
 pub mod ports;
+pub mod reserved;
 mod single_flight;
+pub mod start;
+pub mod stores;
 pub mod sync;
 pub mod term;
 pub mod tree;

@@ -1,7 +1,6 @@
 //! The mount table with its open under stores.
 
 use crate::{
-    change::run::probe,
     error::{Error, Result},
     ports::{Journal, Levels},
 };
@@ -15,6 +14,7 @@ use forebay_ufs::{Meter, SecondariesInUse, UnderStore, commit_of, on_disk, sync_
 use forebay_ufs_spec::option_above;
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
+use probe::probe;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::Notify,
@@ -22,6 +22,7 @@ use tokio::{
 };
 
 mod fixed;
+mod probe;
 
 /// Opens the under store of a mount; tests provide their own.
 pub type OpenUnderStore =

@@ -3,31 +3,13 @@
 use crate::{
     change::WriteThrough,
     error::Result,
-    jobs::{Context, freeze, moves::Moves, quota::QuotaCounter, reap, table::Jobs},
+    jobs::{Context, freeze, moves::Moves, quota::QuotaCounter, reap, renames, table::Jobs},
     keys::change::KeyChanges,
-    metrics::Metrics,
-    mounts::Mounts,
-    ports::{Journal, Levels, Workers},
+    start::Start,
     sync::{Sync, events::Events},
     tree::Namespace,
 };
-use forebay_meta::Meta;
-use forebay_service::Shutdown;
 use std::sync::Arc;
-
-/// What a term starts with. The whole journal is applied to `meta`.
-pub struct Start {
-    pub meta: Arc<Meta>,
-    pub mounts: Arc<Mounts>,
-    pub journal: Arc<dyn Journal>,
-    pub levels: Arc<dyn Levels>,
-    pub workers: Arc<dyn Workers>,
-    pub metrics: Arc<Metrics>,
-    /// The cluster has had a leader before.
-    pub has_predecessor: bool,
-    /// Begins when the term ends.
-    pub shutdown: Shutdown,
-}
 
 pub struct Term {
     pub context: Context,
@@ -54,8 +36,9 @@ impl Term {
         );
         shutdown.spawn(reap::run(journal.clone(), sync.clone()));
         let jobs = Jobs::new(journal.clone(), shutdown);
-        let through = WriteThrough::new(start, sync.clone(), jobs.clone())?;
-        let events = Events::start(sync.clone(), through.clone());
+        let through = WriteThrough::new(start, sync.clone())?;
+        shutdown.spawn(renames::run(through.renamer.clone(), jobs.clone()));
+        let events = Events::start(sync.clone(), Arc::new(through.clone()));
         let namespace = Namespace::new(meta.clone(), mounts.clone(), sync, journal.clone());
         let keys = KeyChanges::new(
             namespace.clone(),

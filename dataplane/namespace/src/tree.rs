@@ -4,12 +4,14 @@
 //! Reads of single inodes run on the calling task: they are nearly always served from memory, and a switch to
 //! another thread would cost more.
 
-use super::sync::{Asker, Sync, events::require_outside_feed};
+use super::sync::{Asker, Sync};
 use crate::{
-    change::{background_rename::require_renamed, prefix_in, run::check_key},
     error::{Error, Result},
     live::Live,
+    paths::{prefix_in, segments},
     ports::Journal,
+    reserved::{require_outside_feed, require_renamed},
+    stores::check_key,
 };
 use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
@@ -406,32 +408,6 @@ pub fn unknown(ino: Ino) -> Error {
         Code::NotFound,
         format!("no file or directory has inode {ino}"),
     )
-}
-
-pub fn join(mut directory: Vec<u8>, name: &[u8]) -> Vec<u8> {
-    if !directory.ends_with(b"/") {
-        directory.push(b'/');
-    }
-    directory.extend_from_slice(name);
-    directory
-}
-
-/// The names in an absolute path; repeated and trailing slashes are ignored.
-pub fn segments(path: &[u8]) -> Result<Vec<Name>> {
-    let bad = |why: &str| {
-        let shown = String::from_utf8_lossy(path);
-        Error::new(
-            Code::InvalidArgument,
-            format!("invalid path '{shown}': {why}"),
-        )
-    };
-    let rest = path
-        .strip_prefix(b"/")
-        .ok_or_else(|| bad("it must start with '/'"))?;
-    rest.split(|b| *b == b'/')
-        .filter(|segment| !segment.is_empty())
-        .map(|segment| Name::new(segment.to_vec()).map_err(|e| bad(&e.to_string())))
-        .collect()
 }
 
 #[cfg(test)]

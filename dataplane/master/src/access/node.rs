@@ -5,7 +5,8 @@ use crate::disk::adds_name;
 use forebay_meta::{Meta, StoredPolicy};
 use forebay_namespace::{
     error::{Error, Result},
-    tree::{join, unknown},
+    paths::join,
+    tree::unknown,
 };
 use forebay_proto::{
     convert::code_of,

@@ -1,7 +1,7 @@
 //! Removes the names of other volumes from the invalidations that a node receives.
 
 use super::node::{Need, NodeAccess, permits};
-use forebay_namespace::tree::join;
+use forebay_namespace::paths::join;
 use forebay_proto::v1;
 use forebay_types::{Ino, Ticket};
 

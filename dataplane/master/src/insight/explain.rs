@@ -4,7 +4,8 @@ use super::browse::cached;
 use crate::{jobs::location::homes, leader::term::LeaderTerm, workers::usage::WorkerUsage};
 use forebay_namespace::{
     error::{Error, Result},
-    tree::{segments, unknown},
+    paths::segments,
+    tree::unknown,
 };
 use forebay_proto::v1::{Explanation, explanation::Place};
 use forebay_types::{

@@ -23,8 +23,9 @@ use forebay_namespace::{
     keys::change::KeyChanges,
     mounts::{Mounts, OpenUnderStore, Opened},
     ports::{Journal as _, Levels as _},
+    start::Start,
     sync::events::Events,
-    term::{Start, Term},
+    term::Term,
     tree::Namespace,
 };
 use forebay_rpc::Dialer;

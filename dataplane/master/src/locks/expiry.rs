@@ -5,7 +5,7 @@ use super::Renewals;
 use crate::{raft::proposer::Proposer, workers::registry::Workers};
 use forebay_meta::{Command, HolderState, LockCommand, LockHolder, Meta};
 use forebay_namespace::{
-    dirty::reported_below, error::Result, mounts::Mounts, ports::Journal as _,
+    error::Result, jobs::dirty::reported_below, mounts::Mounts, ports::Journal as _,
 };
 use forebay_types::Ino;
 use futures::future::{join, try_join_all};

@@ -15,9 +15,8 @@ use crate::{
 use forebay_consensus::Member;
 use forebay_meta::WarmupSpec;
 use forebay_namespace::{
-    dirty::require_clean,
     error::{Error, Result},
-    jobs::{copy, freeze, refresh::refresh, volume, walk::Filter},
+    jobs::{copy, dirty::require_clean, freeze, refresh::refresh, volume, walk::Filter},
     ports::Levels as _,
 };
 use forebay_proto::{

@@ -22,10 +22,7 @@ use crate::{
 use forebay_client::compat;
 use forebay_meta::{Command, Reply};
 use forebay_namespace::{
-    change::max_file_size,
-    error::Error,
-    ports::Journal as _,
-    tree::{join, unknown},
+    error::Error, paths::join, ports::Journal as _, stores::max_file_size, tree::unknown,
 };
 use forebay_proto::{
     attr::xattrs_to_wire,

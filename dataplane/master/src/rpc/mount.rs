@@ -2,8 +2,8 @@
 
 use crate::leader::term::LeaderTerm;
 use forebay_namespace::{
-    dirty::{await_stored, require_clean},
     error::Result,
+    jobs::dirty::{await_stored, require_clean},
 };
 use forebay_proto::v1::mount_request::Before;
 use forebay_service::audit::Entry;

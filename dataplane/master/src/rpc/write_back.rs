@@ -9,8 +9,8 @@ use crate::{
 use forebay_client::DraftRecord;
 use forebay_meta::Command;
 use forebay_namespace::{
-    dirty::dirty,
     error::{Error, Result},
+    jobs::dirty::dirty,
     ports::Journal as _,
 };
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};

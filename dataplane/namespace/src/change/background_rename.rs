@@ -4,7 +4,6 @@
 use super::run::Runner;
 use crate::{
     error::{Error, Result, blocking},
-    jobs::table::{Job, Jobs, Kind, Spec, Work},
     mounts::Mounts,
     ports::{Journal, Levels},
     sync::Sync,
@@ -12,20 +11,11 @@ use crate::{
 };
 use forebay_concurrency::Locks;
 use forebay_meta::{BackgroundRename, Command, Meta, ObjectCopy, RenameStep};
-use forebay_types::{Code, Ino, MountId};
+use forebay_types::{Code, Ino};
 use forebay_ufs::{Depth, Object, UnderStore, earlier_copy, is_marker};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
-use tokio::{
-    sync::Notify,
-    time::{sleep, timeout},
-};
+use std::sync::Arc;
+use tokio::sync::Notify;
 
 /// Requests of each that are under way.
 pub(super) const PARALLEL: usize = 32;
@@ -33,32 +23,6 @@ pub(super) const PARALLEL: usize = 32;
 pub(super) const BATCH: usize = 1_000;
 /// Longest key of S3, Google Cloud Storage and Azure, in bytes.
 const MAX_KEY: usize = 1024;
-/// Lets the answer reach the program before the job takes the processors.
-const HEAD_START: Duration = Duration::from_millis(20);
-/// How often the table of renames is read without a notification.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Refuses to change a key or prefix that a background rename concerns: with `Renaming`, which makes clients wait, or
-/// with `Busy` while the rename fails. `prefix` is empty or ends in `/`, also for a file.
-pub(crate) fn require_renamed(meta: &Meta, mount: Option<MountId>, prefix: &[u8]) -> Result<()> {
-    let mut renames = meta.renames().into_iter().map(|(_, rename)| rename);
-    let Some(rename) =
-        renames.find(|rename| mount.is_some_and(|mount| rename.overlaps(mount, prefix)))
-    else {
-        return Ok(());
-    };
-    // Without names, which the caller may not be allowed to know.
-    Err(match rename.failure {
-        None => Error::new(
-            Code::Renaming,
-            "the under store is still following the rename of a directory",
-        ),
-        Some(_) => Error::new(
-            Code::Busy,
-            "the under store cannot follow the rename of a directory: see 'forebay report', or give the directory its former name again",
-        ),
-    })
-}
 
 #[derive(Clone)]
 pub(crate) struct Renamer {
@@ -67,7 +31,6 @@ pub(crate) struct Renamer {
     pub(crate) sync: Sync,
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) levels: Arc<dyn Levels>,
-    pub(crate) jobs: Jobs,
     pub(super) runner: Arc<Runner>,
     /// Notified when a rename has begun.
     pub(crate) begun: Arc<Notify>,
@@ -75,40 +38,17 @@ pub(crate) struct Renamer {
     pub(super) turns: Arc<Locks<Ino>>,
 }
 
-/// The job of one rename.
-struct Following {
-    renamer: Renamer,
-    dir: Ino,
-    /// A cancellation waits for its turn.
-    gives_way: AtomicBool,
-}
+/// Called after each step; an error ends the attempt.
+type Check<'a> = &'a (dyn Fn() -> Result<()> + std::marker::Sync);
 
-impl Following {
-    /// Reports the progress after a step. Fails if the rename is to be undone.
-    fn check(&self, job: &Job) -> Result<()> {
-        let Some(rename) = self.renamer.rename_of(self.dir) else {
+impl Renamer {
+    /// Makes the store follow the rename of a directory, and records a failure.
+    pub(crate) async fn attempt(&self, dir: Ino, check: Check<'_>) -> Result<()> {
+        let _turn = self.turns.take(dir).await;
+        let Some(rename) = self.rename_of(dir) else {
             return Ok(());
         };
-        job.update(|progress| {
-            (progress.files_total, progress.files_done) = (rename.copied, rename.deleted);
-            progress.listed = rename.is_switched;
-        });
-        if self.gives_way.load(Relaxed) && !rename.is_switched {
-            return Err(job.cancellation());
-        }
-        Ok(())
-    }
-}
-
-impl Work for Following {
-    async fn run(&self, job: &Job) -> Result<()> {
-        let Following { renamer, dir, .. } = self;
-        sleep(HEAD_START).await;
-        let _turn = renamer.turns.take(*dir).await;
-        let Some(rename) = renamer.rename_of(*dir) else {
-            return Ok(());
-        };
-        let followed = renamer.follow(*dir, &rename, &|| self.check(job)).await;
+        let followed = self.follow(dir, &rename, check).await;
         if let Some(error) = followed
             .as_ref()
             .err()
@@ -120,54 +60,13 @@ impl Work for Following {
             }
             // If the journal refuses this, the next attempt fails, too.
             let failed = RenameStep::Failed(error.to_string());
-            let _ = renamer.advance(*dir, failed).await;
+            let _ = self.advance(dir, failed).await;
         }
         followed
     }
 
-    async fn cancel(&self, _: &Job) -> Result<()> {
-        self.gives_way.store(true, Relaxed);
-        let undone = self.renamer.undo(self.dir, None).await;
-        self.gives_way.store(false, Relaxed);
-        undone.map(drop)
-    }
-}
-
-/// Called after each step; an error ends the attempt.
-type Check<'a> = &'a (dyn Fn() -> Result<()> + std::marker::Sync);
-
-impl Renamer {
-    /// Gives every rename a job. Never ends.
-    pub(crate) async fn run(self) {
-        loop {
-            for (dir, rename) in self.meta.renames() {
-                let mount = self.mounts.path(rename.mount).unwrap_or_default();
-                let top = mount.trim_end_matches('/').as_bytes();
-                let path = |prefix: &[u8]| {
-                    [top, b"/", prefix.strip_suffix(b"/").unwrap_or(prefix)].concat()
-                };
-                let spec = Spec {
-                    kind: Kind::Rename,
-                    name: dir.to_string(),
-                    revision: rename.since_ns.to_string(),
-                    subject: [path(&rename.from), path(&rename.to)]
-                        .join(&b" to "[..])
-                        .into(),
-                    lease: None,
-                };
-                self.jobs.ensure(spec, || Following {
-                    renamer: self.clone(),
-                    dir,
-                    gives_way: AtomicBool::new(false),
-                });
-            }
-            // A proposal may take effect although it has failed.
-            let _ = timeout(SWEEP_INTERVAL, self.begun.notified()).await;
-        }
-    }
-
     /// The rename of a directory as it is now.
-    pub(super) fn rename_of(&self, dir: Ino) -> Option<BackgroundRename> {
+    pub(crate) fn rename_of(&self, dir: Ino) -> Option<BackgroundRename> {
         let mut renames = self.meta.renames().into_iter();
         renames.find_map(|(of, rename)| (of == dir).then_some(rename))
     }

@@ -5,7 +5,7 @@
 //! scope of its key is open. If one has ended since the upload began, the store is asked whether it still has the upload.
 
 use super::key_locks::{KeyGuard, KeyLocks, Subtree, of_object};
-use crate::{error::Result, ports::Journal, term::Start};
+use crate::{error::Result, ports::Journal, start::Start};
 use bytes::Bytes;
 use forebay_concurrency::Locks;
 use forebay_meta::{Command, Meta, Reply};

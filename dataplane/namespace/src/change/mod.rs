@@ -6,7 +6,7 @@
 //! ```
 
 mod attributes;
-pub(crate) mod background_rename;
+mod background_rename;
 pub(crate) mod fence;
 mod intent;
 mod key_locks;
@@ -17,14 +17,16 @@ mod publication;
 pub(crate) mod run;
 mod undo_rename;
 
+use crate::{paths::prefix_in, sync::events::OwnChanges};
+use async_trait::async_trait;
+pub(crate) use background_rename::Renamer;
 pub use fence::LATE;
 use forebay_concurrency::Locks;
 pub use intent::Origin;
-pub use run::{BackupWriter, MARKS, max_file_size};
+pub use run::BackupWriter;
 
 use self::{
     attributes::carry_over,
-    background_rename::{Renamer, require_renamed},
     intent::{made_before, names, subject, target},
     key_locks::{KeyGuard, KeyLocks, Subtree, of_object},
     leases::{Leases, Recalled, Taken},
@@ -34,13 +36,14 @@ use self::{
 };
 use crate::{
     error::{Error, Result},
-    jobs::table::Jobs,
     live::continue_from,
     mounts::Mounts,
     ports::Journal,
-    single_flight::{self, Join, SingleFlight},
-    sync::{Sync, events::require_outside_feed},
-    term::Start,
+    reserved::{require_outside_feed, require_renamed},
+    single_flight,
+    single_flight::{Join, SingleFlight},
+    start::Start,
+    sync::Sync,
 };
 use forebay_meta::{Command, DirState, Meta, Moved, Reply};
 use forebay_types::{
@@ -64,13 +67,13 @@ pub struct WriteThrough {
     keys: Arc<KeyLocks>,
     /// Shared by operations from their checks to their commits, and exclusive while a background rename starts.
     changing: Arc<Locks<MountId>>,
-    renamer: Renamer,
+    pub(crate) renamer: Renamer,
     pub(crate) runner: Arc<Runner>,
     pub leases: Arc<Leases>,
 }
 
 impl WriteThrough {
-    pub fn new(start: &Start, sync: Sync, jobs: Jobs) -> Result<WriteThrough> {
+    pub fn new(start: &Start, sync: Sync) -> Result<WriteThrough> {
         let Start {
             meta,
             mounts,
@@ -86,11 +89,9 @@ impl WriteThrough {
             journal: journal.clone(),
             levels: start.levels.clone(),
             runner: runner.clone(),
-            jobs,
             begun: Arc::default(),
             turns: Arc::default(),
         };
-        shutdown.spawn(renamer.clone().run());
         Ok(WriteThrough {
             meta: meta.clone(),
             mounts: mounts.clone(),
@@ -546,7 +547,9 @@ impl WriteThrough {
     }
 }
 
-/// The prefix of a directory with this name in `dir`.
-pub(crate) fn prefix_in(dir: &DirState, name: &Name) -> Vec<u8> {
-    [&dir.prefix, name.as_bytes(), b"/"].concat()
+#[async_trait]
+impl OwnChanges for WriteThrough {
+    async fn finish(&self, names: &[(Ino, &Name)]) {
+        self.await_names(names).await;
+    }
 }

@@ -3,11 +3,12 @@
 use super::{
     WriteThrough,
     intent::{names, subject},
-    prefix_in,
-    run::{Removal, check_key},
+    run::Removal,
 };
 use crate::{
     error::{Error, Result},
+    paths::prefix_in,
+    stores::check_key,
     sync::renames::Renaming,
 };
 use forebay_meta::{Moved, ObjectCopy, Reply, StoreRename};

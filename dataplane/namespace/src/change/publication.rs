@@ -1,9 +1,10 @@
 //! Checks an upload before the tree shows it.
 
-use super::{WriteThrough, background_rename::require_renamed};
+use super::WriteThrough;
 use crate::{
     error::{Error, Result},
-    tree::{join, segments},
+    paths::{join, segments},
+    reserved::require_renamed,
 };
 use forebay_meta::Command;
 use forebay_types::{Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs};

@@ -1,10 +1,10 @@
 //! Gives a large directory its former name again while the under store cannot copy its objects (decision 28).
 
-use super::{
-    background_rename::{BATCH, Renamer, redundant},
-    prefix_in,
+use super::background_rename::{BATCH, Renamer, redundant};
+use crate::{
+    error::{Error, Result, blocking},
+    paths::prefix_in,
 };
-use crate::error::{Error, Result, blocking};
 use forebay_meta::{BackgroundRename, Command, Meta, RenameStep, Reply};
 use forebay_types::{Code, Ino, Level, Op, RequestId};
 use forebay_ufs::{Depth, Object};
@@ -44,7 +44,7 @@ pub(super) fn undone_by(meta: &Meta, op: &Op) -> Result<Option<Ino>> {
 
 impl Renamer {
     /// Deletes the copies, and moves the directory back. After a failure, the rename goes on.
-    pub(super) async fn undo(&self, dir: Ino, request: Option<RequestId>) -> Result<Reply> {
+    pub(crate) async fn undo(&self, dir: Ino, request: Option<RequestId>) -> Result<Reply> {
         // Programs such as `mv` would not understand the code.
         let raised = self.levels.raise(Level::V0_3).await;
         raised.map_err(|error| {

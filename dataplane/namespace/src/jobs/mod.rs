@@ -1,11 +1,13 @@
 //! The work of the leader on many files of its stores. What takes long is a job in the [`table`].
 
 pub mod copy;
+pub mod dirty;
 pub mod freeze;
 pub mod moves;
 pub mod quota;
 pub(crate) mod reap;
 pub mod refresh;
+pub(crate) mod renames;
 pub mod table;
 pub mod trail;
 pub mod volume;

@@ -9,15 +9,14 @@ use super::{
     spot::{Spot, Target, writable},
 };
 use crate::{
-    change::{
-        WriteThrough,
-        background_rename::require_renamed,
-        run::{check_key, enforces_conditions},
-    },
+    change::WriteThrough,
     error::{Error, Result},
     mounts::Mounts,
+    paths::segments,
     ports::Journal,
-    tree::{Namespace, segments},
+    reserved::require_renamed,
+    stores::{check_key, enforces_conditions},
+    tree::Namespace,
 };
 use forebay_client::object::{Headers, etag};
 use forebay_meta::{Command, Reply};

@@ -3,8 +3,9 @@
 use super::{change::KeyChanges, position::Position};
 use crate::{
     error::{Error, Result},
+    paths::segments,
     sync::{Asker, Call, Request},
-    tree::{Namespace, segments},
+    tree::Namespace,
 };
 use forebay_proto::v1::{FindKeyRequest, FoundKey};
 use forebay_types::{Attr, Code, FileKind, Ino, KeyForm, Name, strict::Scope};

@@ -8,8 +8,9 @@ use super::{
 };
 use crate::{
     error::{Result, blocking},
+    paths::join,
     sync::{Asker, Call, Compared, Request},
-    tree::{Namespace, join},
+    tree::Namespace,
 };
 use bytes::Bytes;
 use forebay_client::object::{EMPTY_ETAG, etag};

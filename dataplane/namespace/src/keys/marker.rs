@@ -6,8 +6,8 @@
 
 use super::change::{ATTEMPTS, KeyChanges, contended};
 use crate::{
-    change::run::check_key,
     error::{Error, Result},
+    stores::check_key,
 };
 use forebay_meta::{Command, Meta};
 use forebay_types::{Attr, Code, FileKind, Ino, Op, XattrChange};

@@ -9,7 +9,7 @@ use crate::{
     change::run::Removal,
     error::{Error, Result},
     mounts::Mounts,
-    sync::events::require_outside_feed,
+    reserved::require_outside_feed,
     tree::Namespace,
 };
 use forebay_proto::v1::{FoundKey, KeyDescription};

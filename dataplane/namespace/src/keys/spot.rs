@@ -2,14 +2,13 @@
 
 use super::odd::require_path;
 use crate::{
-    change::{
-        background_rename::require_renamed,
-        run::{Parts, check_key},
-    },
+    change::run::Parts,
     error::{Error, Result},
     mounts::Mounts,
-    sync::events::require_outside_feed,
-    tree::{Namespace, segments, unknown},
+    paths::segments,
+    reserved::{require_outside_feed, require_renamed},
+    stores::check_key,
+    tree::{Namespace, unknown},
 };
 use bytes::Bytes;
 use forebay_meta::Meta;

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     change::run::Activity,
     error::{Error, Result},
-    tree::join,
+    paths::join,
 };
 use forebay_client::object::{Headers, precondition};
 use forebay_proto::v1::{

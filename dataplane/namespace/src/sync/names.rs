@@ -4,7 +4,6 @@ use super::{
     DirectoryLocks,
     comparisons::{Comparisons, Key},
     context::{Context, VOID_PAUSE},
-    events::Reserved,
     existing::existing_file,
     find::{find, find_new},
     listings::Listings,
@@ -13,6 +12,7 @@ use crate::{
     error::Result,
     moments::{Moment, as_of, check},
     pipeline::EntryChanges,
+    reserved::Reserved,
     single_flight::{self, Flight, Join, Progress, SingleFlight},
 };
 use forebay_meta::{Command, UfsEntry, UfsKind};

@@ -13,7 +13,8 @@ use forebay_namespace::{
     error::{Error, Result},
     mounts::{Mounts, OpenUnderStore},
     ports::{Clock, Journal, Levels, Observer},
-    term::{Start, Term},
+    start::Start,
+    term::Term,
 };
 use forebay_proto::v1::LeasedDirectory;
 use forebay_service::Shutdown;

@@ -3,7 +3,7 @@
 use crate::chance::{now_ns, one_in, trace, travel, up_to};
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_namespace::change::{LATE, MARKS};
+use forebay_namespace::{change::LATE, reserved::MARKS};
 use forebay_types::{Code, Fingerprint, object::Receipt};
 use forebay_ufs::{
     Body, Capabilities, Completed, CopySource, Deletion, Depth, Description, Error, KeyRange,

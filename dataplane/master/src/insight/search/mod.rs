@@ -11,7 +11,7 @@ mod tests;
 use forebay_meta::{Meta, Sieve};
 use forebay_namespace::{
     error::Result,
-    tree::{join, segments},
+    paths::{join, segments},
 };
 use forebay_proto::v1::{
     SearchRequest, SearchResponse, search_request::Kind, search_response::Found,

@@ -9,7 +9,7 @@ use super::key_locks::{KeyGuard, KeyLocks, Subtree};
 use crate::{
     error::{Error, Result},
     ports::{Journal, Workers},
-    term::Start,
+    start::Start,
 };
 use forebay_meta::Meta;
 use forebay_proto::v1::{

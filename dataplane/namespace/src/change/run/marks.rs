@@ -3,7 +3,10 @@
 //! A mark is an empty directory below [`MARKS`], which every kind of store can hold, and tools for files skip.
 
 use super::{Runner, require_apart};
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    reserved::MARKS,
+};
 use forebay_types::{Code, MountId, Side};
 use forebay_ufs::{Depth, Leftovers, UnderStore, generation, on_disk, writer_of};
 use futures::TryStreamExt as _;
@@ -11,7 +14,6 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use tokio::{sync::OwnedMutexGuard, time::Instant};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub const MARKS: &str = ".forebay-marks/";
 /// In the primary store, with its random id, …
 const STORE: &str = "store-";
 /// … and with the hash of the URI of a secondary store that it has marked.

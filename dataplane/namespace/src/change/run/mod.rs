@@ -12,9 +12,8 @@ mod turns;
 pub use backups::BackupWriter;
 pub(crate) use files::Removal;
 use forebay_ufs::writer_of;
-pub use marks::MARKS;
 pub(crate) use parts::Parts;
-pub(crate) use proof::{Anchor, probe, require_apart};
+pub(crate) use proof::{Anchor, require_apart};
 pub(crate) use turns::Activity;
 
 use super::fence::{Fence, Scope};
@@ -22,13 +21,13 @@ use crate::{
     error::{Error, Result},
     mounts::Mounts,
     ports::{Journal, Workers},
-    term::Start,
+    start::Start,
 };
 use forebay_meta::Meta;
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, Fingerprint, MountId, MountSpec, Side};
-use forebay_ufs::{Description, UnderStore, generation};
+use forebay_ufs::{UnderStore, generation};
 use futures::{TryStreamExt as _, stream::BoxStream};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
@@ -55,25 +54,6 @@ pub(crate) struct Runner {
 enum Request {
     Delete,
     Rename,
-}
-
-/// Fails for a key that the store would refuse or rewrite.
-pub(crate) fn check_key(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
-    Ok(writer_of(store)?.check_key(key)?)
-}
-
-/// The properties that a copy in this store would lack.
-pub(crate) fn drops(store: &dyn UnderStore, original: &Description) -> Result<Vec<&'static str>> {
-    Ok(writer_of(store)?.relation(original).drops)
-}
-
-pub(crate) async fn enforces_conditions(store: &dyn UnderStore) -> Result<bool> {
-    Ok(writer_of(store)?.enforces_conditions().await?)
-}
-
-/// Most bytes of a file.
-pub fn max_file_size(store: &dyn UnderStore) -> Option<u64> {
-    Some(store.writer()?.capabilities().limits.size)
 }
 
 impl Runner {

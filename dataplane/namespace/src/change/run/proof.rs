@@ -1,15 +1,9 @@
-//! Has stores show what their addresses do not: what they enforce, and that a copy is somewhere else than its source.
+//! Has stores show what their addresses do not: that a copy is somewhere else than its source.
 
-use crate::{
-    error::{Error, Result},
-    sync::events::check_feed,
-};
+use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_service::mount_table::MountTable;
-use forebay_types::{
-    Code, Fingerprint, MountSpec, MovePolicy, Side,
-    mount_option::{LOCKS, LOCKS_CLUSTER},
-};
+use forebay_types::{Code, Fingerprint};
 use forebay_ufs::{
     Deletion, Depth, NewObject, PROBE_PREFIX, Precondition, UnderStore, on_disk, writer_of,
 };
@@ -20,49 +14,6 @@ use std::{
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
-
-/// `checks_locks`: also refuses `locks=cluster` where it would not protect a file. Only the store can stop a late
-/// upload of a node that has lost its lock.
-pub(crate) async fn probe(
-    spec: &MountSpec,
-    store: &dyn UnderStore,
-    checks_locks: bool,
-) -> forebay_ufs::Result<()> {
-    MovePolicy::check_filters(spec)
-        .map_err(|why| forebay_ufs::Error::new(Code::InvalidArgument, why))?;
-    if spec.has_snapshots() && spec.has_cluster_locks() {
-        let text = "readers=snapshot cannot be used with locks=cluster, because a lock must show the latest version: remove one of them";
-        return Err(forebay_ufs::Error::new(Code::InvalidArgument, text));
-    }
-    store.probe().await?;
-    if checks_locks
-        && MovePolicy::of(spec).is_ok_and(|policy| policy.is_some_and(|it| it.to == Side::Primary))
-        && let Some(writer) = store.writer()
-        && !writer.enforces_conditions().await?
-    {
-        let text = "the store does not enforce conditional uploads, so move_to=primary could overwrite what programs write: use 'forebay fs cp' while nobody writes";
-        return Err(forebay_ufs::Error::new(Code::Unsupported, text));
-    }
-    if checks_locks {
-        check_feed(spec, store).await?;
-    }
-    if !checks_locks
-        || spec
-            .options
-            .get(LOCKS)
-            .is_none_or(|scope| scope != LOCKS_CLUSTER)
-    {
-        return Ok(());
-    }
-    let text = match store.writer().filter(|_| spec.is_writable()) {
-        Some(writer) if writer.enforces_conditions().await? => return Ok(()),
-        Some(_) => {
-            "locks=cluster needs conditional uploads, which the store does not enforce: use locks=local"
-        }
-        None => "locks=cluster needs write=through or write=back",
-    };
-    Err(forebay_ufs::Error::new(Code::Unsupported, text))
-}
 
 /// A store, and the prefix of a directory in it.
 type Place<'a> = (&'a dyn UnderStore, &'a [u8]);

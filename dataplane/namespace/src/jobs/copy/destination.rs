@@ -1,10 +1,9 @@
 //! Adds copies to the tree, with the attributes of their originals.
 
 use crate::{
-    change::background_rename::require_renamed,
     error::{Error, Result},
     jobs::Context,
-    sync::events::require_outside_feed,
+    reserved::{require_outside_feed, require_renamed},
 };
 use bytes::Bytes;
 use forebay_meta::Reply;

@@ -7,9 +7,10 @@ use super::{
     items::Item,
 };
 use crate::{
-    change::run::{Removal, check_key},
+    change::run::Removal,
     error::{Error, Result},
     jobs::Context,
+    stores::check_key,
 };
 use forebay_meta::Command;
 use forebay_proto::v1::CopyTask;

@@ -7,7 +7,8 @@ use super::{
 use crate::{
     error::{Result, blocking},
     jobs::Context,
-    tree::{DIR_BATCH, join},
+    paths::join,
+    tree::DIR_BATCH,
 };
 use bytes::Bytes;
 use forebay_meta::Meta;

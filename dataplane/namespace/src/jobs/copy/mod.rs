@@ -14,11 +14,10 @@ use super::{
     table::{Job, Kind, Spec, Work},
 };
 use crate::{
-    change::run::drops,
-    dirty::await_stored,
     error::{Error, Result},
-    jobs::Context,
-    tree::{join, segments},
+    jobs::{Context, dirty::await_stored},
+    paths::{join, segments},
+    stores::drops,
 };
 use crew::Crew;
 use destination::{is_copy, writable_mount};

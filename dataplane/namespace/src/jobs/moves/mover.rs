@@ -8,11 +8,12 @@ use crate::{
     change::{
         WriteThrough,
         plan::replacing,
-        run::{Activity, Anchor, check_key},
+        run::{Activity, Anchor},
     },
     error::{Error, Result},
     jobs::copy::crew::{Crew, Turn, stored},
-    tree::segments,
+    paths::segments,
+    stores::check_key,
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Relocate, Relocation, RelocationState};

@@ -2,11 +2,11 @@
 
 use super::plan::{DUE, Standing, standing};
 use crate::{
-    change::run::drops,
     error::{Error, Result, blocking},
     jobs::{Context, table::Job},
-    sync::events::require_outside_feed,
-    tree::{join, segments},
+    paths::{join, segments},
+    reserved::require_outside_feed,
+    stores::drops,
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Relocation, RelocationState};

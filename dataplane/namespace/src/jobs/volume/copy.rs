@@ -2,11 +2,11 @@
 
 use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
-    dirty::await_stored,
     error::{Error, Result},
     jobs::{
         Context,
         copy::destination::{Destination, is_copy, make_directory},
+        dirty::await_stored,
         table::Job,
     },
 };

@@ -2,9 +2,8 @@
 
 use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
-    dirty::await_stored,
     error::{Error, Result},
-    jobs::{Context, table::Job},
+    jobs::{Context, dirty::await_stored, table::Job},
     tree::Resolved,
 };
 use forebay_types::{Code, FileKind, Op};

@@ -1,17 +1,18 @@
 //! Sorts the events of a mount by directory, and gathers those of a directory into one comparison.
 
 use super::{
+    OwnChanges,
     compare::Comparer,
     hints::{Hint, Hints},
-    reserved::Reserved,
     subscription::{Place, Subscription},
 };
 use crate::{
-    change::WriteThrough,
     error::{Result, blocking},
-    single_flight::{self, Flight, Join, SingleFlight},
+    paths::segments,
+    reserved::Reserved,
+    single_flight,
+    single_flight::{Flight, Join, SingleFlight},
     sync::Sync,
-    tree::segments,
 };
 use forebay_meta::Meta;
 use forebay_service::Shutdown;
@@ -74,11 +75,11 @@ impl Applier {
     pub(super) fn new(
         subscription: Arc<Subscription>,
         sync: &Sync,
-        through: &WriteThrough,
+        own: &Arc<dyn OwnChanges>,
     ) -> Arc<Applier> {
         let shutdown = sync.shutdown.part();
         Arc::new(Applier {
-            comparer: Comparer::new(sync.clone(), through.clone(), &subscription),
+            comparer: Comparer::new(sync.clone(), own.clone(), &subscription),
             reserved: Reserved::of(&sync.context.meta, Some(subscription.mount)),
             subscription,
             sync: sync.clone(),

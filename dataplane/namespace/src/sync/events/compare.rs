@@ -1,11 +1,11 @@
 //! Compares the names of one directory that events have pointed at. Only answers of the store reach the journal.
 
 use super::{
+    OwnChanges,
     hints::{Hint, Hints},
     subscription::Subscription,
 };
 use crate::{
-    change::WriteThrough,
     error::{Error, Result},
     pipeline::Pipeline,
     sync::{
@@ -18,7 +18,7 @@ use forebay_types::{Code, Ino, MountId, Name};
 use forebay_ufs::{UnderStore, on_disk};
 use forebay_ufs_spec::{claim, hdfs, local, store_of};
 use futures::{TryFutureExt as _, future::join_all};
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 use tokio::{
     sync::Semaphore,
     time::{sleep, timeout},
@@ -35,7 +35,7 @@ const BATCH: usize = 1_000;
 
 pub(super) struct Comparer {
     sync: Sync,
-    through: WriteThrough,
+    own: Arc<dyn OwnChanges>,
     mount: MountId,
     /// Requests have prices, and a directory ends with its last object.
     is_bucket: bool,
@@ -50,11 +50,15 @@ enum Rest {
 }
 
 impl Comparer {
-    pub(super) fn new(sync: Sync, through: WriteThrough, subscription: &Subscription) -> Comparer {
+    pub(super) fn new(
+        sync: Sync,
+        own: Arc<dyn OwnChanges>,
+        subscription: &Subscription,
+    ) -> Comparer {
         let file_systems = [hdfs::STORE.scheme, local::STORE.scheme, claim::STORE.scheme];
         Comparer {
             sync,
-            through,
+            own,
             mount: subscription.mount,
             is_bucket: store_of(&subscription.spec.uri)
                 .is_some_and(|store| !file_systems.contains(&store.scheme)),
@@ -66,7 +70,7 @@ impl Comparer {
         if self.sync.context.mounts.is_writable(Some(self.mount)) {
             // The events may come from a rename of our own that is still under way.
             let names: Vec<_> = hints.0.keys().map(|name| (dir, name)).collect();
-            self.through.await_names(&names).await;
+            self.own.finish(&names).await;
         }
         let rest = loop {
             match self.compare_locked(dir, &hints).await {

@@ -16,19 +16,15 @@ mod compare;
 mod health;
 mod hints;
 mod pump;
-mod reserved;
 mod subscription;
 
-pub(super) use reserved::Reserved;
-pub(crate) use reserved::{check_feed, require_outside_feed};
+use async_trait::async_trait;
+use forebay_types::{Ino, Name};
 pub(super) use subscription::{Subscription, Subscriptions, Unlocked};
 
 use self::apply::Applier;
 use super::Sync;
-use crate::{
-    change::WriteThrough,
-    error::{Error, Result},
-};
+use crate::error::{Error, Result};
 use forebay_meta::Invalidated;
 use forebay_proto::v1;
 use forebay_service::webhook::MAX_BODY;
@@ -45,22 +41,29 @@ const TICK: Duration = Duration::from_millis(500);
 /// Least time between two invalidations of all leases, which also hit the mounts of other tenants.
 const INVALIDATION_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The changes that this leader makes to stores, which cause events, too.
+#[async_trait]
+pub trait OwnChanges: Send + std::marker::Sync {
+    /// Waits for the changes of these names that are under way.
+    async fn finish(&self, names: &[(Ino, &Name)]);
+}
+
 /// The mounts with events, during one term.
 pub struct Events {
     sync: Sync,
-    through: WriteThrough,
+    own: Arc<dyn OwnChanges>,
 
     appliers: Mutex<HashMap<MountId, Arc<Applier>>>,
 }
 
 impl Events {
-    pub fn start(sync: Sync, through: WriteThrough) -> Arc<Events> {
+    pub fn start(sync: Sync, own: Arc<dyn OwnChanges>) -> Arc<Events> {
         sync.context
             .journal
             .observe(Arc::<Subscriptions>::downgrade(&sync.context.subscriptions));
         let events = Arc::new(Events {
             sync,
-            through,
+            own,
             appliers: Mutex::default(),
         });
         events.reconcile();
@@ -93,7 +96,7 @@ impl Events {
                     context.journal.clone(),
                 ));
                 context.subscriptions.insert(subscription.clone());
-                let applier = Applier::new(subscription, &self.sync, &self.through);
+                let applier = Applier::new(subscription, &self.sync, &self.own);
                 pump::start(&applier);
                 appliers.insert(id, applier);
             }

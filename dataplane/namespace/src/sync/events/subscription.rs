@@ -3,7 +3,7 @@
 use super::health::{Health, Verdict};
 use crate::{
     error::{Error, Result},
-    event_metrics::MountMetrics,
+    metrics::events::MountMetrics,
     ports::Clock,
 };
 use bytes::Bytes;

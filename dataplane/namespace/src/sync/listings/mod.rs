@@ -11,7 +11,7 @@ use super::{
     comparisons::Comparisons,
     context::{Context, VOID_PAUSE},
     diff::{Diff, Existing, Loss, Protection, protected},
-    events::{Reserved, Unlocked},
+    events::Unlocked,
     existing::existing_in_page,
     failures::DirectoryFailures,
     find::find,
@@ -23,6 +23,7 @@ use crate::{
     error::{Error, Result, blocking},
     moments::{Moment, check},
     pipeline::{EntryChanges, Pipeline},
+    reserved::Reserved,
     single_flight::{self, Flight, Join, Progress, SingleFlight},
 };
 use bytes::Bytes;

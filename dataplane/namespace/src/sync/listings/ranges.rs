@@ -8,10 +8,10 @@ use crate::{
     error::{Result, blocking},
     moments::check,
     pipeline::Pipeline,
+    reserved::Reserved,
     single_flight::Progress,
     sync::{
         diff::{Diff, Loss, protected},
-        events::Reserved,
         existing::existing_in_page,
         naming::name_page,
         trees::Tree,

@@ -4,7 +4,7 @@ use crate::{
     error::{Error, Result},
     jobs::Context,
     mounts::Mounts,
-    tree::join,
+    paths::join,
 };
 use forebay_meta::Mount;
 use forebay_proto::v1::DirtyFiles;

@@ -1,14 +1,14 @@
-//! Keys that the tree neither shows nor lets programs create: those of the feed, of probes, and the marks of a store.
+//! Keys that programs may not change: those of the feed, of probes and the marks of a store, which the tree does not show
+//! either, and for a while those of a directory that is renamed in the background.
 
-use crate::{
-    change::MARKS,
-    error::{Error, Result},
-};
+use crate::error::{Error, Result};
 use forebay_meta::Meta;
-use forebay_types::{Code, MountId, MountSpec, Side};
-use forebay_ufs::{ListPage, PROBE_PREFIX, UnderStore, events::Feed};
+use forebay_types::{Code, MountId};
+use forebay_ufs::{ListPage, PROBE_PREFIX};
 use forebay_ufs_spec::EventSource;
 
+/// The directory with the marks of a store that belongs to a mount with two.
+pub const MARKS: &str = ".forebay-marks/";
 /// Of a feed below this directory, the directory is hidden, too. Any other one may also hold data.
 const OWN: &str = "_forebay/";
 
@@ -54,18 +54,24 @@ pub(crate) fn require_outside_feed(
     Ok(())
 }
 
-/// Refuses a mount that would write a feed to a store that cannot hold one.
-pub(crate) async fn check_feed(
-    spec: &MountSpec,
-    store: &dyn UnderStore,
-) -> forebay_ufs::Result<()> {
-    if spec.is_writable() && matches!(EventSource::of(spec), Some(EventSource::Feed(_))) {
-        Feed::check(
-            store
-                .side(Side::Primary)
-                .map_or(store, |primary| &**primary),
-        )
-        .await?;
-    }
-    Ok(())
+/// Refuses to change a key or prefix that a background rename concerns: with `Renaming`, which makes clients wait, or
+/// with `Busy` while the rename fails. `prefix` is empty or ends in `/`, also for a file.
+pub(crate) fn require_renamed(meta: &Meta, mount: Option<MountId>, prefix: &[u8]) -> Result<()> {
+    let mut renames = meta.renames().into_iter().map(|(_, rename)| rename);
+    let Some(rename) =
+        renames.find(|rename| mount.is_some_and(|mount| rename.overlaps(mount, prefix)))
+    else {
+        return Ok(());
+    };
+    // Without names, which the caller may not be allowed to know.
+    Err(match rename.failure {
+        None => Error::new(
+            Code::Renaming,
+            "the under store is still following the rename of a directory",
+        ),
+        Some(_) => Error::new(
+            Code::Busy,
+            "the under store cannot follow the rename of a directory: see 'forebay report', or give the directory its former name again",
+        ),
+    })
 }

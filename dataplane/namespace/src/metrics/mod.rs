@@ -1,6 +1,8 @@
 //! The metrics of comparisons with under stores.
 
-use crate::{event_metrics::EventMetrics, pipeline::EntryChanges};
+pub(crate) mod events;
+
+use crate::{metrics::events::EventMetrics, pipeline::EntryChanges};
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, gauge::Gauge, histogram::Histogram},
