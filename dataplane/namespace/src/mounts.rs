@@ -8,7 +8,7 @@ use fixed::Commit;
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
 use forebay_proto::v1::mount_request::Before;
 use forebay_types::{
-    Code, MountId, MountSpec, Name, SyncPolicy, mount_option::COMMIT, policy::is_within,
+    Code, MountId, MountSpec, Name, Side, SyncPolicy, mount_option::COMMIT, policy::is_within,
 };
 use forebay_ufs::{Meter, SecondariesInUse, UnderStore, commit_of, on_disk, sync_timeout};
 use forebay_ufs_spec::option_above;
@@ -362,6 +362,17 @@ impl Mounts {
         stores.insert(id, (row.spec, store.clone()));
         self.doubt(id);
         Ok(store)
+    }
+
+    /// One store of a mount. To be looked up each time, because credentials are renewed during long work.
+    pub(crate) fn side(&self, mount: MountId, side: Side) -> Result<Arc<dyn UnderStore>> {
+        let store = self.store(mount)?;
+        let gone = || Error::new(Code::Cancelled, "the mount has lost its secondary store");
+        store
+            .side(side)
+            .or((side == Side::Primary).then_some(&store))
+            .cloned()
+            .ok_or_else(gone)
     }
 
     /// Tells a store that was just opened which file system held its data before, and watches its use.

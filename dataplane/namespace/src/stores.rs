@@ -1,7 +1,7 @@
 //! Questions about what a store would take, for modules that must not change one.
 
 use crate::error::Result;
-use forebay_ufs::{Description, UnderStore, writer_of};
+use forebay_ufs::{Description, UnderStore, writer_for_gateway, writer_of};
 
 /// Fails for a key that the store would refuse or rewrite.
 pub(crate) fn check_key(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
@@ -20,4 +20,14 @@ pub(crate) async fn enforces_conditions(store: &dyn UnderStore) -> Result<bool> 
 /// Most bytes of a file.
 pub fn max_file_size(store: &dyn UnderStore) -> Option<u64> {
     Some(store.writer()?.capabilities().limits.size)
+}
+/// Whether the store of a gateway keeps the tags of objects.
+pub(crate) fn has_tags(store: &dyn UnderStore) -> Result<bool> {
+    Ok(writer_for_gateway(store)?.capabilities().has_tags)
+}
+
+/// Whether a key of that store is known to lead to this object, which may be that of another mount.
+pub(crate) fn leads_to(store: &dyn UnderStore, key: &[u8], object: &Description) -> Result<bool> {
+    let keys = writer_for_gateway(store)?.relation(object).keys;
+    Ok(keys.iter().any(|own| own == key))
 }

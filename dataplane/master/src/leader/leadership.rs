@@ -250,7 +250,7 @@ impl Leadership {
                 changed
             });
             if let (Some(term), None) = (elected, serving)
-                && self.start_term(&context, term).await
+                && Box::pin(self.start_term(&context, term)).await
             {
                 serving = elected;
             }

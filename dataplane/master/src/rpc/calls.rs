@@ -15,7 +15,7 @@ use crate::{
 use forebay_client::compat;
 use forebay_meta::{Command, Reply};
 use forebay_namespace::{
-    change::Origin,
+    change::{self, Intent, Origin},
     error::{Error, Result},
     ports::Journal as _,
     tree::Namespace,
@@ -169,15 +169,23 @@ impl Calls {
                         let (source, hub) = (self.source.clone(), self.hub.clone());
                         let may_rekey = with_directory && matches!(op, Op::Rename { .. });
                         let answer = async move {
-                            let answer = match through.apply(request, op, origin).await {
-                                Ok(Reply::Done) if may_rekey => {
-                                    Ok(Response::Applied(Box::new(v1::Applied {
-                                        rekeyed: hub.catch_up(request.session),
-                                        ..v1::Applied::default()
-                                    })))
-                                }
-                                reply => reply.and_then(|reply| outcome(reply, extras, &source)),
+                            let intent = Intent::Request {
+                                id: request,
+                                op,
+                                origin,
                             };
+                            let answer =
+                                match through.submit(intent).await.map(change::Outcome::reply) {
+                                    Ok(Reply::Done) if may_rekey => {
+                                        Ok(Response::Applied(Box::new(v1::Applied {
+                                            rekeyed: hub.catch_up(request.session),
+                                            ..v1::Applied::default()
+                                        })))
+                                    }
+                                    reply => {
+                                        reply.and_then(|reply| outcome(reply, extras, &source))
+                                    }
+                                };
                             to_answer(call.id, answer)
                         };
                         self.slow.push(answer.boxed());

@@ -9,6 +9,7 @@ use crate::{
 };
 use forebay_meta::{Command, LockChange, LockCommand, LockPlan, Locks, Meta};
 use forebay_namespace::{
+    change::Claim,
     error::{Error, Result},
     ports::Journal as _,
     tree::unknown,
@@ -133,12 +134,13 @@ impl Call<'_> {
     }
 
     async fn change(&self, change: LockChange) -> Result<v1::LockResponse> {
-        let _turn = match &change {
+        let _held = match &change {
             LockChange::Claim(dir, name) => {
                 // The under store may have a name that the tree lacks.
                 self.term.namespace.lookup(*dir, name).await?;
                 // An operation that is creating the name in the under store has already found it unclaimed.
-                Some(self.term.stores.through.lock(&[(*dir, name)], &[]).await)
+                let claim = Claim::Name(*dir, name.clone());
+                Some(self.term.stores.through.hold(claim).await?)
             }
             LockChange::Set(lock) if lock.kind != LockKind::Unlock => {
                 self.require_option(lock.file.dir)?;

@@ -22,7 +22,8 @@ use crate::{
 use forebay_client::compat;
 use forebay_meta::{Command, Reply};
 use forebay_namespace::{
-    error::Error, paths::join, ports::Journal as _, stores::max_file_size, tree::unknown,
+    change::Earlier, error::Error, paths::join, ports::Journal as _, stores::max_file_size,
+    tree::unknown,
 };
 use forebay_proto::{
     attr::xattrs_to_wire,
@@ -310,7 +311,8 @@ impl Metadata for MetadataService {
         self.authorizer.admit_worker(worker.as_deref())?;
         self.admit(node, file.id.ino).await?;
         // The under store has the new key of a renamed file before the tree.
-        term.stores.through.await_changes(&file).await;
+        let changes = Earlier::Changes((file.mount, &file.key));
+        term.stores.through.wait_for(changes).await;
         let mut moved = term.namespace.moved(&file)?;
         if moved.is_none() {
             // This waits for the rename of a large directory that only the under store has made so far.

@@ -7,8 +7,9 @@ use crate::{
     raft::proposer::Proposer,
 };
 use forebay_client::DraftRecord;
-use forebay_meta::Command;
+use forebay_meta::{Command, Mount};
 use forebay_namespace::{
+    change::{Intent, Publish},
     error::{Error, Result},
     jobs::dirty::dirty,
     ports::Journal as _,
@@ -48,26 +49,32 @@ impl WriteBackService {
         } else {
             parent
         };
-        let mount = meta
-            .dir_state(parent)?
-            .and_then(|state| meta.mount(state.mount?));
-        if !mount.is_some_and(|mount| mount.spec.is_writable() && !mount.spec.is_isolated()) {
-            return Err(invalid());
-        }
+        let mount = meta.dir_state(parent)?.and_then(|state| state.mount);
+        let is_shared = |row: Mount| row.spec.is_writable() && !row.spec.is_isolated();
+        let mount = mount
+            .filter(|id| meta.mount(*id).is_some_and(is_shared))
+            .ok_or_else(invalid)?;
         if let Some(content) = &record.stored {
-            term.stores
-                .through
-                .confirm_orphan((parent, &name), &record.key, content)
-                .await?;
+            let place = (parent, &name);
+            let key = (mount, &record.key[..]);
+            let orphan = Publish::Orphan {
+                place,
+                key,
+                content,
+            };
+            term.stores.through.submit(Intent::Publish(orphan)).await?;
             // The comparison would replace the time that a program has given the directory.
             if meta
                 .details(parent)?
                 .is_some_and(|dir| dir.was_set_after(&record.attr))
             {
-                term.stores
-                    .through
-                    .publish_if_stored((parent, &name), &record.attr, content)
-                    .await?;
+                let attr = &record.attr;
+                let stored = Publish::IfStored {
+                    place,
+                    attr,
+                    content,
+                };
+                term.stores.through.submit(Intent::Publish(stored)).await?;
             }
         }
         term.namespace.sync().compare_name(parent, &name).await?;

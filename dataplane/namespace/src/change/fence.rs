@@ -39,7 +39,7 @@ const LINGER: Duration = Duration::from_millis(2);
 const SLOTS: usize = 1 << 16;
 
 /// That of one term.
-pub(crate) struct Fence {
+pub(super) struct Fence {
     meta: Arc<Meta>,
     journal: Arc<dyn Journal>,
     open: Arc<KeyLocks>,
@@ -58,7 +58,7 @@ pub(crate) struct Fence {
 }
 
 /// The time in which requests may change a key, or any below it. If one of them has no answer, it outlasts this value.
-pub(crate) struct Scope {
+pub(super) struct Scope {
     fence: Arc<Fence>,
     open: Option<Open>,
     unanswered: AtomicU32,
@@ -126,7 +126,7 @@ impl Fence {
         left.min(self.takeover.saturating_duration_since(Instant::now()))
     }
 
-    pub(crate) fn open(self: &Arc<Self>, mount: MountId, key: &[u8]) -> Scope {
+    pub(super) fn open(self: &Arc<Self>, mount: MountId, key: &[u8]) -> Scope {
         Scope {
             fence: self.clone(),
             open: Some(self.block(mount, key)),
@@ -207,7 +207,7 @@ if let Err(error) = fence.commit(None).await { tracing::debug!(%error, "the next
                 .any(|slot| slot.load(SeqCst) > since)
     }
 
-    pub(crate) fn is_open(&self, mount: MountId, key: &[u8]) -> bool {
+    fn is_open(&self, mount: MountId, key: &[u8]) -> bool {
         self.open.is_locked(&of_object(mount, key))
     }
 
@@ -216,10 +216,12 @@ if let Err(error) = fence.commit(None).await { tracing::debug!(%error, "the next
     }
 
     /// Waits for the scopes of a key, and for the operations that they have held up. To be called before the key is locked.
-    pub(crate) async fn give_way(&self, mount: MountId, key: &[u8]) {
+    /// Returns whether it had a scope.
+    pub(super) async fn give_way(&self, mount: MountId, key: &[u8]) -> bool {
         let key = of_object(mount, key.strip_suffix(b"/").unwrap_or(key));
-        self.open.wait(&key).await;
+        let had_scope = self.open.wait(&key).await;
         self.held_up.wait(&key).await;
+        had_scope
     }
 
     /// Locks keys at a time when no request can hit those that are `written`. Waits without the lock, which readers need, too.
@@ -266,7 +268,7 @@ fn command((mount, key): (MountId, Bytes), is_pending: bool) -> Command {
 
 impl Scope {
     /// Makes later leaders continue it. At the feature level of version 0.2, they know only of changes that clients repeat.
-    pub(crate) async fn recorded(mut self) -> Result<Scope> {
+    pub(super) async fn recorded(mut self) -> Result<Scope> {
         if let Some(open) = self
             .open
             .as_mut()
@@ -290,12 +292,12 @@ impl Scope {
     }
 
     /// Counts a request that is under way …
-    pub(crate) fn sent(&self) {
+    pub(super) fn sent(&self) {
         self.unanswered.fetch_add(1, SeqCst);
     }
 
     /// … and one that no longer is.
-    pub(crate) fn answered(&self) {
+    pub(super) fn answered(&self) {
         self.unanswered.fetch_sub(1, SeqCst);
     }
 

@@ -28,7 +28,7 @@ struct Queue {
 }
 
 /// Holds the locks until it is dropped.
-pub struct KeyGuard {
+pub(super) struct KeyGuard {
     locks: Arc<KeyLocks>,
     number: u64,
     _left: DropGuard,
@@ -46,10 +46,12 @@ impl KeyLocks {
         self.enter(subtrees).1
     }
 
-    /// Waits for earlier operations, without keeping later ones out.
-    pub(super) async fn wait(&self, subtrees: &[Subtree]) {
+    /// Waits for earlier operations, without keeping later ones out. Returns whether there were any.
+    pub(super) async fn wait(&self, subtrees: &[Subtree]) -> bool {
         let earlier = self.queue.lock().overlapping(subtrees);
+        let has_waited = !earlier.is_empty();
         all_gone(earlier).await;
+        has_waited
     }
 
     fn enter(self: &Arc<Self>, subtrees: Vec<Subtree>) -> (Vec<CancellationToken>, KeyGuard) {

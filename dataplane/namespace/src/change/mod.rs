@@ -1,57 +1,66 @@
 //! Changes to under stores. First the store is changed, then the tree: nothing is owed to the store, and what a crash leaves
 //! between the two is found by the next comparison. Only the rename of a large directory goes the other way.
 //!
+//! [`WriteThrough::submit`] is the only way in:
+//!
 //! ```text
-//! intent ── leases ── key_locks, fence ── operations ── plan ── run ── the journal
+//! intent ── claim: leases, key_locks, fence ── request, operations, objects, copies ── plan ── run ── the journal
 //! ```
+//!
+//! Work that has to look before it changes takes the claim first, with [`WriteThrough::hold`], and submits to that guard.
 
 mod attributes;
 mod background_rename;
-pub(crate) mod fence;
+mod claim;
+mod copies;
+mod fence;
 mod intent;
 mod key_locks;
 pub mod leases;
+mod objects;
+mod op;
 mod operations;
-pub(crate) mod plan;
+mod plan;
 mod publication;
-pub(crate) mod run;
+mod request;
+mod run;
 mod undo_rename;
 
-use crate::{paths::prefix_in, sync::events::OwnChanges};
-use async_trait::async_trait;
 pub(crate) use background_rename::Renamer;
+pub use claim::{Claim, Earlier, Held};
+pub(crate) use copies::CopyPermit;
 pub use fence::LATE;
-use forebay_concurrency::Locks;
-pub use intent::Origin;
+pub(crate) use intent::removal_of_directory;
+pub use intent::{CopyTo, Intent, Origin, Outcome, Publish, Relocate, Remove};
+pub(crate) use plan::replacing;
 pub use run::BackupWriter;
+pub(crate) use run::{Anchor, ClientUploads, require_apart};
 
 use self::{
-    attributes::carry_over,
-    intent::{made_before, names, subject, target},
-    key_locks::{KeyGuard, KeyLocks, Subtree, of_object},
-    leases::{Leases, Recalled, Taken},
+    key_locks::KeyLocks,
+    leases::Leases,
+    op::{names, subject, target},
     operations::Change,
-    run::Runner,
-    undo_rename::undone_by,
+    run::{Removal, Runner},
 };
 use crate::{
     error::{Error, Result},
-    live::continue_from,
     mounts::Mounts,
+    paths::prefix_in,
     ports::Journal,
     reserved::{require_outside_feed, require_renamed},
-    single_flight,
-    single_flight::{Join, SingleFlight},
+    single_flight::{self, SingleFlight},
     start::Start,
     sync::Sync,
 };
+use bytes::Bytes;
+use forebay_concurrency::Locks;
 use forebay_meta::{Command, DirState, Meta, Moved, Reply};
 use forebay_types::{
-    Code, FileKind, FileRef, Fingerprint, Ino, Level, MountId, Name, Op, RequestId, SessionId,
+    Code, FileKind, FileRef, Fingerprint, Ino, Level, MountId, Name, Op, SessionId,
 };
-use futures::{FutureExt, future::OptionFuture};
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use std::sync::Arc;
-use tokio::sync::RwLock;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -68,7 +77,7 @@ pub struct WriteThrough {
     /// Shared by operations from their checks to their commits, and exclusive while a background rename starts.
     changing: Arc<Locks<MountId>>,
     pub(crate) renamer: Renamer,
-    pub(crate) runner: Arc<Runner>,
+    runner: Arc<Runner>,
     pub leases: Arc<Leases>,
 }
 
@@ -106,42 +115,91 @@ impl WriteThrough {
         })
     }
 
+    /// Recalls leases, takes locks and waits for the fence; then changes the under store, and then the tree.
+    pub async fn submit(&self, intent: Intent<'_>) -> Result<Outcome> {
+        self.hold(intent.claim()).await?.submit(intent).await
+    }
+
+    /// The work of an intent whose claim is held. Each is boxed, so that a caller is not as large as all of them.
+    fn carry_out<'a>(&'a self, intent: Intent<'a>) -> BoxFuture<'a, Result<Outcome>> {
+        let done = |()| Outcome::DONE;
+        match intent {
+            Intent::Request { id, op, origin } => self
+                .serve(id, op, origin)
+                .map_ok(Outcome::Committed)
+                .boxed(),
+            Intent::Op { op, since } => self.apply(op, since).map_ok(Outcome::Committed).boxed(),
+            Intent::Publish(upload) => self.publish(upload).map_ok(Outcome::Committed).boxed(),
+            Intent::Remove(Remove::Name(place)) => self.remove_name(place).map_ok(done).boxed(),
+            Intent::Remove(Remove::Copied(place, source)) => {
+                self.remove_copied(place, source).map_ok(done).boxed()
+            }
+            Intent::Remove(Remove::Object(object)) => self
+                .runner
+                .remove(object, Removal::Unrepeated)
+                .map_ok(done)
+                .boxed(),
+            Intent::Remove(Remove::Link((mount, key), side)) => self
+                .runner
+                .remove_link(mount, side, key)
+                .map_ok(done)
+                .boxed(),
+            Intent::Copy(copy) => self.copy(copy).map_ok(Outcome::from).boxed(),
+            Intent::MakeDir { op, has_marker } => self
+                .make_directory(op, has_marker)
+                .map_ok(Outcome::Committed)
+                .boxed(),
+            Intent::KeepDir(dir) => self.keep_in_store(dir).map_ok(done).boxed(),
+            Intent::RemoveDir {
+                place,
+                prefix,
+                mount,
+            } => self
+                .prune(place, (mount, prefix))
+                .map_ok(Outcome::Committed)
+                .boxed(),
+            Intent::CompleteUpload {
+                mount,
+                upload,
+                parts,
+                condition,
+            } => {
+                let completed = self.runner.complete_upload(mount, upload, parts, condition);
+                completed.map_ok(Outcome::Stored).boxed()
+            }
+            Intent::SetProperty(key, property) => {
+                self.runner.set_property(key, property).map_ok(done).boxed()
+            }
+            Intent::Relocate(mount, step) => self.relocate(mount, step).map_ok(done).boxed(),
+        }
+    }
+
+    /// An operation of a job. A scratch mount has no store to change.
+    async fn apply(&self, op: Op, since: u64) -> Result<Reply> {
+        self.confirm(&op, since).await?;
+        let mount = self.mount_of(&op).and_then(|mount| self.meta.mount(mount));
+        let change = match mount {
+            Some(mount) if mount.spec.is_scratch() => None,
+            _ => self.change_store(&op).await?,
+        };
+        let command = self.command(op, change.as_ref());
+        self.journal.propose(command).await
+    }
+
     /// Whether an operation has to change an under store, must wait for one that does, or is refused because of its keys.
     pub fn concerns(&self, op: &Op, origin: Origin) -> bool {
-        self.mounts.is_writable(self.mount_of(op)) || origin.extends.is_some()
-            || self.keys.is_locked(&self.subtrees(&names(op))) || target(op).and_then(|name| self.key_of(name)).is_some_and(|(mount, key)| self.runner.doubts(mount, &key, origin.since))
-            || target(op).is_some_and(|(dir, name)| self.require_in_tree(dir).is_err() || publication::winners_of(name).next().is_some())
-// Last, because a rename holds its lock until the tree has the new keys.
-            || self.check_published(op).is_err()
-    }
-
-    /// The keys of writable under stores that have these names.
-    fn subtrees(&self, names: &[(Ino, &Name)]) -> Vec<Subtree> {
-        let subtree = |&(parent, name): &(Ino, &Name)| {
-            let dir = self.meta.dir_state(parent).ok()??;
-            let mount = dir.mount.filter(|_| self.mounts.is_writable(dir.mount))?;
-            Some((mount, prefix_in(&dir, name)))
+        let has_doubtful_target = |(dir, name)| {
+            let key = self.key_of((dir, name));
+            key.is_some_and(|(mount, key)| self.runner.doubts(mount, &key, origin.since))
+                || self.require_in_tree(dir).is_err()
+                || publication::winners_of(name).next().is_some()
         };
-        names.iter().filter_map(subtree).collect()
-    }
-
-    /// Waits for earlier operations on names, or on those above or below, and keeps later ones out. Also waits until no request can
-    /// hit the names that are `written`; with two stores, a late copy could bring any name back.
-    pub async fn lock(&self, names: &[(Ino, &Name)], written: &[(Ino, &Name)]) -> KeyGuard {
-        loop {
-            let (subtrees, mut fenced) = (self.subtrees(names), self.subtrees(written));
-            fenced.extend(
-                subtrees
-                    .iter()
-                    .filter(|(mount, _)| self.runner.has_two_stores(*mount))
-                    .cloned(),
-            );
-            let guard = self.runner.fence.lock(&self.keys, &subtrees, &fenced).await;
-            // One of them may have renamed a directory above.
-            if self.subtrees(names) == subtrees {
-                return guard;
-            }
-        }
+        // `check_published` comes last, because a rename holds its lock until the tree has the new keys.
+        self.mounts.is_writable(self.mount_of(op))
+            || origin.extends.is_some()
+            || self.keys.is_locked(&self.subtrees(&names(op)))
+            || target(op).is_some_and(has_doubtful_target)
+            || self.check_published(op).is_err()
     }
 
     /// The mount and key of a name in a writable store.
@@ -153,103 +211,13 @@ impl WriteThrough {
 
     /// The source of the last move of a key between two stores, and its copy. Waits for one that is under way.
     pub async fn last_move(&self, mount: MountId, key: &[u8]) -> Result<Option<[Fingerprint; 2]>> {
-        let _turn = self.lock_key(mount, key).await;
+        let _held = self
+            .hold(Claim::Key(mount, Bytes::copy_from_slice(key)))
+            .await?;
         Ok(self
             .meta
             .relocation(mount, key)?
             .and_then(|row| Some([row.source.clone(), row.twin(&row.source)?.clone()])))
-    }
-
-    /// What an operation would take from under programs that write there, unless the tree refuses it anyway.
-    fn taken_by(&self, op: &Op) -> Result<Taken> {
-        let directory = |parent, name| {
-            Ok::<_, Error>(
-                self.meta
-                    .lookup(parent, name)?
-                    .filter(|it| it.kind == FileKind::Directory)
-                    .map(|it| it.ino),
-            )
-        };
-        let taken = match op {
-            Op::RemoveDir { parent, name } => Taken {
-                moved: None,
-                removed: directory(*parent, name)?,
-            },
-            Op::Rename {
-                parent,
-                name,
-                new_parent,
-                new_name,
-                no_replace,
-            } => {
-                let moved =
-                    self.movable_directory((*parent, name), (*new_parent, new_name), *no_replace)?;
-                Taken {
-                    moved,
-                    removed: moved.and(directory(*new_parent, new_name)?),
-                }
-            }
-            _ => return Ok(Taken::default()),
-        };
-        Ok(if self.check_renamed(op).is_ok() {
-            taken
-        } else {
-            Taken::default()
-        })
-    }
-
-    /// Recalls the write leases that stand in the way of an operation, and then locks its names and `more`.
-    async fn clear_way(
-        &self,
-        op: &Op,
-        more: &[(Ino, &Name)],
-        holder: u64,
-    ) -> Result<(KeyGuard, Option<Recalled>)> {
-        let (names, written) = (
-            [&names(op)[..], more].concat(),
-            [target(op).as_slice(), more].concat(),
-        );
-        loop {
-            let taken = self.taken_by(op)?;
-            let recall = (taken != Taken::default()).then(|| self.leases.recall(taken, holder));
-            let recalled = OptionFuture::from(recall).await.transpose();
-            if let (Err(error), Some(dir)) = (&recalled, taken.removed)
-                && error.code == Code::NotEmpty
-            {
-                self.mark_directory(dir).await?;
-            }
-            let (mut recalled, alone) = (recalled?, self.lock(&names, &written).await);
-            if let Some(recalled) = &mut recalled {
-                // A comparison may find the new name early, and give it an inode that the rename replaces.
-                self.leases.close_also(recalled, self.subtrees(&written));
-            }
-            if self.taken_by(op)? == taken {
-                return Ok((alone, recalled));
-            }
-            if recalled.is_some() {
-                // Others have overtaken it, among them perhaps the successor of its client. Only a client that lives asks again.
-                return Err(Error::new(
-                    Code::Renaming,
-                    "the directory has changed meanwhile",
-                ));
-            }
-        }
-    }
-
-    /// Waits for the operations that are changing the key of a file, so that the tree shows what they did.
-    pub async fn await_changes(&self, file: &FileRef) {
-        self.keys.lock(of_object(file.mount, &file.key)).await;
-    }
-
-    /// The same for names.
-    pub(crate) async fn await_names(&self, names: &[(Ino, &Name)]) {
-        self.keys.wait(&self.subtrees(names)).await;
-    }
-
-    /// As [`WriteThrough::lock`], for the key of an object.
-    pub(crate) async fn lock_key(&self, mount: MountId, key: &[u8]) -> KeyGuard {
-        let key = of_object(mount, key);
-        self.runner.fence.lock(&self.keys, &key, &key).await
     }
 
     /// The mount whose under store an operation changes. If the directory cannot be read, the journal says why.
@@ -267,57 +235,6 @@ impl WriteThrough {
             }
         }
         Ok(())
-    }
-
-    /// Changes the under store and then the tree, once for each request.
-    pub async fn apply(&self, request: RequestId, op: Op, origin: Origin) -> Result<Reply> {
-        let (key, work) = ((request.session, request.sequence), self.clone());
-        let running = self.running.join(key, Join::Any, move |_| {
-            async move { work.run(request, op, origin).await }.boxed()
-        });
-        running.result().await
-    }
-
-    /// The same for an operation of a job of the leader.
-    pub(crate) async fn apply_own(&self, op: Op) -> Result<Reply> {
-        self.apply_since(op, 0).await
-    }
-
-    /// The same for one that may publish an upload, with its [`Origin::since`].
-    pub(crate) async fn apply_since(&self, op: Op, since: u64) -> Result<Reply> {
-        let _turn = self.turn(&op).await?;
-        self.confirm(&op, since).await?;
-        let mount = self.mount_of(&op).and_then(|mount| self.meta.mount(mount));
-        let change = match mount {
-            Some(mount) if mount.spec.is_scratch() => None,
-            _ => self.change_store(&op).await?,
-        };
-        let command = self.command(op, change.as_ref());
-        self.journal.propose(command).await
-    }
-
-    /// Waits until the leader may make an operation of its own. Others on its names wait while the result lives.
-    pub async fn turn(&self, op: &Op) -> Result<impl Sized + use<>> {
-        self.turn_with(op, &[]).await
-    }
-
-    /// The same, and keeps changes of further names out.
-    pub(crate) async fn turn_with(
-        &self,
-        op: &Op,
-        more: &[(Ino, &Name)],
-    ) -> Result<impl Sized + use<>> {
-        let alone = loop {
-            match self.clear_way(op, more, 0).await {
-                Err(error) if error.code == Code::Renaming => {}
-                alone => break alone?,
-            }
-        };
-        let changing = self.mount_of(op).map(|mount| self.changing.of(mount));
-        let changing = OptionFuture::from(changing.map(RwLock::read_owned)).await;
-        self.check_published(op)?;
-        self.check_renamed(op)?;
-        Ok((changing, alone))
     }
 
     /// What makes the tree follow the under store. Without a change, the journal gives the reason for the refusal.
@@ -340,122 +257,6 @@ impl WriteThrough {
     /// A FUSE host of version 0.2 cannot write a file again that it has closed and renamed, unless that has a new inode.
     fn keeps_inodes(&self) -> bool {
         self.meta.level() >= Level::V0_3 && self.renamer.levels.hosts_know(Level::V0_3)
-    }
-
-    async fn run(&self, request: RequestId, mut op: Op, origin: Origin) -> Result<Reply> {
-        if !self.meta.is_first(&request)? {
-            return self.commit(request, Command::Op(op)).await;
-        }
-        if let Op::Rename { parent, name, .. } = &op
-            && origin.is_repeated
-            && let Some((mount, key)) = self.key_of((*parent, name))
-        {
-            self.runner.await_earlier_rename(mount, &key).await?;
-        }
-        let _alone = self.clear_way(&op, &[], origin.holder).await?;
-        let may_be_unrecorded = matches!(op, Op::Remove { .. } | Op::Rename { .. });
-        if let Some((mount, key)) = subject(&op)
-            .filter(|_| origin.is_repeated && may_be_unrecorded)
-            .and_then(|name| self.key_of(name))
-        {
-            self.runner.fence.inherit(mount, &key).await?;
-        }
-        let mount = self.mount_of(&op);
-        let changing = mount.map(|mount| self.changing.of(mount).read_owned());
-        let changing = OptionFuture::from(changing).await;
-        self.journal.barrier().await?;
-        // An operation that was answered before must not change the store again.
-        let is_first = self.meta.is_first(&request)?;
-        if is_first && let Some(dir) = undone_by(&self.meta, &op)? {
-            return self.renamer.undo(dir, Some(request)).await;
-        }
-        let made = if is_first {
-            self.check_published(&op)?;
-            self.confirm(&op, origin.since).await?;
-            self.change_store(&op).await?
-        } else {
-            None
-        };
-        if let (Some(mount), Some(Change::Postponed)) = (mount, &made) {
-            drop(changing);
-            return self.begin_rename(mount, request, op).await;
-        }
-        if made.is_none()
-            && is_first
-            && origin.is_repeated
-            && let Some(reply) = made_before(&self.meta, &op)?
-        {
-            return Ok(reply);
-        }
-        if let Some(ino) = origin.extends {
-            continue_from(&self.meta, ino, &mut op)?;
-        }
-        let removed = match (&op, &made) {
-            (Op::Remove { parent, name }, Some(_)) => Some((*parent, name.clone())),
-            _ => None,
-        };
-        let command = self.command(op, made.as_ref());
-        let mut reply = self.commit(request, command).await;
-        if let Some((parent, name)) = removed {
-            reply = self.settle_removal((parent, &name), reply).await;
-        }
-        let reply = reply?;
-        drop(changing);
-        if let (Some(Change::Renamed(old, _renaming)), Reply::Attr(new)) = (&made, &reply)
-            && new.kind == FileKind::Directory
-            && let Err(error) =
-                carry_over(&self.meta, &self.sync, &*self.journal, (old.ino, new.ino)).await
-        {
-            tracing::warn!(%error, inode = %new.ino, "files below a renamed directory have lost their attributes");
-        }
-        Ok(reply)
-    }
-
-    async fn commit(&self, request: RequestId, command: Command) -> Result<Reply> {
-        let reply = self.runner.fence.commit(Some((request, command)));
-        let lost = || Error::new(Code::Internal, "an operation without an outcome");
-        reply.await?.ok_or_else(lost)
-    }
-
-    /// Renames a large directory in the tree. An under store that can rename it with one request does so first.
-    async fn begin_rename(&self, mount: MountId, request: RequestId, op: Op) -> Result<Reply> {
-        let _alone = self.changing.take(mount).await;
-        self.check_renamed(&op)?;
-        let Op::Rename {
-            parent,
-            name,
-            new_parent,
-            new_name,
-            no_replace,
-        } = &op
-        else {
-            return Err(Error::new(Code::Internal, "only renames are postponed"));
-        };
-        let (from, to) = ((*parent, name), (*new_parent, new_name));
-        // Other operations may have come first.
-        let Some(dir) = self.movable_directory(from, to, *no_replace)? else {
-            return self.commit(request, Command::Op(op)).await;
-        };
-        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
-        let suspension = self.sync.suspend(mount);
-        let is_switched = self
-            .runner
-            .rename_at_once(mount, &state.prefix, &prefix_in(&target, to.1))
-            .await?;
-        let _suspension = is_switched.then_some(suspension);
-        let (from, to) = ((from.0, from.1.clone()), (to.0, to.1.clone()));
-        let reply = self
-            .commit(
-                request,
-                Command::BeginRename {
-                    from,
-                    to,
-                    is_switched,
-                },
-            )
-            .await;
-        self.renamer.begun.notify_one();
-        reply
     }
 
     /// The directory with the name `from`, if the tree lets it be renamed.
@@ -508,7 +309,7 @@ impl WriteThrough {
 
     /// To be called before a name leaves a directory: in object stores, a directory without a marker ends with its last
     /// object.
-    pub(crate) async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
+    async fn keep_directory(&self, (dir, name): (Ino, &Name)) -> Result<()> {
         let may_end_under_writer = self.leases.may_have_files(dir) && {
             let state = self.directory(dir)?;
             // Each operation that is under way may take a name.
@@ -525,7 +326,7 @@ impl WriteThrough {
     }
 
     /// Keeps a directory in the under store while it has no objects.
-    pub(crate) async fn mark_directory(&self, dir: Ino) -> Result<()> {
+    async fn mark_directory(&self, dir: Ino) -> Result<()> {
         let state = self.directory(dir)?;
         if state.prefix.is_empty() {
             return Ok(());
@@ -544,12 +345,5 @@ impl WriteThrough {
         state
             .mount
             .ok_or_else(|| Error::new(Code::ReadOnly, "the directory has no under store"))
-    }
-}
-
-#[async_trait]
-impl OwnChanges for WriteThrough {
-    async fn finish(&self, names: &[(Ino, &Name)]) {
-        self.await_names(names).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     WriteThrough,
-    intent::{names, subject},
+    op::{names, subject},
     run::Removal,
 };
 use crate::{
@@ -163,7 +163,7 @@ impl WriteThrough {
 
     /// Completes the removal of a file whose object is deleted, given the journal's answer. MinIO can list an object as a
     /// directory while it deletes it, and a comparison may have put that in the place of the file.
-    pub(crate) async fn settle_removal(
+    pub(super) async fn settle_removal(
         &self,
         (parent, name): (Ino, &Name),
         reply: Result<Reply>,
@@ -324,7 +324,7 @@ fn cannot_rename(error: Error) -> Error {
     }
 }
 
-fn contended(name: &Name) -> Error {
+pub(super) fn contended(name: &Name) -> Error {
     let text = format!("'{name}' changes all the time in the under store");
     Error::new(Code::Busy, text)
 }

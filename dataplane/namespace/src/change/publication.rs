@@ -1,13 +1,15 @@
 //! Checks an upload before the tree shows it.
 
-use super::WriteThrough;
+use super::{WriteThrough, intent::Publish};
 use crate::{
     error::{Error, Result},
     paths::{join, segments},
     reserved::require_renamed,
 };
-use forebay_meta::Command;
-use forebay_types::{Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs};
+use forebay_meta::{Command, Reply};
+use forebay_types::{
+    Access, Attr, Code, Details, Fingerprint, Ino, Level, MountId, Name, Op, Xattrs, object::Packed,
+};
 
 /// The names that a conflict copy may have lost. In a table directory, it has got a `_` in front.
 pub(super) fn winners_of(name: &Name) -> impl Iterator<Item = Name> {
@@ -43,7 +45,7 @@ impl WriteThrough {
         Ok(())
     }
 
-    /// Fails with `Unconfirmed` if the operation publishes an upload that a request has hit. To be called in its turn.
+    /// Fails with `Unconfirmed` if the operation publishes an upload that a request has hit.
     pub(super) async fn confirm(&self, op: &Op, since: u64) -> Result<()> {
         let Op::Publish {
             parent,
@@ -78,29 +80,92 @@ impl WriteThrough {
             .await
     }
 
-    /// The same for a file that a worker has uploaded in place of its FUSE host.
-    pub async fn confirm_orphan(
-        &self,
-        name: (Ino, &Name),
-        key: &[u8],
-        content: &Fingerprint,
-    ) -> Result<()> {
-        let mount = Self::mount(&self.directory(name.0)?)?;
-        let _turn = self.lock_key(mount, key).await;
-        let replaced = self.file(name.0, name.1)?.map(|file| file.fingerprint);
-        self.runner
-            .confirm((mount, key), content, replaced.as_ref(), 0)
-            .await
+    pub(super) async fn publish(&self, upload: Publish<'_>) -> Result<Reply> {
+        match upload {
+            Publish::Object {
+                op,
+                mount,
+                before,
+                since,
+                headers,
+            } => {
+                self.publish_object(op, mount, (before, since), headers)
+                    .await
+            }
+            Publish::Orphan {
+                place,
+                key,
+                content,
+            } => {
+                let replaced = self.file(place.0, place.1)?.map(|file| file.fingerprint);
+                self.runner
+                    .confirm(key, content, replaced.as_ref(), 0)
+                    .await?;
+                Ok(Reply::Done)
+            }
+            Publish::IfStored {
+                place,
+                attr,
+                content,
+            } => self.publish_if_stored(place, attr, content).await,
+        }
     }
 
-    /// Publishes a file with these attributes, if the store has that content under its name.
-    pub async fn publish_if_stored(
+    /// The last upload wins in the under store, and uploads may be published in another order. So if the name has another
+    /// file than `before`, the store is asked which one it has.
+    async fn publish_object(
+        &self,
+        op: Op,
+        mount: MountId,
+        (before, since): (Ino, u64),
+        headers: Option<Packed>,
+    ) -> Result<Reply> {
+        let Op::Publish {
+            parent,
+            name,
+            content,
+            mtime_ns,
+            key: Some(key),
+            ..
+        } = &op
+        else {
+            return Err(Error::new(Code::Internal, "a publication without a key"));
+        };
+        let replaced = self.meta.file_ref(before)?.map(|file| file.fingerprint);
+        self.runner
+            .confirm((mount, key), content, replaced.as_ref(), since)
+            .await?;
+        let present = self.meta.lookup(*parent, name)?;
+        if present.map_or(Ino(0), |attr| attr.ino) != before
+            && self.mounts.store(mount)?.version(key).await?.as_ref() != Some(content)
+        {
+            self.sync.compare_name(*parent, name).await?;
+            return Ok(Reply::Done);
+        }
+        let headers = headers.filter(|_| self.meta.level() >= Level::V0_4);
+        let describe = headers.map(|headers| Command::Describe {
+            place: (*parent, name.clone()),
+            version: Box::new((content.clone(), *mtime_ns)),
+            headers,
+        });
+        let commands = [Command::Op(op)].into_iter().chain(describe);
+        let commands = commands.map(|command| (None, command)).collect();
+        match self.journal.propose_all(commands).await?.into_iter().next() {
+            Some(Reply::Refused { code, reason }) => Err(Error::new(code, reason)),
+            Some(reply @ Reply::Attr(_)) => Ok(reply),
+            _ => Err(Error::new(
+                Code::Internal,
+                "the journal answered without attributes",
+            )),
+        }
+    }
+
+    async fn publish_if_stored(
         &self,
         (parent, name): (Ino, &Name),
         attr: &Attr,
         content: &Fingerprint,
-    ) -> Result<()> {
-        let _turn = self.lock(&[(parent, name)], &[]).await;
+    ) -> Result<Reply> {
         if let Some((mount, key)) = self.key_of((parent, name))
             && self.mounts.store(mount)?.version(&key).await?.as_ref() == Some(content)
         {
@@ -121,9 +186,9 @@ impl WriteThrough {
                 replaces: None,
                 key: Some(key.into()),
             };
-            self.journal.propose(Command::Op(publish)).await?;
+            return self.journal.propose(Command::Op(publish)).await;
         }
-        Ok(())
+        Ok(Reply::Done)
     }
 
     /// The directory of an object, which the tree gets from the store if necessary.

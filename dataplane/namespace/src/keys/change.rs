@@ -1,7 +1,4 @@
 //! Adds files by their paths.
-//!
-//! The last upload wins in the under store, and uploads may be published in another order. So a publication that finds
-//! another file under its name than its preparation did asks the store which one it has.
 
 use super::{
     headers::split,
@@ -9,20 +6,20 @@ use super::{
     spot::{Spot, Target, writable},
 };
 use crate::{
-    change::WriteThrough,
+    change::{Intent, Outcome, Publish, WriteThrough},
     error::{Error, Result},
     mounts::Mounts,
     paths::segments,
     ports::Journal,
     reserved::require_renamed,
-    stores::{check_key, enforces_conditions},
+    stores::{check_key, enforces_conditions, has_tags},
     tree::Namespace,
 };
 use forebay_client::object::{Headers, etag};
-use forebay_meta::{Command, Reply};
+use forebay_meta::Reply;
 use forebay_proto::v1::{KeyCondition, KeyEntry, PrepareResponse};
 use forebay_types::{
-    Access, Attr, Code, Details, FileKind, Fingerprint, Ino, Level, MountId, Name, Op,
+    Access, Attr, Code, Details, FileKind, Fingerprint, Ino, MountId, Name, Op,
     object::{Packed, is_encryption},
 };
 use quick_cache::sync::Cache;
@@ -178,7 +175,7 @@ impl KeyChanges {
             let (spot, target) = self.find_file(path).await?;
             (Some(spot), target)
         };
-        target.api()?;
+        target.uploads()?;
         if *condition != KeyCondition::default() {
             self.require_conditions(&target).await?;
         }
@@ -274,10 +271,10 @@ impl KeyChanges {
         let parent = self
             .add_directories(spot.dir, &spot.missing, target)
             .await?;
-        let (xattrs, others) = split(stored.headers, target.api()?.has_tags());
+        let (xattrs, others) = split(stored.headers, has_tags(&*target.store)?);
         let op = Op::Publish {
             parent,
-            name: spot.name.clone(),
+            name: spot.name,
             access: self.access(target, FileKind::File),
             content: stored.content.clone(),
             mtime_ns,
@@ -288,50 +285,17 @@ impl KeyChanges {
             replaces: None,
             key: Some(target.key.clone()),
         };
-        let _turn = self.through.turn(&op).await?;
-        let replaced = self
-            .namespace
-            .meta()
-            .file_ref(stored.before)?
-            .map(|file| file.fingerprint);
-        self.through
-            .runner
-            .confirm(
-                (target.mount, stored.key),
-                &stored.content,
-                replaced.as_ref(),
-                stored.since,
-            )
-            .await?;
-        let present = self.namespace.meta().lookup(parent, &spot.name)?;
-        if present.map_or(Ino(0), |attr| attr.ino) != stored.before
-            && stat(target).await?.as_ref() != Some(&stored.content)
-        {
-            self.namespace
-                .sync()
-                .compare_name(parent, &spot.name)
-                .await?;
-            return Ok(Ino(0));
+        let publish = Intent::Publish(Publish::Object {
+            op,
+            mount: target.mount,
+            before: stored.before,
+            since: stored.since,
+            headers: stored.is_described.then(|| Packed::new(&others)),
+        });
+        match self.through.submit(publish).await?.reply() {
+            Reply::Attr(attr) => Ok(attr.ino),
+            _ => Ok(Ino(0)),
         }
-        let mut commands = vec![(None, Command::Op(op))];
-        if stored.is_described && self.namespace.meta().level() >= Level::V0_4 {
-            let version = Box::new((stored.content.clone(), mtime_ns));
-            commands.push((
-                None,
-                Command::Describe {
-                    place: (parent, spot.name),
-                    version,
-                    headers: Packed::new(&others),
-                },
-            ));
-        }
-        ino_of(
-            self.journal
-                .propose_all(commands)
-                .await?
-                .first()
-                .unwrap_or(&Reply::Done),
-        )
     }
 
     /// Adds directories to the tree that the under store has because of an object below them. Returns the last.
@@ -343,8 +307,11 @@ impl KeyChanges {
     ) -> Result<Ino> {
         for name in names {
             let op = self.mkdir(parent, name, target);
-            let _turn = self.through.turn(&op).await?;
-            parent = self.add_directory(parent, name, op).await?;
+            let implied = Intent::MakeDir {
+                op,
+                has_marker: false,
+            };
+            parent = ino_of(self.through.submit(implied).await?)?;
         }
         Ok(parent)
     }
@@ -354,23 +321,6 @@ impl KeyChanges {
             parent,
             name: name.clone(),
             access: self.access(target, FileKind::Directory),
-        }
-    }
-
-    /// To be called in the turn of `op`, which is from [`KeyChanges::mkdir`].
-    pub(super) async fn add_directory(&self, parent: Ino, name: &Name, op: Op) -> Result<Ino> {
-        match self.namespace.meta().lookup(parent, name)? {
-            Some(attr) if attr.kind == FileKind::Directory => Ok(attr.ino),
-            Some(_) => Err(Error::new(
-                Code::NotDirectory,
-                format!("'{name}' is a file"),
-            )),
-            None => ino_of(
-                &self
-                    .journal
-                    .propose(Command::Made { op, moved: None })
-                    .await?,
-            ),
         }
     }
 
@@ -394,10 +344,9 @@ pub(super) async fn stat(target: &Target) -> Result<Option<Fingerprint>> {
     }
 }
 
-fn ino_of(reply: &Reply) -> Result<Ino> {
-    match reply {
+pub(super) fn ino_of(made: Outcome) -> Result<Ino> {
+    match made.reply() {
         Reply::Attr(attr) => Ok(attr.ino),
-        Reply::Refused { code, reason } => Err(Error::new(*code, reason.clone())),
         _ => Err(Error::new(
             Code::Internal,
             "the journal answered without attributes",

@@ -7,8 +7,9 @@ use super::{
     uploads::Uploads,
 };
 use crate::{
-    change::run::require_apart,
+    change::{CopyTo, Intent, require_apart},
     error::{Error, Result},
+    stores::{has_tags, leads_to},
 };
 use forebay_client::object::{SAME_OBJECT, etag, precondition, require_room};
 use forebay_proto::v1::{
@@ -20,7 +21,7 @@ use forebay_types::{
     Code, FileRef, Ino, Side,
     object::{TAGGING, is_content, is_encryption},
 };
-use forebay_ufs::{Depth, Description, on_disk};
+use forebay_ufs::{Completed, Depth, Description, Upload, on_disk};
 
 fn source_changed() -> Error {
     Error::new(
@@ -115,10 +116,9 @@ impl KeyChanges {
         let (original, mut headers) = self.properties(source).await?;
         headers.retain(|name, _| is_kept(name));
         headers.extend(asked.headers.into_iter().filter(|(name, _)| !is_kept(name)));
-        let runner = &self.through.runner;
         let target = self.target_of_file(path).await?;
         self.require_apart(source, &original, &target).await?;
-        if !target.api()?.has_tags() {
+        if !has_tags(&*target.store)? {
             require_room(&headers).map_err(|error| Error::new(error.code, error.message))?;
         }
         let condition = asked.condition.unwrap_or_default();
@@ -128,16 +128,12 @@ impl KeyChanges {
         let mut inside = None;
         // Many stores ignore the conditions of a copy, but not those of an upload.
         if !condition.is_absent && replaces.is_none() {
-            let _alone = self.through.lock_key(target.mount, &before.key).await;
-            inside = if_able(
-                runner
-                    .copy_over(
-                        (&original, &source.fingerprint),
-                        (target.mount, &before.key),
-                        &headers,
-                    )
-                    .await,
-            )?;
+            let over = CopyTo::Over {
+                source: (source, &original),
+                to: (target.mount, &before.key),
+                headers: &headers,
+            };
+            inside = if_able(self.store_copy(over).await)?;
         }
         let is_upload = inside.is_none();
         let object = local_put::Object {
@@ -151,19 +147,19 @@ impl KeyChanges {
             key: before.key.clone(),
             what: Some(local_put::What::Object(object)),
         };
+        let range = 0..source.size();
         let copy = match inside {
             Some(copy) => copy,
             None => {
-                runner
-                    .send_through_worker(source, 0..source.size(), to)
+                self.store_copy(CopyTo::ByWorker { source, range, to })
                     .await?
             }
         };
         headers.retain(|name, _| !is_encryption(name));
-        headers.extend(copy.encryption);
+        headers.extend(copy.headers);
         let stored = Stored {
             key: &before.key,
-            content: copy.content,
+            content: copy.version,
             headers: &headers,
 
             // Some stores name no encryption when they copy.
@@ -194,15 +190,16 @@ impl KeyChanges {
             self.properties(source).await?.0,
         );
         self.require_apart(source, &original, &target).await?;
-        let (runner, part) = (&self.through.runner, local_put::Part { upload, number });
-        let inside = runner
-            .copy_to_part(
-                (source, &original),
-                start..end,
-                (target.mount, &target.key),
-                &part,
-            )
-            .await;
+        let range = start..end;
+        let inside = CopyTo::ToPart {
+            source: (source, &original),
+            range: range.clone(),
+            mount: target.mount,
+            upload: &Upload::with_id(&target.key, &upload),
+            number,
+        };
+        let inside = self.store_copy(inside).await;
+        let part = local_put::Part { upload, number };
         let to = LocalPut {
             mount: target.mount.0,
             key: target.key,
@@ -210,15 +207,22 @@ impl KeyChanges {
         };
         let copy = match if_able(inside)? {
             Some(copy) => copy,
-            None => runner.send_through_worker(source, start..end, to).await?,
+            None => {
+                self.store_copy(CopyTo::ByWorker { source, range, to })
+                    .await?
+            }
         };
         Ok(KeyEntry {
             size: end - start,
             mtime_ns: self.journal.now_ns(),
-            etag: copy.content.etag,
-            encryption: copy.encryption,
+            etag: copy.version.etag,
+            encryption: copy.headers,
             ..KeyEntry::default()
         })
+    }
+
+    async fn store_copy(&self, copy: CopyTo<'_>) -> Result<Completed> {
+        self.through.submit(Intent::Copy(copy)).await?.stored()
     }
 
     /// Refuses a copy to another name of its source, after which a move would delete both.
@@ -237,7 +241,7 @@ impl KeyChanges {
             Error::new(Code::InvalidArgument, SAME_OBJECT)
         });
         let identity = on_disk::identity(&*store, &source.key).await?;
-        if target.api()?.leads_to(&target.key, original)
+        if leads_to(&*target.store, &target.key, original)?
             || (identity.is_some()
                 && identity == on_disk::identity(&*target.store, &target.key).await?)
         {

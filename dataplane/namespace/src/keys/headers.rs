@@ -4,8 +4,9 @@
 
 use super::{change::KeyChanges, odd::is_odd, spot::known_file};
 use crate::{
-    change::run::Activity,
+    change::{Claim, Earlier, Intent},
     error::{Error, Result},
+    stores::has_tags,
 };
 use forebay_client::object;
 use forebay_meta::Command;
@@ -14,7 +15,7 @@ use forebay_types::{
     Code, FileRef, Ino, Level, Op, SyncPolicy, Xattrs,
     object::{Headers, Packed, TAGGING, is_content, is_of_bytes},
 };
-use forebay_ufs::{Description, Detail};
+use forebay_ufs::{Description, Detail, Property};
 
 pub(super) fn no_such_file() -> Error {
     Error::new(Code::NotFound, "there is no object with this key")
@@ -100,7 +101,8 @@ impl KeyChanges {
             Ok(Some((version, headers))) if version == file.fingerprint => headers,
             Err(error) if error.code != Code::NotFound => return Err(error.into()),
             _ => {
-                self.through.await_changes(file).await;
+                let changes = Earlier::Changes((file.mount, &file.key));
+                self.through.wait_for(changes).await;
                 if self.mounts.policy(Some(file.mount)) != Some(SyncPolicy::Never) {
                     self.namespace
                         .sync()
@@ -176,14 +178,15 @@ impl KeyChanges {
             .id
             .ino;
         let (_, target) = self.find(path).await?;
-        let _alone = self.through.lock_key(target.mount, &target.key).await;
+        let held = self
+            .through
+            .hold(Claim::Key(target.mount, target.key.clone()))
+            .await?;
         let mut own = tags;
-        if target.api()?.has_tags() {
-            self.through
-                .runner
-                .enter(target.mount, Activity::Changing)
+        if has_tags(&*target.store)? {
+            let key = (target.mount, &target.key[..]);
+            held.submit(Intent::SetProperty(key, Property::Tags(tags)))
                 .await?;
-            target.api()?.set_tags(&target.key, tags).await?;
             own = "";
         }
         if self

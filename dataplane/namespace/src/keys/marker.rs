@@ -4,8 +4,9 @@
 //! were put through a gateway. They are always listed, and stay until they are deleted. Any other directory is listed only
 //! while it is empty, and ends with its last object: a client that deletes all that is listed must leave nothing behind.
 
-use super::change::{ATTEMPTS, KeyChanges, contended};
+use super::change::{ATTEMPTS, KeyChanges, contended, ino_of};
 use crate::{
+    change::{Claim, Intent},
     error::{Error, Result},
     stores::check_key,
 };
@@ -43,13 +44,14 @@ impl KeyChanges {
             .add_directories(spot.dir, &spot.missing, &target)
             .await?;
         let op = self.mkdir(parent, &spot.name, &target);
-        let _turn = self.through.turn(&op).await?;
-        self.through
-            .runner
-            .create_directory(target.mount, &target.prefix())
+        let held = self.through.hold(Claim::of(op.clone())).await?;
+        let made = held
+            .submit(Intent::MakeDir {
+                op,
+                has_marker: true,
+            })
             .await?;
-        self.set_marker(self.add_directory(parent, &spot.name, op).await?, true)
-            .await
+        self.set_marker(ino_of(made)?, true).await
     }
 
     pub(super) async fn set_marker(&self, ino: Ino, is_set: bool) -> Result<()> {

@@ -6,7 +6,7 @@ use super::{
     spot::Target,
 };
 use crate::{
-    change::run::Removal,
+    change::{Intent, Remove},
     error::{Error, Result},
     mounts::Mounts,
     reserved::require_outside_feed,
@@ -160,10 +160,14 @@ impl KeyChanges {
             )
         };
         match find.await {
-            Ok(Some(file)) => match self.through.runner.remove(&file, Removal::Unrepeated).await {
+            Ok(Some(file)) => match self
+                .through
+                .submit(Intent::Remove(Remove::Object(&file)))
+                .await
+            {
                 // An upload has replaced it since, which comes later than this deletion.
                 Err(error) if error.code == Code::Stale => Ok(()),
-                removed => removed,
+                removed => removed.map(drop),
             },
             Err(error) if !is_missing(&error) => Err(error),
             Ok(None) | Err(_) => Ok(()),

@@ -1,17 +1,11 @@
 //! Removes files by their paths, and the directories that end with them.
 
-use super::{
-    change::{ATTEMPTS, KeyChanges, stat},
-    marker::has_marker,
-    odd::is_odd,
-    spot::Target,
-};
+use super::{change::KeyChanges, marker::has_marker, odd::is_odd, spot::Target};
 use crate::{
-    change::run::Removal,
+    change::{Claim, Intent, Remove, removal_of_directory},
     error::{Error, Result},
 };
-use forebay_meta::Command;
-use forebay_types::{Attr, Code, FileKind, Ino, Name, Op, policy::is_within};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, policy::is_within};
 
 /// A directory with up to so many names is listed when its marker is deleted, because the store may have none of them.
 const COMPARED: usize = 100;
@@ -40,7 +34,8 @@ impl KeyChanges {
             let emptied = match (spot.present, path.ends_with(b"/")) {
                 (Some(file), false) if file.kind == FileKind::File => {
                     self.keep_top(spot.dir, spot.name.clone(), top).await?;
-                    self.remove_file(spot.dir, spot.name, &target).await?;
+                    let name = Remove::Name((spot.dir, &spot.name));
+                    self.through.submit(Intent::Remove(name)).await?;
                     spot.dir
                 }
                 (Some(dir), true) if dir.kind == FileKind::Directory => {
@@ -65,47 +60,6 @@ impl KeyChanges {
             Err(error) if matches!(error.code, Code::NotFound | Code::NotEmpty) => Ok(()),
             removed => removed,
         }
-    }
-
-    async fn remove_file(&self, parent: Ino, name: Name, target: &Target) -> Result<()> {
-        let op = Op::Remove {
-            parent,
-            name: name.clone(),
-        };
-        let _turn = self.through.turn(&op).await?;
-        if self.through.file(parent, &name)?.is_none() {
-            // An earlier removal may have missed the version that this one has found.
-            self.namespace.sync().compare_name(parent, &name).await?;
-        }
-        let Some(mut file) = self.through.file(parent, &name)? else {
-            return Ok(());
-        };
-        // Only `prune` may end a directory in which a file can become dirty.
-        if self.through.leases.may_have_files(parent) {
-            self.through.keep_directory((parent, &name)).await?;
-        }
-        for _ in 0..ATTEMPTS {
-            match self.through.runner.remove(&file, Removal::Unrepeated).await {
-                Err(error) if error.code == Code::Stale => {
-                    if let Some(version) = stat(target).await? {
-                        file.fingerprint = version;
-                        continue;
-                    }
-                }
-                deleted => deleted?,
-            }
-            let made = self
-                .journal
-                .propose(Command::Made { op, moved: None })
-                .await;
-            return self
-                .through
-                .settle_removal((parent, &name), made)
-                .await
-                .map(drop);
-        }
-        let text = format!("'{name}' changes all the time in the under store");
-        Err(Error::new(Code::Busy, text))
     }
 
     /// The place of a directory that ends with its last name: it is below `top`, no mount point, and has no marker.
@@ -136,12 +90,7 @@ impl KeyChanges {
 
     /// Gives a directory a marker in the under store, unless another request has just removed it.
     async fn mark(&self, dir: Ino) -> Result<()> {
-        let _stays = self
-            .through
-            .lock(&[(dir, &Name::new(Name::PROBE)?)], &[])
-            .await;
-        self.through.require_in_tree(dir)?;
-        self.through.mark_directory(dir).await
+        self.through.submit(Intent::KeepDir(dir)).await.map(drop)
     }
 
     /// Removes an empty directory, and those above it that become empty.
@@ -152,11 +101,15 @@ impl KeyChanges {
                 // Several requests may have removed its last names at the same time.
                 return self.mark(dir).await;
             };
-            let op = Op::RemoveDir { parent, name };
-            let _turn = match self.through.turn(&op).await {
+            let place = (parent, &name);
+            let held = match self
+                .through
+                .hold(Claim::of(removal_of_directory(place)))
+                .await
+            {
                 // A node writes there.
                 Err(error) if matches!(error.code, Code::NotEmpty | Code::Unconfirmed) => break,
-                turn => turn?,
+                held => held?,
             };
             let prefix = self.through.directory(dir)?.prefix;
             self.namespace.sync().compare_directory(dir).await?;
@@ -165,10 +118,12 @@ impl KeyChanges {
                 if !meta.is_shorter(dir, 0)? || self.prunable(dir, top)?.is_none() {
                     break;
                 }
-                target.api()?.prune(&prefix).await?;
-                self.journal
-                    .propose(Command::Made { op, moved: None })
-                    .await?;
+                let removal = Intent::RemoveDir {
+                    place,
+                    prefix: &prefix,
+                    mount: target.mount,
+                };
+                held.submit(removal).await?;
             }
             dir = parent;
         }

@@ -2,7 +2,7 @@
 
 use super::odd::require_path;
 use crate::{
-    change::run::Parts,
+    change::ClientUploads,
     error::{Error, Result},
     mounts::Mounts,
     paths::segments,
@@ -118,8 +118,9 @@ pub(super) fn writable(meta: &Meta, mounts: &Mounts, mount: Option<MountId>) -> 
 }
 
 impl Target {
-    pub(super) fn api(&self) -> Result<Parts<'_>> {
-        Parts::of(&*self.store)
+    /// `Unsupported`: the store takes no objects from a gateway.
+    pub(super) fn uploads(&self) -> Result<ClientUploads<'_>> {
+        ClientUploads::of(&*self.store)
     }
 
     /// The key with a final `/`.

@@ -6,7 +6,7 @@ use super::{
     spot::Target,
 };
 use crate::{
-    change::run::Activity,
+    change::Intent,
     error::{Error, Result},
     paths::join,
 };
@@ -46,7 +46,7 @@ impl<'a> Uploads<'a> {
 
     pub async fn create(&self, path: &[u8], headers: &Headers) -> Result<String> {
         let target = self.changes.target_of_file(path).await?;
-        let id = target.api()?.start_parts(&target.key, headers).await?;
+        let id = target.uploads()?.create(&target.key, headers).await?;
         Ok(self.signer.sign(path, &id))
     }
 
@@ -66,19 +66,13 @@ impl<'a> Uploads<'a> {
             .iter()
             .map(|part| Part::new(part.number, &part.etag));
         let (key, parts) = (&target.key[..], parts.collect::<Vec<_>>());
-        // It cannot be repeated, so no deletion may overlap it.
-        let alone = self.changes.through.lock_key(target.mount, key).await;
-        self.changes
-            .through
-            .runner
-            .enter(target.mount, Activity::Changing)
-            .await?;
-        let upload = forebay_ufs::Upload::with_id(key, &id);
-        let joined = target
-            .api()?
-            .join_parts(&upload, &parts, condition.as_ref());
-        let joined = joined.await;
-        drop(alone);
+        let complete = Intent::CompleteUpload {
+            mount: target.mount,
+            upload: &forebay_ufs::Upload::with_id(key, &id),
+            parts: &parts,
+            condition: condition.as_ref(),
+        };
+        let joined = self.changes.through.submit(complete).await;
         // The store may have completed it all the same.
         if joined
             .as_ref()
@@ -87,7 +81,7 @@ impl<'a> Uploads<'a> {
         {
             self.changes.refresh(&name.path).await?;
         }
-        let Completed { version, headers } = joined?;
+        let Completed { version, headers } = joined?.stored()?;
         let stored = Stored {
             key,
             content: version,
@@ -103,8 +97,8 @@ impl<'a> Uploads<'a> {
         let (target, id) = self.find(name).await?;
         let key = &target.key;
         target
-            .api()?
-            .drop_parts(&forebay_ufs::Upload::with_id(key, &id))
+            .uploads()?
+            .abort(&forebay_ufs::Upload::with_id(key, &id))
             .await
     }
 
@@ -112,8 +106,8 @@ impl<'a> Uploads<'a> {
         let (target, id) = self.find(name).await?;
         let key = &target.key;
         let parts = target
-            .api()?
-            .list_parts(&forebay_ufs::Upload::with_id(key, &id))
+            .uploads()?
+            .parts(&forebay_ufs::Upload::with_id(key, &id))
             .await?;
         let parts = parts.into_iter().map(|part| UploadedPart {
             number: part.number,
@@ -134,7 +128,7 @@ impl<'a> Uploads<'a> {
             found => found?.1,
         };
         let base = &target.key[..target.key.len() - Name::PROBE.len()];
-        let uploads = target.api()?.list_uploads(&[base, prefix].concat()).await?;
+        let uploads = target.uploads()?.list(&[base, prefix].concat()).await?;
         let uploads = uploads.into_iter().map(|upload| {
             let path = join(dir.to_vec(), &upload.key[base.len()..]);
             let name = UploadName {

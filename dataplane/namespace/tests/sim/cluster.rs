@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use forebay_kv::MemKv;
 use forebay_meta::{Command, Entry, Invalidated, Meta, Proposal, Reply};
 use forebay_namespace::{
-    change::Origin,
+    change::{Intent, Origin},
     error::{Error, Result},
     mounts::{Mounts, OpenUnderStore},
     ports::{Clock, Journal, Levels, Observer},
@@ -306,7 +306,12 @@ impl Cluster {
                 },
             );
             if through.concerns(&op, origin) {
-                return through.apply(request, op.clone(), origin).await;
+                let intent = Intent::Request {
+                    id: request,
+                    op: op.clone(),
+                    origin,
+                };
+                return Ok(through.submit(intent).await?.reply());
             }
             let (_, ports) = self.leader.borrow().clone().unwrap();
             Ok(ports

@@ -8,7 +8,10 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::commit::{Uploads, after_move};
-use forebay_namespace::error::{Error, Result};
+use forebay_namespace::{
+    change::{Intent, Publish},
+    error::{Error, Result},
+};
 use forebay_proto::v1::{DirtyFiles, HoldRequest, LeaseRequest, Recall, RecallState};
 use forebay_types::{Code, Details, FileRef, Fingerprint, Ino, Name, Op, Side};
 use forebay_ufs::NewObject;
@@ -237,10 +240,12 @@ impl Writer<'_> {
             let published = if mode == Mode::Orphan {
                 self.cluster
                     .call(async |term| {
-                        term.context
-                            .through
-                            .confirm_orphan((self.dir, &name), &file.key, &content)
-                            .await?;
+                        let orphan = Publish::Orphan {
+                            place: (self.dir, &name),
+                            key: (file.mount, &file.key),
+                            content: &content,
+                        };
+                        term.context.through.submit(Intent::Publish(orphan)).await?;
                         term.context
                             .namespace
                             .sync()

@@ -292,7 +292,7 @@ impl Leases {
 
     /// Has all holders other than `except` publish their dirty files below the directories. To be called before keys are locked.
     /// `Renaming`: that takes longer. `NotEmpty`: a program writes in the one that is removed.
-    pub(crate) async fn recall(self: &Arc<Self>, taken: Taken, except: u64) -> Result<Recalled> {
+    pub(super) async fn recall(self: &Arc<Self>, taken: Taken, except: u64) -> Result<Recalled> {
         let find = || [taken.moved, taken.removed].map(|dir| self.subtree(dir?));
         let found = find();
         let subtrees: Vec<_> = found.iter().flatten().cloned().collect();

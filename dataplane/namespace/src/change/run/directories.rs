@@ -3,45 +3,52 @@
 use super::{Activity, Removal, Request, Runner};
 use crate::error::Result;
 use forebay_types::{Code, MountId, Side};
-use forebay_ufs::{
-    Copied, Description, Leftovers, Object, Property, is_marker, on_disk, rename_directory,
-    writer_of,
-};
+use forebay_ufs::{Copied, Leftovers, Object, is_marker, on_disk, rename_directory, writer_of};
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 
 /// Deletions that are under way.
 const PARALLEL: usize = 32;
 
 impl Runner {
-    pub(crate) async fn create_directory(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
+    pub(in crate::change) async fn create_directory(
+        &self,
+        mount: MountId,
+        prefix: &[u8],
+    ) -> Result<()> {
         Ok(writer_of(&*self.mounts.store(mount)?)?
             .create_directory(prefix)
             .await?)
     }
 
-    pub(crate) async fn copy_mode(
-        &self,
-        mount: MountId,
-        key: &[u8],
-        original: &Description,
-    ) -> Result<()> {
-        Ok(writer_of(&*self.mounts.store(mount)?)?
-            .set_property(key, Property::Mode(original))
+    /// Removes an empty directory, although an upload into it may be under way.
+    pub(in crate::change) async fn prune(&self, (mount, prefix): (MountId, &[u8])) -> Result<()> {
+        let store = &*self.mounts.store(mount)?;
+        Ok(writer_of(store)?
+            .remove_directory(prefix, Leftovers::Keep)
             .await?)
     }
 
     /// Removes an empty directory.
-    pub(crate) async fn remove_directory(&self, mount: MountId, prefix: &[u8]) -> Result<()> {
+    pub(in crate::change) async fn remove_directory(
+        &self,
+        mount: MountId,
+        prefix: &[u8],
+    ) -> Result<()> {
         Ok(writer_of(&*self.mounts.store(mount)?)?
             .remove_directory(prefix, Leftovers::Delete)
             .await?)
     }
 
-    pub(crate) async fn remove_link(&self, mount: MountId, side: Side, key: &[u8]) -> Result<()> {
+    pub(in crate::change) async fn remove_link(
+        &self,
+        mount: MountId,
+        side: Side,
+        key: &[u8],
+    ) -> Result<()> {
         if side == Side::Secondary {
             self.require_own_secondary(mount).await?;
         }
-        Ok(on_disk::remove_link(&*self.side(mount, side)?, key).await?)
+        Ok(on_disk::remove_link(&*self.mounts.side(mount, side)?, key).await?)
     }
 
     /// Fails unless objects may leave a directory.
@@ -49,6 +56,7 @@ impl Runner {
         self.enter(mount, Activity::Changing).await?;
         if self.has_two_stores(mount)
             && self
+                .mounts
                 .side(mount, Side::Secondary)?
                 .has_directory(prefix)
                 .await?
@@ -59,7 +67,7 @@ impl Runner {
     }
 
     /// As [`rename_directory`].
-    pub(crate) async fn rename_directory(
+    pub(in crate::change) async fn rename_directory(
         &self,
         mount: MountId,
         from: &[u8],
@@ -100,7 +108,7 @@ impl Runner {
     }
 
     /// Renames a large directory if one request does that. Otherwise makes sure that it can be copied, and returns `false`.
-    pub(crate) async fn rename_at_once(
+    pub(in crate::change) async fn rename_at_once(
         &self,
         mount: MountId,
         from: &[u8],
@@ -119,7 +127,7 @@ impl Runner {
     }
 
     /// Deletes objects and markers below a prefix that have copies. What others have stored there since stays.
-    pub(crate) async fn remove_copied(
+    pub(in crate::change) async fn remove_copied(
         &self,
         mount: MountId,
         prefix: &[u8],

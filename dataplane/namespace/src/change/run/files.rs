@@ -24,7 +24,7 @@ const MAX_TRANSFERRED: u64 = 4 * PART_SIZE;
 
 /// Why an object is deleted.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Removal {
+pub(in crate::change) enum Removal {
     /// A user wants the name gone, whatever its version. The client tells the next leader if it gets no answer.
     Asked,
     /// The same from a client of a gateway, which does not.
@@ -74,8 +74,8 @@ impl Runner {
         }
         self.enter(mount, Activity::Changing).await?;
         let (first, second) = (
-            &*self.side(mount, Side::Primary)?,
-            &*self.side(mount, Side::Secondary)?,
+            &*self.mounts.side(mount, Side::Primary)?,
+            &*self.mounts.side(mount, Side::Secondary)?,
         );
         let (primary, secondary) = try_join(object(first, key), object(second, key)).await?;
         if secondary.is_none() {
@@ -113,7 +113,7 @@ impl Runner {
     }
 
     /// Deletes a file from the stores of its mount. `Stale`: it has another version, and stays.
-    pub(crate) async fn remove(&self, file: &FileRef, why: Removal) -> Result<()> {
+    pub(in crate::change) async fn remove(&self, file: &FileRef, why: Removal) -> Result<()> {
         let FileRef {
             mount,
             key,
@@ -146,7 +146,12 @@ impl Runner {
     }
 
     /// Deletes the source of a move between the two stores of a mount.
-    pub(crate) async fn release(&self, mount: MountId, side: Side, source: &Object) -> Result<()> {
+    pub(in crate::change) async fn release(
+        &self,
+        mount: MountId,
+        side: Side,
+        source: &Object,
+    ) -> Result<()> {
         let (key, step) = (
             &source.key[..],
             Step::Delete(side, source.fingerprint.clone()),
@@ -158,7 +163,7 @@ impl Runner {
     }
 
     /// Returns the version under the new key. `Unsupported`: the program has to copy the file.
-    pub(crate) async fn rename(
+    pub(in crate::change) async fn rename(
         &self,
         file: &FileRef,
         to: &[u8],
@@ -202,8 +207,12 @@ impl Runner {
 
     /// Waits for the rename that an earlier leader may have sent to HDFS. If that came later, it would put the next file
     /// of the old name over this one. A directory is renamed by a system call, which ends with its process.
-    pub(crate) async fn await_earlier_rename(&self, mount: MountId, key: &[u8]) -> Result<()> {
-        let store = &*self.side(mount, Side::Primary)?;
+    pub(in crate::change) async fn await_earlier_rename(
+        &self,
+        mount: MountId,
+        key: &[u8],
+    ) -> Result<()> {
+        let store = &*self.mounts.side(mount, Side::Primary)?;
         let can = writer_of(store)?.capabilities();
         let is_native = can.has_safe_renames && !can.has_safe_deletes;
         if is_native && on_disk::file_system_at(store, b"").await?.is_none() {
@@ -215,8 +224,9 @@ impl Runner {
 
     /// Whether the two stores have one and the same file under a key.
     async fn is_shared(&self, mount: MountId, key: &[u8]) -> Result<bool> {
-        let identity =
-            async |side| Result::Ok(on_disk::identity(&*self.side(mount, side)?, key).await?);
+        let identity = async |side| {
+            Result::Ok(on_disk::identity(&*self.mounts.side(mount, side)?, key).await?)
+        };
         let primary = identity(Side::Primary).await?;
         Ok(primary.is_some() && primary == identity(Side::Secondary).await?)
     }
@@ -240,7 +250,7 @@ impl Runner {
             if side == Side::Secondary {
                 self.require_own_secondary(mount).await?;
             }
-            let store = &*self.side(mount, side)?;
+            let store = &*self.mounts.side(mount, side)?;
             let writer = writer_of(store)?;
             match step {
                 Step::Delete(_, version) => {
@@ -314,7 +324,7 @@ impl Runner {
     ) -> Result<Fingerprint> {
         let (mount, key, version) = (file.mount, &file.key, &file.fingerprint);
         let (store, side) = (
-            &*self.side(mount, side)?,
+            &*self.mounts.side(mount, side)?,
             self.has_two_stores(mount).then_some(side),
         );
         let writer = writer_of(store)?;
@@ -384,7 +394,7 @@ impl Runner {
     }
 
     /// To be called before a copy replaces a version. Its publication would record the same, but may be lost with its leader.
-    pub(crate) async fn expect_successor(
+    pub(in crate::change) async fn expect_successor(
         &self,
         mount: MountId,
         key: &[u8],
@@ -393,6 +403,7 @@ impl Runner {
         if self.has_two_stores(mount)
             && self.direction(mount)? == Side::Secondary
             && self
+                .mounts
                 .side(mount, Side::Secondary)?
                 .version(key)
                 .await?
@@ -405,13 +416,13 @@ impl Runner {
     }
 
     /// Whether [`Runner::confirm`] has anything to do.
-    pub(crate) fn doubts(&self, mount: MountId, key: &[u8], since: u64) -> bool {
+    pub(in crate::change) fn doubts(&self, mount: MountId, key: &[u8], since: u64) -> bool {
         self.has_two_stores(mount) || self.fence.may_have_hit(mount, key, since)
     }
 
     /// Fails with `Unconfirmed` if a request has hit an upload, which then has to be repeated. It began after the journal had
     /// reached the index `since`.
-    pub(crate) async fn confirm(
+    pub(in crate::change) async fn confirm(
         &self,
         (mount, key): (MountId, &[u8]),
         content: &Fingerprint,
@@ -443,7 +454,7 @@ impl Runner {
     }
 
     /// Copies an object of a directory that is renamed. Can be repeated. `Stale`: it has changed, or the key has another one.
-    pub(crate) async fn copy_renamed(
+    pub(in crate::change) async fn copy_renamed(
         &self,
         mount: MountId,
         object: &Object,
@@ -467,7 +478,7 @@ impl Runner {
     }
 
     /// Copies a file to a free key of its mount. `Stale`: either has changed.
-    pub(crate) async fn link(&self, file: &FileRef, key: &[u8]) -> Result<Fingerprint> {
+    pub(in crate::change) async fn link(&self, file: &FileRef, key: &[u8]) -> Result<Fingerprint> {
         self.enter(file.mount, Activity::Changing).await?;
         let store = self.mounts.store(file.mount)?;
         let scope = self.scope(file.mount, key, Request::Delete).await?;
@@ -477,7 +488,7 @@ impl Runner {
 
     /// Copies a file of a volume: inside the store if it can, and by a worker otherwise. `uri`: that of the original's mount, if
     /// it is at the same service.
-    pub(crate) async fn copy(
+    pub(in crate::change) async fn copy(
         &self,
         original: &FileRef,
         uri: Option<&str>,

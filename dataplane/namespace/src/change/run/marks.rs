@@ -138,13 +138,13 @@ impl Runner {
     }
 
     /// The same for a policy. Before its first run, both stores are listed to see that neither contains the other.
-    pub(crate) async fn require_movable(&self, mount: MountId) -> Result<()> {
+    pub(in crate::change) async fn require_movable(&self, mount: MountId) -> Result<()> {
         let pair = self.pair(mount).await?;
         let apart = format!("{APART_FROM}{}", self.claim(mount).await?);
         drop(pair);
         let (primary, secondary) = (
-            &*self.side(mount, Side::Primary)?,
-            &*self.side(mount, Side::Secondary)?,
+            &*self.mounts.side(mount, Side::Primary)?,
+            &*self.mounts.side(mount, Side::Secondary)?,
         );
         if !list(secondary).await?.contains(&apart) {
             require_apart((primary, b""), (secondary, b""), Depth::Recursive).await?;
@@ -155,14 +155,17 @@ impl Runner {
     }
 
     /// Fails if a directory that was marked lacks its mark, so that what else it lacks means nothing.
-    pub(crate) async fn require_secondary_mounted(&self, mount: MountId) -> Result<()> {
-        let (spec, secondary) = (self.spec(mount)?, &*self.side(mount, Side::Secondary)?);
+    pub(in crate::change) async fn require_secondary_mounted(&self, mount: MountId) -> Result<()> {
+        let (spec, secondary) = (
+            self.spec(mount)?,
+            &*self.mounts.side(mount, Side::Secondary)?,
+        );
         if let Some(uri) = spec.secondary().filter(|_| spec.is_secondary_writable())
             && on_disk::file_system_at(secondary, b"").await?.is_some()
             && list(secondary).await?.is_empty()
         {
             // It may just be getting its mark.
-            let primary = list(&*self.side(mount, Side::Primary)?).await?;
+            let primary = list(&*self.mounts.side(mount, Side::Primary)?).await?;
             if list(secondary).await?.is_empty() {
                 owner(&primary, &[], uri)?;
             }
@@ -180,8 +183,8 @@ impl Runner {
             ));
         };
         let (primary, secondary) = (
-            &*self.side(mount, Side::Primary)?,
-            &*self.side(mount, Side::Secondary)?,
+            &*self.mounts.side(mount, Side::Primary)?,
+            &*self.mounts.side(mount, Side::Secondary)?,
         );
         let own = list(primary).await?;
         let theirs = list(secondary).await?;
@@ -214,11 +217,11 @@ impl Runner {
     }
 
     /// Frees a secondary store that has no file of its own any more.
-    pub(crate) async fn disown(&self, mount: MountId) -> Result<()> {
+    pub(in crate::change) async fn disown(&self, mount: MountId) -> Result<()> {
         let (spec, mut pair) = (self.spec(mount)?, self.pair(mount).await?);
         let (primary, secondary) = (
-            &*self.side(mount, Side::Primary)?,
-            &*self.side(mount, Side::Secondary)?,
+            &*self.mounts.side(mount, Side::Primary)?,
+            &*self.mounts.side(mount, Side::Secondary)?,
         );
         pair.proven = None;
         if let Some(uri) = spec.secondary().filter(|_| spec.is_secondary_writable())

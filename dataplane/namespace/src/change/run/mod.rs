@@ -1,4 +1,4 @@
-//! Sends the leader's changes to the stores of mounts. No other module has a [`StoreWriter`](forebay_ufs::StoreWriter). Callers hold the key locks.
+//! Sends the leader's changes to the stores of mounts. No other module has a [`StoreWriter`](forebay_ufs::StoreWriter).
 
 mod backups;
 mod directories;
@@ -10,11 +10,11 @@ mod relay;
 mod turns;
 
 pub use backups::BackupWriter;
-pub(crate) use files::Removal;
+pub(super) use files::Removal;
 use forebay_ufs::writer_of;
-pub(crate) use parts::Parts;
+pub(crate) use parts::ClientUploads;
 pub(crate) use proof::{Anchor, require_apart};
-pub(crate) use turns::Activity;
+pub(super) use turns::Activity;
 
 use super::fence::{Fence, Scope};
 use crate::{
@@ -27,7 +27,7 @@ use forebay_meta::Meta;
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileRef, Fingerprint, MountId, MountSpec, Side};
-use forebay_ufs::{UnderStore, generation};
+use forebay_ufs::generation;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
@@ -36,12 +36,12 @@ use tokio::sync::{Mutex, Semaphore, mpsc};
 /// Mounts with two stores whose marks are remembered.
 const PAIRS: usize = 4_096;
 
-pub(crate) struct Runner {
+pub(super) struct Runner {
     meta: Arc<Meta>,
     mounts: Arc<Mounts>,
     journal: Arc<dyn Journal>,
     workers: Arc<dyn Workers>,
-    pub(crate) fence: Arc<Fence>,
+    pub(super) fence: Arc<Fence>,
     /// By mount and generation.
     pairs: Cache<(MountId, u64), Arc<Mutex<marks::Pair>>>,
     /// What is left of [`relay::ROOM`].
@@ -80,17 +80,6 @@ impl Runner {
             .is_ok_and(|spec| spec.secondary().is_some())
     }
 
-    /// One store of a mount. To be looked up each time, because credentials are renewed during long work.
-    pub(crate) fn side(&self, mount: MountId, side: Side) -> Result<Arc<dyn UnderStore>> {
-        let store = self.mounts.store(mount)?;
-        let gone = || Error::new(Code::Cancelled, "the mount has lost its secondary store");
-        store
-            .side(side)
-            .or((side == Side::Primary).then_some(&store))
-            .cloned()
-            .ok_or_else(gone)
-    }
-
     /// A scope for requests that take away what was copied. Later leaders continue it unless the store protects other versions.
     async fn scope(&self, mount: MountId, key: &[u8], request: Request) -> Result<Scope> {
         let scope = self.fence.open(mount, key);
@@ -106,7 +95,7 @@ impl Runner {
     }
 
     /// Gives a worker a task, for the stores that its mounts have now.
-    pub(crate) fn start(
+    pub(super) fn start(
         &self,
         mut task: CopyTask,
         permits: mpsc::Receiver<CopyTask>,

@@ -2,27 +2,30 @@
 
 use super::{Activity, Runner};
 use crate::error::{Error, Result};
-use forebay_proto::v1::{CopyTask, LocalPut, local_put::Part};
+use forebay_proto::v1::{CopyTask, LocalPut};
 use forebay_types::{
-    Code, FileRef, Fingerprint, MountId,
+    Code, FileRef, MountId,
     object::{Headers, Receipt},
 };
 use forebay_ufs::{
-    Completed, CopySource, Description, Leftovers, ListedPart, ListedUpload, PartContent,
-    Precondition, PropertiesFrom, Property, StoreWriter, UnderStore, Upload, writer_for_gateway,
+    Completed, CopySource, Description, ListedPart, ListedUpload, Part, PartContent, Precondition,
+    PropertiesFrom, Property, StoreWriter, UnderStore, Upload, writer_for_gateway, writer_of,
 };
 use futures::{TryFutureExt as _, TryStreamExt as _};
 use std::ops::Range;
 use tokio::sync::mpsc;
 
-pub(crate) struct Parts<'a>(&'a dyn StoreWriter);
+/// The uploads in parts of a gateway's clients, as far as they change no object.
+pub(crate) struct ClientUploads<'a>(&'a dyn StoreWriter);
 
-impl Parts<'_> {
-    pub(crate) fn of(store: &dyn UnderStore) -> Result<Parts<'_>> {
-        Ok(Parts(writer_for_gateway(store)?))
+impl ClientUploads<'_> {
+    /// `Unsupported`: the store takes no objects from a gateway.
+    pub(crate) fn of(store: &dyn UnderStore) -> Result<ClientUploads<'_>> {
+        Ok(ClientUploads(writer_for_gateway(store)?))
     }
 
-    pub(crate) async fn start_parts(self, key: &[u8], headers: &Headers) -> Result<String> {
+    /// Returns the ID of the new upload.
+    pub(crate) async fn create(self, key: &[u8], headers: &Headers) -> Result<String> {
         let properties = PropertiesFrom::Client {
             headers,
             original: None,
@@ -30,86 +33,91 @@ impl Parts<'_> {
         Ok(self.0.create_upload(key, properties).await?.id)
     }
 
-    pub(crate) async fn join_parts(
-        self,
-        upload: &Upload,
-        parts: &[forebay_ufs::Part],
-        condition: Option<&Precondition>,
-    ) -> Result<Completed> {
-        Ok(self.0.complete_upload(upload, parts, condition).await?)
-    }
-
-    pub(crate) async fn drop_parts(self, upload: &Upload) -> Result<()> {
+    pub(crate) async fn abort(self, upload: &Upload) -> Result<()> {
         if self.0.abort_upload(upload).await? {
             return Ok(());
         }
         Err(Error::new(Code::NotFound, "no such upload"))
     }
 
-    pub(crate) async fn list_parts(self, upload: &Upload) -> Result<Vec<ListedPart>> {
+    pub(crate) async fn parts(self, upload: &Upload) -> Result<Vec<ListedPart>> {
         Ok(self.0.list_parts(upload).await?)
     }
 
-    pub(crate) async fn list_uploads(self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
+    pub(crate) async fn list(self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
         Ok(self.0.list_uploads(prefix).await?)
-    }
-
-    pub(crate) async fn prune(self, prefix: &[u8]) -> Result<()> {
-        Ok(self.0.remove_directory(prefix, Leftovers::Keep).await?)
-    }
-
-    pub(crate) fn leads_to(self, key: &[u8], object: &Description) -> bool {
-        self.0.relation(object).keys.iter().any(|own| own == key)
-    }
-
-    pub(crate) fn has_tags(self) -> bool {
-        self.0.capabilities().has_tags
-    }
-
-    pub(crate) async fn set_tags(self, key: &[u8], tags: &str) -> Result<()> {
-        Ok(self.0.set_property(key, Property::Tags(tags)).await?)
     }
 }
 
 impl Runner {
-    /// Has a store copy an object over whatever has the key. `Unsupported`: it cannot.
-    pub(crate) async fn copy_over(
+    pub(in crate::change) async fn complete_upload(
         &self,
-        original: (&Description, &Fingerprint),
+        mount: MountId,
+        upload: &Upload,
+        parts: &[Part],
+        condition: Option<&Precondition>,
+    ) -> Result<Completed> {
+        self.enter(mount, Activity::Changing).await?;
+        let store = &*self.mounts.store(mount)?;
+        Ok(writer_for_gateway(store)?
+            .complete_upload(upload, parts, condition)
+            .await?)
+    }
+
+    pub(in crate::change) async fn set_property(
+        &self,
+        (mount, key): (MountId, &[u8]),
+        property: Property<'_>,
+    ) -> Result<()> {
+        if matches!(property, Property::Tags(_)) {
+            self.enter(mount, Activity::Changing).await?;
+        }
+        let store = &*self.mounts.store(mount)?;
+        Ok(writer_of(store)?.set_property(key, property).await?)
+    }
+
+    /// Has a store copy an object over whatever has the key. `Unsupported`: it cannot.
+    pub(in crate::change) async fn copy_over(
+        &self,
+        (source, original): (&FileRef, &Description),
         (mount, key): (MountId, &[u8]),
         headers: &Headers,
     ) -> Result<Receipt> {
         self.enter(mount, Activity::Changing).await?;
         let store = &*self.mounts.store(mount)?;
         let writer = writer_for_gateway(store)?;
-        if !writer.relation(original.0).can_copy {
+        if !writer.relation(original).can_copy {
             return Err(Error::new(
                 Code::Unsupported,
                 "the source is in another store",
             ));
         }
         let scope = self.fence.open(mount, key).recorded().await?;
-        let copy = writer.copy(CopySource::Described(original.0, headers), original.1, key);
+        let copy = writer.copy(
+            CopySource::Described(original, headers),
+            &source.fingerprint,
+            key,
+        );
         scope.send(store, copy.err_into()).await
     }
 
     /// The same from a range to a part.
-    pub(crate) async fn copy_to_part(
+    pub(in crate::change) async fn copy_to_part(
         &self,
         (source, original): (&FileRef, &Description),
         range: Range<u64>,
-        (mount, key): (MountId, &[u8]),
-        part: &Part,
+        mount: MountId,
+        upload: &Upload,
+        number: u32,
     ) -> Result<Receipt> {
         let store = &*self.mounts.store(mount)?;
-        let upload = &Upload::with_id(key, &part.upload);
         let content = PartContent::Copied {
             original: Some(original),
             version: &source.fingerprint,
             range,
         };
         let copied = writer_for_gateway(store)?
-            .upload_part(upload, part.number, content)
+            .upload_part(upload, number, content)
             .await?;
         // Some stores ignore the conditions of parts.
         let now = self
@@ -127,7 +135,7 @@ impl Runner {
     }
 
     /// Has a worker upload a range of a file, as it would the body of a request.
-    pub(crate) async fn send_through_worker(
+    pub(in crate::change) async fn send_through_worker(
         &self,
         source: &FileRef,
         Range { start, end }: Range<u64>,

@@ -15,7 +15,7 @@ const VALID_MS: i64 = 60_000;
 const USED_MS: i64 = 15_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Activity {
+pub(in crate::change) enum Activity {
     Changing,
     Moving,
 }
@@ -76,7 +76,7 @@ impl Runner {
         now: i64,
         expired: Vec<String>,
     ) -> Result<String> {
-        let store = self.side(mount, Side::Primary)?;
+        let store = self.mounts.side(mount, Side::Primary)?;
         let mark = format!(
             "{}-{}-{}",
             activity.name(),
@@ -133,7 +133,7 @@ impl Runner {
     }
 
     /// To be called before a request. `Busy`: it is the turn of another cluster.
-    pub(crate) async fn enter(&self, mount: MountId, activity: Activity) -> Result<()> {
+    pub(in crate::change) async fn enter(&self, mount: MountId, activity: Activity) -> Result<()> {
         if !self.has_two_stores(mount) {
             return Ok(());
         }
@@ -143,7 +143,7 @@ impl Runner {
         if taken.is_some_and(|taken| (0..USED_MS).contains(&(now - taken))) {
             return Ok(());
         }
-        let (store, who) = (self.side(mount, Side::Primary)?, self.who(mount)?);
+        let (store, who) = (self.mounts.side(mount, Side::Primary)?, self.who(mount)?);
         let has = |marks: &[String], wanted| {
             marks
                 .iter()
@@ -171,10 +171,10 @@ impl Runner {
     }
 
     /// Ends the turn of a move early, unless one of its requests may still arrive.
-    pub(crate) async fn leave(&self, mount: MountId) -> Result<()> {
+    pub(in crate::change) async fn leave(&self, mount: MountId) -> Result<()> {
         let (mut pair, store, who) = (
             self.pair(mount).await?,
-            self.side(mount, Side::Primary)?,
+            self.mounts.side(mount, Side::Primary)?,
             self.who(mount)?,
         );
         if self.fence.has_scopes(mount) {

@@ -1,7 +1,7 @@
 //! The workers of one job that copies objects: which of them gets a task, and when.
 
 use crate::{
-    change::fence::Scope,
+    change::CopyPermit,
     error::{Error, Result},
     jobs::{Context, table::Job},
 };
@@ -27,12 +27,6 @@ const ATTEMPTS: u32 = 8;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(125), Duration::from_secs(8));
 /// A job ends after this many files in a row could not reach a store or a worker.
 const MAX_UNREACHABLE: usize = 100;
-
-/// Held while a copy becomes visible in its store.
-pub(crate) struct Turn {
-    pub(crate) scope: Scope,
-    pub(crate) _lock: Box<dyn Send + Sync>,
-}
 
 pub(crate) struct Crew<'a> {
     context: &'a Context,
@@ -102,36 +96,38 @@ impl<'a> Crew<'a> {
         if is_down { Err(error) } else { Ok(()) }
     }
 
-    /// Has a worker run a task. `gate` counts the request that makes the copy visible as sent. Returns the version with the bytes of the
-    /// source, if there is one; for a small object also the turn, which is then not given up for reading it back.
-    pub(crate) async fn run(
+    /// Has a worker run a task. `gate` permits the request that makes the copy visible. Returns the version with the bytes of the
+    /// source, if there is one; for a small object also the permit, which is then not given up for reading it back.
+    pub(crate) async fn run<'p>(
         &self,
         task: CopyTask,
-        mut gate: Option<BoxFuture<'_, Result<Turn>>>,
-    ) -> Result<(Option<Fingerprint>, Option<Turn>)> {
+        mut gate: Option<BoxFuture<'_, Result<CopyPermit<'p>>>>,
+    ) -> Result<(Option<Fingerprint>, Option<CopyPermit<'p>>)> {
         let source = task.source.clone().unwrap_or_default();
-        let (size, mut turn) = (source.fingerprint.unwrap_or_default().size, None);
+        let size = source.fingerprint.unwrap_or_default().size;
+        let mut permit = None;
         if size <= PART_SIZE {
             self.limiter.acquire(size, self.bandwidth).await;
             if let Some(gate) = gate.take() {
-                turn = Some(gate.await?);
+                permit = Some(gate.await?);
             }
         }
 
         let (permits, permitted) = mpsc::channel(1);
         let mut permits = Some(permits).filter(|_| size > PART_SIZE);
-        let mut events = self.context.through.runner.start(task, permitted)?;
-        let answered = |turn: &Option<Turn>| turn.iter().for_each(|turn| turn.scope.answered());
+        let mut events = self.context.through.assign(task, permitted)?;
+        let answered =
+            |permit: &Option<CopyPermit<'_>>| permit.iter().for_each(CopyPermit::answered);
         let (mut counted, mut ended) = (Counted(self.job, 0), None);
         // To its end: `h2` closes a connection on which too many streams were dropped.
         while let Some(event) = events.try_next().await.inspect_err(|error| {
             if !error.code.is_transient() {
-                answered(&turn);
+                answered(&permit);
             }
         })? {
             match event.kind() {
                 Kind::Ended => {
-                    answered(&turn);
+                    answered(&permit);
                     self.job.dropped(event.dropped);
                     (ended, permits) = (Some(event.copy.map(Into::into)), None);
                 }
@@ -143,10 +139,10 @@ impl<'a> Crew<'a> {
                 }
                 Kind::Ready => {
                     if let Some(gate) = gate.take() {
-                        turn = Some(gate.await?);
+                        permit = Some(gate.await?);
                     }
                 }
-                Kind::Stored => answered(&turn.take()),
+                Kind::Stored => answered(&permit.take()),
             }
             if let Some(permits) = &permits {
                 // If the call has failed, the next event says why.
@@ -154,10 +150,10 @@ impl<'a> Crew<'a> {
             }
         }
         let early = || Error::new(Code::Unavailable, "the worker has ended the copy early");
-        Ok((ended.ok_or_else(early)?, turn))
+        Ok((ended.ok_or_else(early)?, permit))
     }
 
-    /// The same for a copy that needs no turn.
+    /// The same for a copy that needs no permit.
     pub(crate) async fn copy(&self, task: CopyTask) -> Result<Fingerprint> {
         stored(self.run(task, None).await?.0)
     }

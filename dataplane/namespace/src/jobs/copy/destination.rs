@@ -1,6 +1,7 @@
 //! Adds copies to the tree, with the attributes of their originals.
 
 use crate::{
+    change::{Intent, Outcome},
     error::{Error, Result},
     jobs::Context,
     reserved::{require_outside_feed, require_renamed},
@@ -40,24 +41,20 @@ pub(crate) async fn make_directory(
         )),
         None => {
             Destination::new(context, parent)?;
-            Ok(created(
-                &context
-                    .through
-                    .apply_own(Op::Mkdir {
-                        parent,
-                        name,
-                        access,
-                    })
-                    .await?,
-            )?
-            .ino)
+            let op = Op::Mkdir {
+                parent,
+                name,
+                access,
+            };
+            let made = context.through.submit(Intent::Op { op, since: 0 });
+            Ok(created(made.await?)?.ino)
         }
     }
 }
 
-fn created(reply: &Reply) -> Result<Attr> {
-    match reply {
-        Reply::Attr(attr) => Ok(*attr),
+fn created(outcome: Outcome) -> Result<Attr> {
+    match outcome.reply() {
+        Reply::Attr(attr) => Ok(attr),
         _ => Err(Error::new(Code::Internal, "a new inode has no attributes")),
     }
 }
@@ -134,7 +131,7 @@ impl Destination<'_> {
         replaces: Option<Fingerprint>,
     ) -> Result<Attr> {
         let details = self.context.namespace.meta().details(original.ino)?;
-        let publish = Op::Publish {
+        let op = Op::Publish {
             parent: self.dir,
             name: name.clone(),
             access: self.access(original)?,
@@ -146,11 +143,11 @@ impl Destination<'_> {
             replaces,
             key: Some(key),
         };
+        let since = self.since;
         created(
-            &self
-                .context
+            self.context
                 .through
-                .apply_since(publish, self.since)
+                .submit(Intent::Op { op, since })
                 .await?,
         )
     }

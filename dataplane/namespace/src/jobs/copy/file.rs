@@ -1,22 +1,21 @@
 //! Copies one file to another path, and deletes its source if that is asked for.
 
 use super::{
-    crew::{Crew, Turn, stored},
+    crew::{Crew, stored},
     destination::{Destination, is_copy},
     guards::Guards,
     items::Item,
 };
 use crate::{
-    change::run::Removal,
+    change::{Claim, Intent, Remove},
     error::{Error, Result},
     jobs::Context,
     stores::check_key,
 };
-use forebay_meta::Command;
 use forebay_proto::v1::CopyTask;
 use forebay_types::{Code, FileKind, FileRef, Fingerprint, Op};
 use forebay_ufs::PART_SIZE;
-use futures::{FutureExt as _, future::OptionFuture};
+use futures::FutureExt as _;
 
 pub(super) struct FileCopier<'a> {
     pub(super) context: &'a Context,
@@ -81,35 +80,10 @@ impl FileCopier<'_> {
         } else {
             // All stores compare in one step only when they create a small object.
             let may_hit = !to.spec.is_scratch() && (replaces.is_some() || attr.size > PART_SIZE);
-            let gate = async {
-                // A policy that copies to the key meanwhile could not tell this copy from a damaged one of its own.
-                let _no_move = OptionFuture::from(
-                    to.spec
-                        .secondary()
-                        .map(|_| context.through.lock_key(to.mount, &key)),
-                )
-                .await;
-                let scope = context
-                    .through
-                    .runner
-                    .fence
-                    .open(to.mount, &key)
-                    .recorded()
-                    .await?;
-                if let Some(old) = &replaces {
-                    context
-                        .through
-                        .runner
-                        .expect_successor(to.mount, &key, old)
-                        .await?;
-                }
-                scope.sent();
-                Ok(Turn {
-                    scope,
-                    _lock: Box::new(()),
-                })
-            }
-            .boxed();
+            let gate = context
+                .through
+                .permit_copy((to.mount, &key), replaces.as_ref())
+                .boxed();
             let content = stored(self.crew.run(task, may_hit.then_some(gate)).await?.0)?;
             to.publish((name, key), attr, content.clone(), replaces)
                 .await?;
@@ -134,9 +108,10 @@ impl FileCopier<'_> {
             parent,
             name: name.clone(),
         };
-        let _turn = context
+        let target = Some((to.dir, item.to.1.clone()));
+        let held = context
             .through
-            .turn_with(&op, &[(to.dir, &item.to.1)])
+            .hold(Claim::Op(Box::new(op), target))
             .await?;
         let mut has_copy = context.through.file(to.dir, &item.to.1)?.is_some();
         if !to.spec.is_scratch() {
@@ -164,18 +139,7 @@ impl FileCopier<'_> {
                 "it has changed while it was copied",
             ));
         }
-        if context.mounts.is_writable(Some(source.mount)) {
-            context.through.keep_directory((parent, &name)).await?;
-            context
-                .through
-                .runner
-                .remove(source, Removal::Copied)
-                .await?;
-        }
-        context
-            .journal
-            .propose(Command::Made { op, moved: None })
-            .await
-            .map(drop)
+        let source = Remove::Copied((parent, &name), source);
+        held.submit(Intent::Remove(source)).await.map(drop)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::items::Item;
 use crate::{
-    change::run::{Anchor, require_apart},
+    change::{Anchor, require_apart},
     error::{Error, Result},
     jobs::Context,
 };
@@ -101,8 +101,8 @@ impl Guards {
             stored(context, top.from.0, &top.from.1)?,
             stored(context, top.above(context).await?, &top.to.1)?,
         );
-        let (mut guards, runner, kind) =
-            (Guards::default(), &context.through.runner, top.attr.kind);
+        let mut guards = Guards::default();
+        let kind = top.attr.kind;
         if let Some(to) = &to {
             guards.anchor = Some((to.mount, Anchor::of(&*to.store, to.key.clone()).await?));
         }
@@ -128,7 +128,7 @@ impl Guards {
             require_apart((&*to.store, target), (&*from.store, source), depth).await?;
             for side in &sides {
                 require_apart(
-                    (&*runner.side(from.mount, *side)?, source),
+                    (&*context.mounts.side(from.mount, *side)?, source),
                     (&*to.store, target),
                     depth,
                 )
@@ -136,7 +136,7 @@ impl Guards {
             }
         }
         for side in sides {
-            for link in on_disk::links(&*runner.side(from.mount, side)?, &from.key).await? {
+            for link in on_disk::links(&*context.mounts.side(from.mount, side)?, &from.key).await? {
                 if link.key.len() >= from.key.len() {
                     guards
                         .links

@@ -5,6 +5,7 @@ use super::{
     guards::stored,
 };
 use crate::{
+    change::Intent,
     error::{Result, blocking},
     jobs::Context,
     paths::join,
@@ -13,7 +14,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_meta::Meta;
 use forebay_types::{Attr, FileKind, Ino, Name};
-use forebay_ufs::Detail;
+use forebay_ufs::{Detail, Property};
 use futures::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
     future::BoxFuture,
@@ -66,11 +67,10 @@ impl Item {
                     // The directories of a bucket have no properties.
                     Err(error) if !error.code.is_transient() => {}
                     original => {
-                        context
-                            .through
-                            .runner
-                            .copy_mode(to.mount, &to.key, &original?)
-                            .await?;
+                        let original = original?;
+                        let mode =
+                            Intent::SetProperty((to.mount, &to.key), Property::Mode(&original));
+                        context.through.submit(mode).await?;
                     }
                 }
             }

@@ -14,6 +14,7 @@ use super::{
     table::{Job, Kind, Spec, Work},
 };
 use crate::{
+    change::{Intent, Remove},
     error::{Error, Result},
     jobs::{Context, dirty::await_stored},
     paths::{join, segments},
@@ -323,11 +324,8 @@ impl Requested {
                 .await?;
         }
         for (mount, side, key) in &guards.links {
-            context
-                .through
-                .runner
-                .remove_link(*mount, *side, key)
-                .await?;
+            let link = Remove::Link((*mount, key), *side);
+            context.through.submit(Intent::Remove(link)).await?;
         }
         context
             .namespace
@@ -396,10 +394,11 @@ impl Requested {
             );
         }
         for ((parent, name), path) in directories.into_iter().rev() {
+            let op = Op::RemoveDir { parent, name };
             match self
                 .context
                 .through
-                .apply_own(Op::RemoveDir { parent, name })
+                .submit(Intent::Op { op, since: 0 })
                 .await
             {
                 Err(error) if error.code == Code::NotEmpty => {

@@ -5,20 +5,16 @@ use super::{
     route::Route,
 };
 use crate::{
-    change::{
-        WriteThrough,
-        plan::replacing,
-        run::{Activity, Anchor},
-    },
+    change::{self, Anchor, Claim, CopyPermit, Earlier, Held, Intent, WriteThrough, replacing},
     error::{Error, Result},
-    jobs::copy::crew::{Crew, Turn, stored},
+    jobs::copy::crew::{Crew, stored},
     paths::segments,
     stores::check_key,
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Relocate, Relocation, RelocationState};
 use forebay_proto::v1::{CopyTask, MoveStatus, copy_task::Store};
-use forebay_types::{Code, FileRef, Fingerprint, Ino, Name, Op, Side};
+use forebay_types::{Code, FileRef, Fingerprint, Ino, Name, Side};
 use forebay_ufs::{Object, on_disk};
 use futures::FutureExt as _;
 use parking_lot::Mutex;
@@ -54,9 +50,8 @@ impl Mover<'_> {
     pub(super) async fn attempt(&self, listed: &Object, is_first: bool) -> Result<()> {
         let (route, to) = (self.route, self.route.policy.to);
         // Either store may have an upload whose publication waits for an earlier request.
-        let fence = &self.through.runner.fence;
-        let has_waited = fence.is_open(route.mount, &listed.key);
-        fence.give_way(route.mount, &listed.key).await;
+        let requests = Earlier::Requests((route.mount, &listed.key));
+        let has_waited = self.through.wait_for(requests).await;
         let source = if is_first && !has_waited {
             listed.clone()
         } else {
@@ -144,22 +139,20 @@ impl Mover<'_> {
     }
 
     /// Keeps deletions and renames of the file out. Fails if one has come first.
-    async fn turn(&self, subject: &Subject) -> Result<Turn> {
-        let (parent, name) = subject.place.clone();
-        let turn = self.through.turn(&Op::Remove { parent, name }).await?;
-        let now = self.through.file(parent, &subject.place.1)?;
-        if now.is_some_and(|now| now.id == subject.file.id && now.key == subject.source.key) {
-            let (runner, mount, key) =
-                (&self.through.runner, self.route.mount, &subject.source.key);
-            runner.enter(mount, Activity::Moving).await?;
-            let scope = runner.fence.open(mount, key).recorded().await?;
-            scope.sent();
-            return Ok(Turn {
-                scope,
-                _lock: Box::new(turn),
-            });
+    async fn permit(&self, subject: &Subject) -> Result<CopyPermit<'_>> {
+        let (dir, name) = &subject.place;
+        let held = self.through.hold(Claim::removal((*dir, name))).await?;
+        let now = self.through.file(*dir, name)?;
+        if now.is_none_or(|now| now.id != subject.file.id || now.key != subject.source.key) {
+            return Err(changed());
         }
-        Err(changed())
+        held.permit_move((self.route.mount, &subject.source.key))
+            .await
+    }
+
+    async fn hold_key(&self, subject: &Subject) -> Result<Held<'_>> {
+        let key = Claim::Key(self.route.mount, subject.source.key.clone());
+        self.through.hold(key).await
     }
 
     /// The task that copies a version of the subject's key in the store `from` to the target store.
@@ -280,7 +273,7 @@ impl Mover<'_> {
         self.anchor.require_mounted(&*target).await?;
         let (is_shown, is_new) = (self.route.policy.to == Side::Primary, replaces.is_none());
         let gate = async {
-            let turn = self.turn(subject).await?;
+            let permit = self.permit(subject).await?;
             match replaces.clone() {
                 None => {
                     self.record(subject, RelocationState::Copying, false)
@@ -299,7 +292,7 @@ impl Mover<'_> {
                     .await?;
                 }
             }
-            Ok(turn)
+            Ok(permit)
         };
         let copied = self
             .crew
@@ -311,12 +304,8 @@ impl Mover<'_> {
                 .is_err_and(|error| error.code == Code::Stale)
         {
             // What the target has is a program's, and no damaged copy.
-            let (key, _turn) = (
-                &subject.source.key,
-                self.through
-                    .lock_key(self.route.mount, &subject.source.key)
-                    .await,
-            );
+            let _held = self.hold_key(subject).await?;
+            let key = &subject.source.key;
             if self
                 .route
                 .record(key)?
@@ -325,9 +314,9 @@ impl Mover<'_> {
                 self.route.forget(vec![key.clone()]).await?;
             }
         }
-        let (copy, turn) = copied?;
+        let (copy, permit) = copied?;
         self.record_copy(subject, stored(copy)?, is_shown).await?;
-        drop(turn);
+        drop(permit);
         if is_shown && !is_new {
             self.refresh(subject.place.0, &subject.place.1).await?;
         }
@@ -351,9 +340,7 @@ impl Mover<'_> {
                 .await;
         }
         // An operation that is under way may explain the difference.
-        self.through
-            .lock_key(route.mount, &subject.source.key)
-            .await;
+        self.hold_key(subject).await?;
         if self
             .through
             .file(subject.place.0, &subject.place.1)?
@@ -405,11 +392,12 @@ impl Mover<'_> {
                 key, fingerprint, ..
             },
         ) = (self.route, &subject.source);
-        let (parent, name) = subject.place.clone();
-        let runner = &self.through.runner;
-        runner.fence.give_way(route.mount, key).await;
-        let _turn = self.through.turn(&Op::Remove { parent, name }).await?;
-        runner.enter(route.mount, Activity::Moving).await?;
+        let place = (subject.place.0, &subject.place.1);
+        self.through
+            .wait_for(Earlier::Requests((route.mount, key)))
+            .await;
+        let held = self.through.hold(Claim::removal(place)).await?;
+        route.submit(change::Relocate::Enter).await?;
         let (target, record) = (
             route.target()?.version(key).await?,
             route.record(key)?.ok_or_else(changed)?,
@@ -424,9 +412,8 @@ impl Mover<'_> {
                 fingerprint,
             )
             .await?;
-        runner
-            .release(route.mount, route.policy.to.other(), &subject.source)
-            .await?;
+        let release = change::Relocate::Release(place, route.policy.to.other(), &subject.source);
+        held.submit(Intent::Relocate(route.mount, release)).await?;
         if route.policy.to == Side::Secondary {
             self.record(subject, record.state, true).await?;
         }

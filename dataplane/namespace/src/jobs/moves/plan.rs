@@ -1,6 +1,6 @@
 //! What a move does about one object of its source store. Pure.
 
-use crate::change::plan::replacing;
+use crate::change::replacing;
 use forebay_meta::{Relocation, RelocationState as State};
 use forebay_types::{Fingerprint, MovePolicy, Side};
 use forebay_ufs::Object;

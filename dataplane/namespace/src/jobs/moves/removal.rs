@@ -5,6 +5,7 @@ use super::{
     plan::{Action, Otherwise, action},
 };
 use crate::{
+    change::{Intent, Relocate},
     error::{Error, Result},
     jobs::{
         refresh::list_all,
@@ -31,7 +32,6 @@ impl Work for Removal {
         route
             .context
             .through
-            .runner
             .require_secondary_mounted(self.mount)
             .await?;
         let check = |Object {
@@ -72,23 +72,18 @@ impl Work for Removal {
         }
         // A move copies files, so the primary store may lack empty directories.
         let namespace = &route.context.namespace;
+        let through = &route.context.through;
         for dir in list_all(namespace, namespace.resolve(&route.path(b"")).await?).await? {
-            if let Some((parent, name)) = namespace.meta().parent(dir)? {
-                let _turn = route.context.through.lock(&[(parent, &name)], &[]).await;
-                let state = route.context.through.directory(dir)?;
-                if state.mount == Some(self.mount)
-                    && !state.prefix.is_empty()
-                    && namespace.meta().parent(dir)?.is_some()
-                {
-                    route
-                        .context
-                        .through
-                        .runner
-                        .create_directory(self.mount, &state.prefix)
-                        .await?;
+            if through
+                .directory(dir)
+                .is_ok_and(|state| state.mount == Some(self.mount))
+            {
+                match through.submit(Intent::KeepDir(dir)).await {
+                    Err(error) if error.code != Code::NotFound => return Err(error),
+                    _ => {}
                 }
             }
         }
-        route.context.through.runner.disown(self.mount).await
+        route.submit(Relocate::Disown).await
     }
 }

@@ -2,6 +2,7 @@
 
 use super::plan::{DUE, Standing, standing};
 use crate::{
+    change::{Intent, Relocate},
     error::{Error, Result, blocking},
     jobs::{Context, table::Job},
     paths::{join, segments},
@@ -46,14 +47,16 @@ pub(super) struct Survey {
 
 impl Route<'_> {
     pub(super) fn source(&self) -> Result<Arc<dyn UnderStore>> {
-        self.context
-            .through
-            .runner
-            .side(self.mount, self.policy.to.other())
+        self.context.mounts.side(self.mount, self.policy.to.other())
     }
 
     pub(super) fn target(&self) -> Result<Arc<dyn UnderStore>> {
-        self.context.through.runner.side(self.mount, self.policy.to)
+        self.context.mounts.side(self.mount, self.policy.to)
+    }
+
+    pub(super) async fn submit(&self, step: Relocate<'_>) -> Result<()> {
+        let intent = Intent::Relocate(self.mount, step);
+        self.context.through.submit(intent).await.map(drop)
     }
 
     /// The path of a key in the tree.
@@ -158,7 +161,6 @@ impl Route<'_> {
     pub(super) async fn survey(&self, verifies: bool, dry_run: Option<&Job>) -> Result<Survey> {
         self.context
             .through
-            .runner
             .require_secondary_mounted(self.mount)
             .await?;
         let objects = self.objects()?.map_ok(|object| async move {

@@ -7,7 +7,7 @@ use super::{
     route::{Route, Survey},
 };
 use crate::{
-    change::run::{Activity, Anchor},
+    change::{Anchor, Relocate},
     error::Result,
     jobs::{
         copy::crew::Crew,
@@ -109,7 +109,7 @@ impl Runs {
         });
         if files > 0 {
             self.move_all(job, route).await?;
-            route.context.through.runner.leave(self.mount).await?;
+            route.submit(Relocate::Leave).await?;
             survey = self.survey(job, route, false).await?;
         }
         route.tidy().await?;
@@ -120,15 +120,12 @@ impl Runs {
     }
 
     async fn move_all(&self, job: &Job, route: &Route<'_>) -> Result<()> {
-        let (runner, anchor) = (
-            &route.context.through.runner,
-            Anchor::of(&*route.target()?, Bytes::new()).await?,
-        );
+        let anchor = Anchor::of(&*route.target()?, Bytes::new()).await?;
         if self.policy.to == Side::Secondary || self.policy.delete_source_after.is_some() {
-            runner.require_movable(self.mount).await?;
+            route.submit(Relocate::Prove).await?;
         }
         let started = Instant::now();
-        while let Err(error) = runner.enter(self.mount, Activity::Moving).await {
+        while let Err(error) = route.submit(Relocate::Enter).await {
             if error.code != Code::Busy || started.elapsed() > TURN {
                 return Err(error);
             }

@@ -2,6 +2,7 @@
 
 use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
+    change::{CopyTo, Intent},
     error::{Error, Result},
     jobs::{
         Context,
@@ -129,10 +130,13 @@ impl Copier<'_> {
         let key = self.to.key(name)?;
         let source = self.source_at_same_service();
         let uri = source.as_ref().map(|source| &source.uri[..]);
-        let content = through
-            .runner
-            .copy(&original, uri, (self.to.mount, &key), replaces.clone())
-            .await?;
+        let copy = CopyTo::File {
+            original: &original,
+            uri,
+            to: (self.to.mount, &key),
+            replaces: replaces.clone(),
+        };
+        let content = through.submit(Intent::Copy(copy)).await?.stored()?.version;
         let Attr { ino, version, .. } = self
             .to
             .publish((name, key), attr, content, replaces)

@@ -2,6 +2,7 @@
 
 use super::{PARALLEL, count_done, count_found, entries, find};
 use crate::{
+    change::Intent,
     error::{Error, Result},
     jobs::{Context, dirty::await_stored, table::Job},
     tree::Resolved,
@@ -64,7 +65,11 @@ async fn apply(context: &Context, op: Op) -> Result<()> {
         }
         _ => false,
     };
-    match context.through.apply_own(op.clone()).await {
+    let intent = Intent::Op {
+        op: op.clone(),
+        since: 0,
+    };
+    match context.through.submit(intent).await {
         Err(error) if !is_gone(&op) => Err(error),
         _ => Ok(()),
     }
