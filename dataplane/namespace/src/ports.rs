@@ -9,10 +9,15 @@ use futures::stream::BoxStream;
 use std::sync::Weak;
 use tokio::sync::mpsc;
 
-/// The time of day. Durations are measured with the clock of Tokio.
+/// The time of day, and chance. Durations are measured with the clock of Tokio.
 pub trait Clock: Send + Sync {
     /// Nanoseconds since the Unix epoch.
     fn now_ns(&self) -> i64;
+
+    /// A number that no other process draws, for the names of marks, probes and jobs.
+    fn unique(&self) -> u128 {
+        uuid::Uuid::new_v4().as_u128()
+    }
 }
 
 /// Sees each command after it was applied. Runs on the apply thread, so it must not wait.

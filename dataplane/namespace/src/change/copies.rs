@@ -5,12 +5,13 @@ use super::{
     claim::{Claim, Held},
     fence::Scope,
     intent::{CopyTo, Key, Place, Relocate},
-    run::{Activity, Removal},
+    run::{Activity, Directory, Removal},
 };
 use crate::error::Result;
 use bytes::Bytes;
 use forebay_proto::v1::{CopyEvent, CopyTask};
 use forebay_types::{FileRef, Fingerprint, MountId, object::Receipt};
+use forebay_ufs::Depth;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 
@@ -75,6 +76,16 @@ impl WriteThrough {
     /// Fails if the secondary store is a directory whose disk or share is not mounted.
     pub(crate) async fn require_secondary_mounted(&self, mount: MountId) -> Result<()> {
         self.runner.require_secondary_mounted(mount).await
+    }
+
+    /// Fails if an empty object that is put into one directory shows in the other, or with [`Depth::Recursive`] below it.
+    pub(crate) async fn require_apart(
+        &self,
+        written: Directory<'_>,
+        seen: Directory<'_>,
+        depth: Depth,
+    ) -> Result<()> {
+        self.runner.require_apart(written, seen, depth).await
     }
 
     pub(super) async fn copy(&self, copy: CopyTo<'_>) -> Result<Receipt> {

@@ -34,7 +34,7 @@ pub(crate) use intent::removal_of_directory;
 pub use intent::{CopyTo, Intent, Origin, Outcome, Publish, Relocate, Remove};
 pub(crate) use plan::replacing;
 pub use run::BackupWriter;
-pub(crate) use run::{Anchor, ClientUploads, require_apart};
+pub(crate) use run::{Anchor, ClientUploads};
 
 use self::{
     key_locks::KeyLocks,

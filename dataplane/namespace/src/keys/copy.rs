@@ -7,7 +7,7 @@ use super::{
     uploads::Uploads,
 };
 use crate::{
-    change::{CopyTo, Intent, require_apart},
+    change::{CopyTo, Intent},
     error::{Error, Result},
     stores::{has_tags, leads_to},
 };
@@ -259,7 +259,10 @@ impl KeyChanges {
         if is_one_store || name != new_name || target.store.version(&target.key).await?.is_none() {
             return Ok(());
         }
-        let proof = require_apart((&*target.store, to), (&*store, from), Depth::Directory).await;
+        let proof = self
+            .through
+            .require_apart((&*target.store, to), (&*store, from), Depth::Directory)
+            .await;
         proof.map_err(|error| {
             if error.code == Code::InvalidArgument {
                 same()

@@ -1,14 +1,19 @@
 //! The time, the random numbers and the trace of the simulation that runs on this thread.
 
-use std::{cell::RefCell, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep};
 
 thread_local! {
     static STATE: RefCell<(Instant, Vec<String>)> = RefCell::new((Instant::now(), Vec::new()));
+    static DRAWN: Cell<u32> = const { Cell::new(0) };
 }
 
 pub(crate) fn start(seed: u64) {
     fastrand::seed(seed);
+    DRAWN.set(0);
     STATE.set((Instant::now(), Vec::new()));
 }
 
@@ -27,6 +32,11 @@ pub(crate) fn trace(text: &str) {
 
 pub(crate) fn take_trace() -> Vec<String> {
     STATE.with_borrow_mut(|(_, lines)| std::mem::take(lines))
+}
+
+/// A number that this run has not had.
+pub(crate) fn unique() -> u128 {
+    u128::from(DRAWN.replace(DRAWN.get() + 1)) << 96
 }
 
 pub(crate) fn one_in(n: u32) -> bool {

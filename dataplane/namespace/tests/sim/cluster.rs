@@ -1,7 +1,7 @@
 //! Masters whose leader can change, and which can be restored; and the calls of their clients.
 
 use crate::{
-    chance::{now_ns, trace, travel, up_to},
+    chance::{now_ns, trace, travel, unique, up_to},
     store::Store,
     workers::Fleet,
 };
@@ -105,6 +105,10 @@ impl Journal for Ports {
 
     fn not_leader(&self) -> Error {
         Error::new(Code::NotLeader, "the leader has changed")
+    }
+
+    fn unique(&self) -> u128 {
+        unique()
     }
 
     fn observe(&self, _: Weak<dyn Observer>) {}

@@ -72,6 +72,19 @@ fn the_fixed_seeds_keep_all_rules() {
 }
 
 #[test]
+fn a_seed_decides_everything() {
+    for seed in 0..200 {
+        let stores = |seed| simulate(seed, scenario::run);
+        assert_eq!(stores(seed), stores(seed), "seed {seed}");
+        assert_ne!(stores(seed), stores(seed + 1));
+    }
+    for seed in 0..50 {
+        let tables = |seed| simulate(seed, tables::run);
+        assert_eq!(tables(seed), tables(seed), "seed {seed}");
+    }
+}
+
+#[test]
 fn no_commit_is_lost_and_no_query_is_stale() {
     run("tables", tables::run, 0..300, Duration::MAX);
     // An upload creates the directory of a key while the store answers a HEAD for that.

@@ -2,7 +2,7 @@
 //!
 //! A mark is an empty directory below [`MARKS`], which every kind of store can hold, and tools for files skip.
 
-use super::{Runner, require_apart};
+use super::Runner;
 use crate::{
     error::{Error, Result},
     reserved::MARKS,
@@ -147,8 +147,10 @@ impl Runner {
             &*self.mounts.side(mount, Side::Secondary)?,
         );
         if !list(secondary).await?.contains(&apart) {
-            require_apart((primary, b""), (secondary, b""), Depth::Recursive).await?;
-            require_apart((secondary, b""), (primary, b""), Depth::Recursive).await?;
+            self.require_apart((primary, b""), (secondary, b""), Depth::Recursive)
+                .await?;
+            self.require_apart((secondary, b""), (primary, b""), Depth::Recursive)
+                .await?;
             add(secondary, &apart).await?;
         }
         Ok(())
@@ -198,7 +200,7 @@ impl Runner {
         } else {
             let id = of(STORE, &own)
                 .next()
-                .map_or_else(|| uuid::Uuid::new_v4().simple().to_string(), str::to_owned);
+                .map_or_else(|| format!("{:032x}", self.journal.unique()), str::to_owned);
             let mark = format!("{SECONDARY_OF}{id}");
             add(primary, &format!("{STORE}{id}")).await?;
             add(secondary, &mark).await?;

@@ -13,7 +13,8 @@ pub use backups::BackupWriter;
 pub(super) use files::Removal;
 use forebay_ufs::writer_of;
 pub(crate) use parts::ClientUploads;
-pub(crate) use proof::{Anchor, require_apart};
+pub(crate) use proof::Anchor;
+pub(super) use proof::Directory;
 pub(super) use turns::Activity;
 
 use super::fence::{Fence, Scope};

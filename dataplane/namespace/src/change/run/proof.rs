@@ -1,5 +1,6 @@
 //! Has stores show what their addresses do not: that a copy is somewhere else than its source.
 
+use super::Runner;
 use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_service::mount_table::MountTable;
@@ -16,45 +17,52 @@ use std::{
 };
 
 /// A store, and the prefix of a directory in it.
-type Place<'a> = (&'a dyn UnderStore, &'a [u8]);
+pub(in crate::change) type Directory<'a> = (&'a dyn UnderStore, &'a [u8]);
 
-/// Fails if an empty object that is put into one place shows in the other: directly, or with [`Depth::Recursive`] anywhere below.
-pub(crate) async fn require_apart(written: Place<'_>, seen: Place<'_>, depth: Depth) -> Result<()> {
-    let name = format!("{PROBE_PREFIX}{}", uuid::Uuid::new_v4().simple());
-    let (writer, key) = (writer_of(written.0)?, [written.1, name.as_bytes()].concat());
-    let probe = writer
-        .put(NewObject::new(&key, Bytes::new(), &Precondition::Absent))
-        .await;
-    let probe = probe.map_err(|error| {
-        Error::from(error).context("cannot prove that source and target are different places")
-    })?;
-    let is_seen = match depth {
-        Depth::Directory => seen
-            .0
-            .version(&[seen.1, name.as_bytes()].concat())
-            .await
-            .map(|found| found.is_some()),
-        Depth::Recursive => {
-            seen.0
-                .list(seen.1, depth)
-                .try_any(|page| {
-                    ready(
-                        page.objects
-                            .iter()
-                            .any(|it| it.key.ends_with(name.as_bytes())),
-                    )
-                })
+impl Runner {
+    /// Fails if an empty object that is put into one place shows in the other: directly, or with [`Depth::Recursive`] anywhere below.
+    pub(in crate::change) async fn require_apart(
+        &self,
+        written: Directory<'_>,
+        seen: Directory<'_>,
+        depth: Depth,
+    ) -> Result<()> {
+        let name = format!("{PROBE_PREFIX}{:032x}", self.journal.unique());
+        let (writer, key) = (writer_of(written.0)?, [written.1, name.as_bytes()].concat());
+        let probe = writer
+            .put(NewObject::new(&key, Bytes::new(), &Precondition::Absent))
+            .await;
+        let probe = probe.map_err(|error| {
+            Error::from(error).context("cannot prove that source and target are different places")
+        })?;
+        let is_seen = match depth {
+            Depth::Directory => seen
+                .0
+                .version(&[seen.1, name.as_bytes()].concat())
                 .await
+                .map(|found| found.is_some()),
+            Depth::Recursive => {
+                seen.0
+                    .list(seen.1, depth)
+                    .try_any(|page| {
+                        ready(
+                            page.objects
+                                .iter()
+                                .any(|it| it.key.ends_with(name.as_bytes())),
+                        )
+                    })
+                    .await
+            }
+        };
+        writer.delete(&key, Deletion::Only(&probe.content)).await?;
+        if is_seen? {
+            return Err(Error::new(
+                Code::InvalidArgument,
+                "source and target are the same objects under two addresses, or contain each other: choose another target",
+            ));
         }
-    };
-    writer.delete(&key, Deletion::Only(&probe.content)).await?;
-    if is_seen? {
-        return Err(Error::new(
-            Code::InvalidArgument,
-            "source and target are the same objects under two addresses, or contain each other: choose another target",
-        ));
+        Ok(())
     }
-    Ok(())
 }
 
 /// The file system that the target of a move had at its start.

@@ -2,7 +2,7 @@
 
 use super::items::Item;
 use crate::{
-    change::{Anchor, require_apart},
+    change::Anchor,
     error::{Error, Result},
     jobs::Context,
 };
@@ -125,14 +125,19 @@ impl Guards {
             } else {
                 Depth::Directory
             };
-            require_apart((&*to.store, target), (&*from.store, source), depth).await?;
-            for side in &sides {
-                require_apart(
-                    (&*context.mounts.side(from.mount, *side)?, source),
-                    (&*to.store, target),
-                    depth,
-                )
+            context
+                .through
+                .require_apart((&*to.store, target), (&*from.store, source), depth)
                 .await?;
+            for side in &sides {
+                context
+                    .through
+                    .require_apart(
+                        (&*context.mounts.side(from.mount, *side)?, source),
+                        (&*to.store, target),
+                        depth,
+                    )
+                    .await?;
             }
         }
         for side in sides {

@@ -67,7 +67,7 @@ impl Jobs {
     pub fn new(clock: Arc<dyn Clock>, shutdown: &Shutdown) -> Jobs {
         let rows = Arc::new(Mutex::new(Rows {
             // So that an id from the list of an earlier leader hardly ever names a job of this one.
-            next_id: uuid::Uuid::new_v4().as_fields().0 % 900_000 + 100_000,
+            next_id: (clock.unique() >> 96) as u32 % 900_000 + 100_000,
             current: BTreeMap::new(),
             ended: VecDeque::new(),
             turns: BTreeMap::new(),
