@@ -1,6 +1,7 @@
 //! Masters whose leader can change, and which can be restored; and the calls of their clients.
 
 use crate::{
+    bugs::Bug,
     chance::{now_ns, trace, travel, unique, up_to},
     store::Store,
     workers::Fleet,
@@ -18,7 +19,7 @@ use forebay_namespace::{
 };
 use forebay_proto::v1::LeasedDirectory;
 use forebay_service::Shutdown;
-use forebay_types::{Code, Level, MountSpec, Op, RequestId};
+use forebay_types::{Code, Ino, Level, MountSpec, Op, RequestId};
 use forebay_ufs::Union;
 use parking_lot::Mutex;
 use std::{
@@ -79,11 +80,25 @@ impl Clock for Ports {
     fn now_ns(&self) -> i64 {
         now_ns()
     }
+
+    fn unique(&self) -> u128 {
+        unique()
+    }
 }
 
 #[async_trait]
 impl Journal for Ports {
     async fn propose_all(&self, commands: Commands) -> Result<Vec<Reply>> {
+        let is_dropped = match commands[..] {
+            [(_, Command::Deletion { .. })] => Bug::RequestsAreForgotten.is_planted(),
+            [(_, Command::Relocate(ref change))] => {
+                Bug::ReplacementsAreForgotten.is_planted() && change.place.0 == Ino::ROOT
+            }
+            _ => false,
+        };
+        if is_dropped {
+            return Ok(vec![Reply::Done]);
+        }
         let (answer, answered) = oneshot::channel();
         self.queue
             .send((commands, answer))
@@ -105,10 +120,6 @@ impl Journal for Ports {
 
     fn not_leader(&self) -> Error {
         Error::new(Code::NotLeader, "the leader has changed")
-    }
-
-    fn unique(&self) -> u128 {
-        unique()
     }
 
     fn observe(&self, _: Weak<dyn Observer>) {}

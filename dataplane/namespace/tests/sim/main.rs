@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test")]
 
+mod bugs;
 mod chance;
 mod cluster;
 mod examples;

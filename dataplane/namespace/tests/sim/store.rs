@@ -1,6 +1,9 @@
 //! A store that delays requests before and after their effect, drops answers, and enforces only what its profile does.
 
-use crate::chance::{now_ns, one_in, trace, travel, up_to};
+use crate::{
+    bugs::Bug,
+    chance::{now_ns, one_in, trace, travel, up_to},
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_namespace::{change::LATE, reserved::MARKS};
@@ -218,6 +221,10 @@ impl Store {
         bytes: Bytes,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
+        if Bug::ConditionsAreIgnored.is_planted() {
+            let put = self.send(key, |store, objects, key| store.insert(objects, key, bytes));
+            return Ok(put.await);
+        }
         let is_enforced = if self.is_file_system() {
             *condition == Precondition::Absent
         } else {
@@ -269,7 +276,9 @@ impl Store {
                 return answer.await;
             }
             // The connection breaks, and the request is repeated.
-            self.unanswered.fetch_add(1, Relaxed);
+            if !Bug::AnswersAreAssumed.is_planted() {
+                self.unanswered.fetch_add(1, Relaxed);
+            }
             travel().await;
         }
     }

@@ -1,6 +1,7 @@
 //! A volume that writes one file: it takes a lease, answers recalls, uploads and publishes.
 
 use crate::{
+    bugs::Bug,
     chance::{now, now_ns, one_in, trace, up_to},
     cluster::Cluster,
     users::ACCESS,
@@ -95,7 +96,7 @@ impl Writer<'_> {
             let is_done = self.stage.get() == Stage::Done;
             let state = |(recall, is_open): &(Recall, bool)| RecallState {
                 id: recall.id,
-                is_answered: *is_open || is_done,
+                is_answered: *is_open || is_done || Bug::RecallsAreIgnored.is_planted(),
                 is_writing: *is_open,
                 error: String::new(),
             };
@@ -224,7 +225,10 @@ impl Writer<'_> {
     ) -> Result<()> {
         let (mut uploads, mut conflict) = (Uploads::default(), Ok(()));
         loop {
-            let since = self.cluster.meta().applied();
+            let mut since = self.cluster.meta().applied();
+            if Bug::UploadsAreNotConfirmed.is_planted() {
+                since = u64::MAX;
+            }
             let content = match self.upload(file, replaces.clone()).await {
                 Err(error) if error.code == Code::Stale && conflict.is_ok() => {
                     let suffix = [b".conflict-", &self.bytes[..]].concat();

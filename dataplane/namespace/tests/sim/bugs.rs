@@ -1,0 +1,73 @@
+//! Bugs that are planted to see that the checks find them. Each takes one of the namespace's protections away, at a port.
+
+use crate::{scenario, simulate};
+use std::cell::Cell;
+
+/// A bug has to be found within this many seeds.
+const SEEDS: u64 = 3_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bug {
+    /// Requests without an answer are not counted, so a late deletion hits the next upload.
+    AnswersAreAssumed,
+    /// The journal drops the records of requests under way, so the next leader does not wait for them.
+    RequestsAreForgotten,
+    /// The journal drops the records that a tiered version was replaced, so it passes for one that no mount has shown.
+    ReplacementsAreForgotten,
+    /// An upload is published without the question whether a request has hit it.
+    UploadsAreNotConfirmed,
+    /// A volume ignores the recall of its lease, and uploads into a directory that is renamed.
+    RecallsAreIgnored,
+    /// Stores ignore the conditions of uploads.
+    ConditionsAreIgnored,
+}
+
+thread_local! {
+    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+}
+
+impl Bug {
+    pub(crate) fn is_planted(self) -> bool {
+        PLANTED.get() == Some(self)
+    }
+}
+
+/// Panics unless a seed fails with the bug, and passes without it.
+fn assert_found(bug: Bug) {
+    PLANTED.set(Some(bug));
+    let found = (0..SEEDS).find_map(|seed| Some((seed, simulate(seed, scenario::run).0.err()?)));
+    PLANTED.set(None);
+    let (seed, why) = found.unwrap_or_else(|| panic!("{SEEDS} seeds do not find {bug:?}"));
+    println!("seed {seed} finds {bug:?}: {why}");
+    assert_eq!(simulate(seed, scenario::run).0, Ok(()));
+}
+
+#[test]
+fn a_deletion_that_arrives_late_is_found() {
+    assert_found(Bug::AnswersAreAssumed);
+}
+
+#[test]
+fn a_request_that_the_next_leader_does_not_know_is_found() {
+    assert_found(Bug::RequestsAreForgotten);
+}
+
+#[test]
+fn a_replacement_without_a_record_is_found() {
+    assert_found(Bug::ReplacementsAreForgotten);
+}
+
+#[test]
+fn an_upload_that_is_not_confirmed_is_found() {
+    assert_found(Bug::UploadsAreNotConfirmed);
+}
+
+#[test]
+fn an_upload_into_a_renamed_directory_is_found() {
+    assert_found(Bug::RecallsAreIgnored);
+}
+
+#[test]
+fn an_upload_without_its_condition_is_found() {
+    assert_found(Bug::ConditionsAreIgnored);
+}
