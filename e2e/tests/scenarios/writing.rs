@@ -72,6 +72,7 @@ fn the_store_has_a_file_when_close_returns() {
         let mut text = [0; 5];
         let reader = File::open(at("new")).unwrap();
         reader.read_exact_at(&mut text, 0).unwrap();
+        assert_eq!(&text, b"first");
         change.write_all_at(b"FIRST", 0).unwrap();
         // The kernel had cached what was there.
         reader.read_exact_at(&mut text, 0).unwrap();
@@ -135,9 +136,13 @@ fn a_file_can_be_changed_right_after_it_was_renamed() {
             let new = store.world.at(&format!("new{n}"));
             fs::rename(store.world.at(&format!("old{n}")), &new).unwrap();
             if n % 2 == 0 {
-                fs::set_permissions(new, PermissionsExt::from_mode(0o600)).unwrap();
+                fs::set_permissions(&new, PermissionsExt::from_mode(0o600)).unwrap();
+                assert_eq!(fs::metadata(&new).unwrap().mode() & 0o777, 0o600);
             } else {
-                OpenOptions::new().append(true).open(new).unwrap();
+                let mut file = OpenOptions::new().append(true).open(&new).unwrap();
+                file.write_all(b"y").unwrap();
+                drop(file);
+                assert_eq!(fs::read(&new).unwrap(), b"xy");
             }
         }
     }
@@ -489,9 +494,12 @@ fn a_file_can_be_read_while_it_is_truncated() {
     let reader = File::open(store.world.at("log")).unwrap();
     thread::scope(|scope| {
         let truncating = scope.spawn(|| (0..5_000).try_for_each(|n| writer.set_len((n % 2) << 18)));
-        let mut buffer = vec![0; 1 << 18];
+        let zeros = vec![0; 1 << 18];
+        let mut buffer = zeros.clone();
         while !truncating.is_finished() {
-            reader.read_at(&mut buffer, 0).unwrap();
+            buffer.fill(0xff);
+            let length = reader.read_at(&mut buffer, 0).unwrap();
+            assert!(buffer[..length] == zeros[..length], "{length} bytes");
         }
         truncating.join().unwrap().unwrap();
     });
