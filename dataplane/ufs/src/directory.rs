@@ -23,8 +23,8 @@ const LOOK: Duration = Duration::from_secs(2);
 /// Objects that are copied or deleted at the same time.
 const PARALLEL: usize = 32;
 
-/// Deletes a version of an object. [`Code::Stale`]: it has changed, and stays.
-type Delete<'a> = &'a (dyn Fn(Object) -> BoxFuture<'a, Result<()>> + Sync);
+/// Deletes a version of an object, which is an original if it comes with its copy. [`Code::Stale`]: it has changed, and stays.
+type Delete<'a> = &'a (dyn Fn(Object, Option<Object>) -> BoxFuture<'a, Result<()>> + Sync);
 
 /// An object that was copied to another key.
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ pub async fn rename_directory(
             return Err(error);
         }
     };
-    if let Err(error) = delete_all(writer, from, &objects, delete).await {
+    if let Err(error) = delete_all(writer, from, &copies, delete).await {
         tracing::warn!(%error, "a directory was renamed, and some of its files have the old names, too");
     }
     Ok(Some(copies))
@@ -118,7 +118,7 @@ async fn copy_all(
     };
     // An earlier attempt may be about to delete the originals of its copies.
     for (Copied { copy, .. }, _) in made.into_iter().filter(|(_, is_new)| *is_new) {
-        delete_object(*writer, &copy, delete).await?;
+        delete_object(*writer, &copy, None, delete).await?;
     }
     Err(error)
 }
@@ -179,6 +179,7 @@ pub fn is_marker(object: &Object) -> bool {
 async fn delete_object(
     writer: &dyn StoreWriter,
     object: &Object,
+    copy: Option<&Object>,
     delete: Delete<'_>,
 ) -> Result<()> {
     if is_marker(object) {
@@ -186,7 +187,7 @@ async fn delete_object(
             .remove_directory(&object.key, Leftovers::Delete)
             .await;
     }
-    delete(object.clone()).await
+    delete(object.clone(), copy.cloned()).await
 }
 
 /// Whether an object has the content of another.
@@ -205,19 +206,22 @@ async fn is_copy(store: &dyn UnderStore, copy: &Object, of: &Object) -> Result<b
 async fn delete_all(
     writer: &dyn StoreWriter,
     prefix: &[u8],
-    objects: &[Object],
+    copies: &[Copied],
     delete: Delete<'_>,
 ) -> Result<()> {
     // A hierarchical namespace removes only empty directories: files first, then markers from the deepest.
-    let turn = |object: &Object| {
+    let turn = |Copied {
+                    original: object, ..
+                }: &Copied| {
         is_marker(object).then(|| Reverse(object.key.split(|b| *b == b'/').count()))
     };
-    let mut objects = objects.to_vec();
-    objects.sort_by_cached_key(turn);
+    let mut objects = copies.to_vec();
+    objects.sort_by_cached_key(|copied| (turn(copied), copied.original.key.clone()));
     let together: Vec<_> = objects.chunk_by(|a, b| turn(a) == turn(b)).collect();
     for objects in together {
         let deletions = stream::iter(0..objects.len()).map(|at| async move {
-            match delete_object(writer, &objects[at], delete).await {
+            let Copied { original, copy } = &objects[at];
+            match delete_object(writer, original, Some(copy), delete).await {
                 Err(error) if error.code != Code::Stale => Err(error),
                 _ => Ok(()),
             }

@@ -90,6 +90,11 @@ impl Renamer {
             let _suspension = self.sync.suspend(rename.mount);
             self.advance(dir, RenameStep::Switch).await?;
         }
+        if is_mounted && rename.is_switched && rename.copied == 0 {
+            self.runner
+                .carry_records(rename.mount, &rename.from, &rename.to)
+                .await?;
+        }
         self.delete(store.as_deref(), dir, rename, check).await?;
         self.rekey(dir).await?;
         self.advance(dir, RenameStep::End).await

@@ -30,13 +30,19 @@ impl Bug {
     pub(crate) fn is_planted(self) -> bool {
         PLANTED.get() == Some(self)
     }
+
+    pub(crate) fn during<T>(self, work: impl FnOnce() -> T) -> T {
+        PLANTED.set(Some(self));
+        let result = work();
+        PLANTED.set(None);
+        result
+    }
 }
 
 /// Panics unless a seed fails with the bug, and passes without it.
 fn assert_found(bug: Bug) {
-    PLANTED.set(Some(bug));
-    let found = (0..SEEDS).find_map(|seed| Some((seed, simulate(seed, scenario::run).0.err()?)));
-    PLANTED.set(None);
+    let failure = |seed| Some((seed, simulate(seed, scenario::run).0.err()?));
+    let found = bug.during(|| (0..SEEDS).find_map(failure));
     let (seed, why) = found.unwrap_or_else(|| panic!("{SEEDS} seeds do not find {bug:?}"));
     println!("seed {seed} finds {bug:?}: {why}");
     assert_eq!(simulate(seed, scenario::run).0, Ok(()));

@@ -1,6 +1,7 @@
 //! Single cases that few seeds draw.
 
 use crate::{
+    bugs::Bug,
     scenario::{COPY, MIGRATE, Stores, TIER},
     simulate,
     store::Profile,
@@ -91,6 +92,37 @@ fn no_old_version_returns_after_tiering_a_rename_and_an_edit() {
         cluster.run_policy("/m", false).await.unwrap();
         assert_eq!(shown(&stores), "/m/e/a=new");
     });
+}
+
+/// As after an upload whose publication was lost with its leader.
+#[test]
+fn a_tiered_file_of_a_renamed_directory_is_replaced_without_a_conflict() {
+    let replace = |profile, is_renamed_at_once| {
+        let shown = async || {
+            let stores = Stores::new(profile, profile);
+            stores.p.set("d/a", "old");
+            let cluster = stores.cluster("one", [TIER, ""], SyncPolicy::Always);
+            cluster.run_policy("/m", false).await.unwrap();
+            if is_renamed_at_once {
+                stores.p.unset("d/");
+            }
+            cluster.rename("/m/d", "/m/e").await.unwrap();
+            stores.p.set("e/a", "new");
+            cluster.run_policy("/m", false).await.unwrap();
+            shown(&stores)
+        };
+        simulate(0, shown).0
+    };
+    for (profile, is_renamed_at_once) in [
+        (Profile::Minio, false),
+        (Profile::Directory, false),
+        (Profile::Directory, true),
+    ] {
+        assert_eq!(replace(profile, is_renamed_at_once), "/m/e/a=new");
+        let unrecorded =
+            Bug::ReplacementsAreForgotten.during(|| replace(profile, is_renamed_at_once));
+        assert_eq!(unrecorded, "/m/e/a=new /m/e/a.conflict=old");
+    }
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn run(
 #[test]
 fn the_fixed_seeds_keep_all_rules() {
     run("stores", scenario::run, 0..1_500, Duration::MAX);
-    for rare in [9_090, 32_833, 46_910, 56_452, 60_082, 127_067] {
+    for rare in [9_090, 32_833, 46_910, 56_452, 60_082, 104_712, 127_067] {
         run("stores", scenario::run, rare..rare + 1, Duration::MAX);
     }
 }

@@ -249,7 +249,7 @@ async fn directories_are_renamed(store: &dyn UnderStore, writer: &dyn StoreWrite
     }
     made(writer.create_directory(b"written/old/empty/").await);
     made(writer.create_directory(b"written/new/").await);
-    let delete = |it: crate::Object| {
+    let delete = |it: crate::Object, _| {
         futures::FutureExt::boxed(async move {
             writer
                 .delete(&it.key, Deletion::Only(&it.fingerprint))

@@ -78,25 +78,21 @@ impl Runner {
         let target = self.fence.open(mount, to);
         let old = &self.scope(mount, from, Request::Rename).await?;
         let new = &target;
-        let delete = |object: Object| {
-            async move {
+        let delete = |object: Object, copy: Option<Object>| {
+            let removal = async move {
                 // After a failure, the copies are deleted.
-                let scope = if object.key.starts_with(from) {
-                    old
-                } else {
-                    new
-                };
-                let removed = self
-                    .remove_within(
-                        scope,
-                        (mount, &object.key),
-                        &object.fingerprint,
-                        Removal::Copied,
-                    )
-                    .await;
-                removed.map_err(|error| forebay_ufs::Error::new(error.code, error.message))
-            }
-            .boxed()
+                let scope = if copy.is_some() { old } else { new };
+                if let Some(copy) = copy {
+                    self.expect_successor(mount, &copy.key, &copy.fingerprint)
+                        .await?;
+                }
+                let key = (mount, &object.key[..]);
+                self.remove_within(scope, key, &object.fingerprint, Removal::Copied)
+                    .await
+            };
+            removal
+                .map_err(|error| forebay_ufs::Error::new(error.code, error.message))
+                .boxed()
         };
         let renamed = old
             .send(
@@ -104,7 +100,11 @@ impl Runner {
                 self.in_one_turn(mount, rename_directory(store, from, to, &delete).err_into()),
             )
             .await;
-        target.end().await.and(renamed)
+        let copies = target.end().await.and(renamed)?;
+        if copies.as_ref().is_some_and(Vec::is_empty) {
+            self.carry_records(mount, from, to).await?;
+        }
+        Ok(copies)
     }
 
     /// Renames a large directory if one request does that. Otherwise makes sure that it can be copied, and returns `false`.

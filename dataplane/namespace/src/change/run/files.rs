@@ -8,14 +8,14 @@ use crate::{
     },
     error::{Error, Result},
 };
-use forebay_meta::{Command, Relocate, Relocation, RelocationState};
+use forebay_meta::RelocationState;
 use forebay_types::{
-    Code, ContentVersion, FileId, FileRef, Fingerprint, Ino, MountId, MovePolicy, Name, Side,
+    Code, ContentVersion, FileId, FileRef, Fingerprint, Ino, MountId, Name, Side,
     strict::is_columnar,
 };
 use forebay_ufs::{
     CopySource, Deletion, Object, PART_SIZE, UnderStore, copy_object, create_parent,
-    has_same_bytes, on_disk, writer_of,
+    has_same_bytes, is_marker, on_disk, writer_of,
 };
 use futures::{TryFutureExt as _, future::try_join};
 
@@ -357,64 +357,6 @@ impl Runner {
         }
     }
 
-    /// Where the policy of a mount moves files, or a migration would.
-    fn direction(&self, mount: MountId) -> Result<Side> {
-        Ok(MovePolicy::of(&*self.spec(mount)?)
-            .ok()
-            .flatten()
-            .map_or(Side::Primary, |policy| policy.to))
-    }
-
-    /// Records that whatever the primary store has under a key is the successor of this version of the secondary one.
-    async fn supersede(&self, mount: MountId, key: &[u8], source: Fingerprint) -> Result<()> {
-        let to = self.direction(mount)?;
-        let known = self
-            .meta
-            .relocation(mount, key)?
-            .filter(|record| record.to == to);
-        if known.as_ref().and_then(plan::accounted) == Some(&source) {
-            return Ok(());
-        }
-        let state = RelocationState::Copied {
-            copy: source.clone(),
-            since_ns: self.journal.now_ns(),
-        };
-        // No inode changes.
-        let change = Relocate {
-            mount,
-            key: key.to_vec().into(),
-            place: (Ino::ROOT, Name::new(Name::PROBE)?),
-            row: Relocation { to, source, state },
-            shows_copy: false,
-        };
-        self.journal
-            .propose(Command::Relocate(Box::new(change)))
-            .await
-            .map(drop)
-    }
-
-    /// To be called before a copy replaces a version. Its publication would record the same, but may be lost with its leader.
-    pub(in crate::change) async fn expect_successor(
-        &self,
-        mount: MountId,
-        key: &[u8],
-        version: &Fingerprint,
-    ) -> Result<()> {
-        if self.has_two_stores(mount)
-            && self.direction(mount)? == Side::Secondary
-            && self
-                .mounts
-                .side(mount, Side::Secondary)?
-                .version(key)
-                .await?
-                .as_ref()
-                == Some(version)
-        {
-            self.supersede(mount, key, version.clone()).await?;
-        }
-        Ok(())
-    }
-
     /// Whether [`Runner::confirm`] has anything to do.
     pub(in crate::change) fn doubts(&self, mount: MountId, key: &[u8], since: u64) -> bool {
         self.has_two_stores(mount) || self.fence.may_have_hit(mount, key, since)
@@ -463,7 +405,7 @@ impl Runner {
         self.fence.give_way(mount, key).await;
         self.enter(mount, Activity::Changing).await?;
         let (store, _scope) = (self.mounts.store(mount)?, self.fence.open(mount, key));
-        match copy_object(&*store, object, key).await {
+        let copy = match copy_object(&*store, object, key).await {
             Err(error) if error.code == Code::Unsupported => {
                 self.transfer(
                     reference(mount, &object.key, object.fingerprint.clone()),
@@ -471,10 +413,14 @@ impl Runner {
                     None,
                     None,
                 )
-                .await
+                .await?
             }
-            copied => Ok(copied?),
+            copied => copied?,
+        };
+        if !is_marker(object) {
+            self.expect_successor(mount, key, &copy).await?;
         }
+        Ok(copy)
     }
 
     /// Copies a file to a free key of its mount. `Stale`: either has changed.

@@ -6,6 +6,7 @@ mod files;
 mod marks;
 mod parts;
 mod proof;
+mod records;
 mod relay;
 mod turns;
 
