@@ -19,6 +19,8 @@ struct File {
     node: usize,
     /// The names that it may have.
     names: BTreeSet<String>,
+    /// Where the other node may have moved it, which its writers do not [follow](Promises::follow) by themselves.
+    elsewhere: BTreeSet<String>,
     contents: Contents,
     /// The name that surely leads to it while it has unsaved changes.
     holds: Option<String>,
@@ -187,6 +189,7 @@ impl Promises {
             self.files.push(File {
                 node,
                 names: BTreeSet::new(),
+                elsewhere: BTreeSet::new(),
                 contents,
                 holds: self.is_calm.then(|| path.to_owned()),
                 is_changed: may_be_new,
@@ -354,6 +357,11 @@ impl Promises {
                     file.names.insert(new.to_owned());
                 }
             }
+            for file in self.files.iter_mut().filter(|file| file.node != node) {
+                if file.names.contains(old) || file.elsewhere.contains(old) {
+                    file.elsewhere.insert(new.to_owned());
+                }
+            }
             if self.linked.contains(old) {
                 self.linked.insert(new.to_owned());
             }
@@ -366,6 +374,19 @@ impl Promises {
             self.possible.entry(old).or_default().insert(None);
         }
         self.spread_links();
+    }
+
+    pub(super) fn is_linked(&self, path: &str) -> bool {
+        self.linked.contains(path)
+    }
+
+    /// Records that a node has asked the masters of a scratch mount where the files with these names are.
+    pub(super) fn follow(&mut self, node: usize, paths: [&str; 2]) {
+        for file in self.files.iter_mut().filter(|file| file.node == node) {
+            if paths.iter().any(|path| file.names.contains(*path)) {
+                file.names.extend(file.elsewhere.clone());
+            }
+        }
     }
 
     pub(super) fn link(&mut self, paths: [&str; 2]) {

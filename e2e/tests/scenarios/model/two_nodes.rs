@@ -243,6 +243,11 @@ impl Run<'_> {
         allow(&outcome, &["ENOENT", "ESTALE", "ENOTEMPTY", "EEXIST"])?;
         let promises = &mut self.promises;
         let node = step.node;
+        let keeps_inodes =
+            matches!(step.call, Call::Link | Call::Exchange) || promises.is_linked(to);
+        if keeps_inodes && self.bed.mode() == Mode::Scratch {
+            promises.follow(node, [from, to]);
+        }
         match step.call {
             Call::Rename if outcome.is_ok() => promises.unlink(node, to),
             Call::Exchange => promises.rename(node, [to, from], outcome.is_ok()),

@@ -211,3 +211,22 @@ fn a_hard_link_does_not_lead_to_the_conflict_copy_of_another_name() {
         });
     }
 }
+
+#[test]
+fn a_scratch_writer_follows_its_file_after_an_attempt_to_exchange_it() {
+    let world = World::new();
+    let cluster = world.dir.path().join("pg");
+    let _playground = scratch_playground(&cluster);
+    let [here, there] = ["mount-0", "mount-1"].map(|name| cluster.join(name));
+    let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
+    writer.run("log = open('old', 'ab', 0); os.fsync(log.fileno()); log.write(b'1')");
+    other.run("os.getxattr('.', 'user.forebay.current'); os.rename('old', 'new')");
+    writer.run("os.getxattr('.', 'user.forebay.current'); import ctypes");
+    writer.run("assert ctypes.CDLL(None).renameat2(-100, b'new', -100, b'old', 2) == -1");
+    writer.run("log.write(b'2'); log.close()");
+    for at in [&here, &there] {
+        eventually("the file has its new name", PATIENCE, || {
+            names(at) == ["new"] && contents(at) == ["12"]
+        });
+    }
+}
