@@ -14,6 +14,8 @@ mod directory;
 mod fault;
 mod listing;
 mod memory;
+mod quirks;
+mod remote;
 mod server;
 mod service;
 mod stats;

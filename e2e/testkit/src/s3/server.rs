@@ -1,16 +1,19 @@
 //! The server as a whole.
 
 use super::{
-    Backend, Fault, FaultHandle, Faults, Stats, service::Service, stats::Counters, uploads::Uploads,
+    Backend, Fault, FaultHandle, Faults, Stats, remote::Remote, service::Service, stats::Counters,
+    uploads::Uploads,
 };
+use http::{Request, Response};
+use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto::Builder,
 };
 use s3s::{
-    S3ErrorCode, S3Result,
+    Body, S3ErrorCode, S3Result,
     auth::{S3Auth, SecretKey, SimpleAuth},
-    service::S3ServiceBuilder,
+    service::{S3Service, S3ServiceBuilder},
 };
 use std::{
     fmt, io,
@@ -48,15 +51,44 @@ impl S3Auth for Auth {
     }
 }
 
+/// What the connections of a server share.
+pub(super) struct Shared {
+    service: S3Service,
+    pub(super) faults: Arc<Faults>,
+    pub(super) counters: Arc<Counters>,
+    pub(super) uploads: Arc<Uploads>,
+    remote: Option<Remote>,
+}
+
+impl Shared {
+    async fn answer(&self, request: Request<Incoming>) -> anyhow::Result<Response<Body>> {
+        let request = request.map(Body::from);
+        match &self.remote {
+            Some(remote) => remote.answer(self, request).await,
+            None => self.call(request).await,
+        }
+    }
+
+    /// Answers as S3 does.
+    pub(super) async fn call(&self, request: Request<Body>) -> anyhow::Result<Response<Body>> {
+        let response = self.service.call(request).await;
+        response.map_err(|error| anyhow::Error::from_boxed(error.into()))
+    }
+}
+
+impl fmt::Debug for Shared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Shared").finish_non_exhaustive()
+    }
+}
+
 /// An S3 server on a free port of 127.0.0.1, with threads of its own; gone when this is dropped.
 #[derive(Debug)]
 pub struct S3Server {
     /// `http://127.0.0.1:PORT`; buckets are addressed by path.
     pub endpoint: String,
     address: SocketAddr,
-    faults: Arc<Faults>,
-    counters: Arc<Counters>,
-    uploads: Arc<Uploads>,
+    shared: Arc<Shared>,
     /// Each connection has a clone.
     connections: Arc<()>,
     stop: Option<oneshot::Sender<()>>,
@@ -79,6 +111,15 @@ impl S3Server {
         backend: Arc<dyn Backend>,
         credentials: Option<Credentials>,
     ) -> io::Result<S3Server> {
+        S3Server::listen(address, backend, credentials, None)
+    }
+
+    pub(super) fn listen(
+        address: SocketAddr,
+        backend: Arc<dyn Backend>,
+        credentials: Option<Credentials>,
+        remote: Option<Remote>,
+    ) -> io::Result<S3Server> {
         let faults = Arc::new(Faults::default());
         let counters = Arc::new(Counters::default());
         let uploads = Arc::new(Uploads::default());
@@ -96,7 +137,14 @@ impl S3Server {
         {
             service.set_auth(Auth(SimpleAuth::from_single(access_key, secret_key)));
         }
-        let service = service.build();
+        let shared = Arc::new(Shared {
+            service: service.build(),
+            faults,
+            counters,
+            uploads,
+            remote,
+        });
+        let server = shared.clone();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .thread_name("s3-server")
@@ -123,8 +171,13 @@ impl S3Server {
                                 continue;
                             };
                             let _ = socket.set_nodelay(true);
-                            let (service, connection) = (service.clone(), connected.upgrade());
+                            let server = server.clone();
+                            let connection = connected.upgrade();
                             tokio::spawn(async move {
+                                let service = service_fn(|request| {
+                                    let server = server.clone();
+                                    async move { server.answer(request).await }
+                                });
                                 // A client that hangs up is none of the server's business.
                                 let _ = Builder::new(TokioExecutor::new())
                                     .http1_only()
@@ -143,9 +196,7 @@ impl S3Server {
         Ok(S3Server {
             endpoint: format!("http://{address}"),
             address,
-            faults,
-            counters,
-            uploads,
+            shared,
             connections,
             stop: Some(stop),
             thread: Some(thread),
@@ -159,12 +210,12 @@ impl S3Server {
 
     /// What it was asked for so far.
     pub fn stats(&self) -> Stats {
-        self.counters.stats()
+        self.shared.counters.stats()
     }
 
     /// Multipart uploads that were neither completed nor aborted.
     pub fn incomplete_uploads(&self) -> usize {
-        self.uploads.incomplete()
+        self.shared.uploads.incomplete()
     }
 
     /// Whether no client is connected, so that no request is under way.
@@ -175,7 +226,7 @@ impl S3Server {
     /// Puts a fault in force until the handle is dropped.
     #[must_use = "the fault is lifted when the handle is dropped"]
     pub fn inject(&self, fault: Fault) -> FaultHandle {
-        self.faults.inject(fault)
+        self.shared.faults.inject(fault)
     }
 }
 
