@@ -182,6 +182,9 @@ pub enum LeaseEvent {
 /// once on its own thread before spawning them.
 #[async_trait]
 pub trait LocalWorker: Send + Sync + 'static {
+    /// `Unsupported`: the worker is older than version 0.5.
+    async fn id(&self) -> Result<WorkerId>;
+
     /// Returns a lease and a descriptor; the file is created without pages if it is not cached.
     /// `NoSpace` or `Unavailable`: the cache cannot take the file; use [`LocalWorker::read`].
     /// `NotFound`: the reference has no location, and the file is not completely cached here.

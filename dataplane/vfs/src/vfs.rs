@@ -4,6 +4,7 @@ use crate::{
     ahead::ReadAhead,
     data::{Buffer, Data},
     handle::{ReadHandle, Source},
+    homes::LOOKUPS,
     locate::Located,
     namespace::Namespace,
 };
@@ -179,8 +180,6 @@ impl Vfs {
     /// Has files cached on this node, in their order. Paths that lead to no file below `dir` are left out. Returns when all
     /// have been looked up.
     pub async fn ahead(&self, dir: Ino, paths: Vec<Vec<u8>>) {
-        /// Names that are looked up at once.
-        const AT_ONCE: usize = 32;
         let Some(worker) = &self.local else { return };
         let find = async |path: Vec<u8>| match self.find(dir, &path).await? {
             Some(attr) if attr.kind == FileKind::File => {
@@ -190,7 +189,7 @@ impl Vfs {
         };
         let mut files = stream::iter(paths)
             .map(|path| find(path).boxed())
-            .buffered(AT_ONCE)
+            .buffered(LOOKUPS)
             .boxed();
         while let Some(found) = files.next().await {
             match found {

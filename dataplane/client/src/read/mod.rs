@@ -12,7 +12,7 @@ pub use home::HomeReader;
 pub use keep::Kept;
 
 use crate::{
-    Error, Homes, Result, TopologyCache, WorkerPool, call::error_of, local::LocalWorker,
+    Error, Homes, Result, Topology, TopologyCache, WorkerPool, call::error_of, local::LocalWorker,
     master::Master, placement::EXTENT_SIZE,
 };
 use budget::{MountUsage, Reservation};
@@ -119,6 +119,10 @@ impl RemoteReader {
     /// Reads through a worker in this process from now on.
     pub fn use_own(&self, worker: Arc<dyn LocalWorker>) {
         self.inner.own.get_or_init(|| worker);
+    }
+
+    pub async fn topology(&self) -> Result<Arc<Topology>> {
+        self.inner.topology.get().await
     }
 
     pub fn has_own(&self) -> bool {

@@ -8,9 +8,9 @@ use crate::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{
-    DraftRow, LocalEnsure, LocalForget, LocalKeep, LocalLoad, LocalOpen, LocalPut, LocalPutAhead,
-    LocalRequest, LocalRescue, LocalReserve, LocalSendAhead, LocalStream, LocalSuccessor,
-    LocalTagged, local_request::Call,
+    DraftRow, LocalEnsure, LocalForget, LocalIdentify, LocalKeep, LocalLoad, LocalOpen, LocalPut,
+    LocalPutAhead, LocalRequest, LocalRescue, LocalReserve, LocalSendAhead, LocalStream,
+    LocalSuccessor, LocalTagged, local_request::Call,
 };
 use forebay_types::{
     Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt,
@@ -32,6 +32,12 @@ const RESERVE: Duration = Duration::from_secs(15);
 
 #[async_trait]
 impl LocalWorker for SocketWorker {
+    async fn id(&self) -> Result<WorkerId> {
+        let answer = timeout(OPEN, self.call(Call::Identify(LocalIdentify {}), None)).await;
+        let (response, _) = answer.map_err(|_| self.failed("not responding"))??;
+        Ok(WorkerId(response.worker))
+    }
+
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         self.open_by(Call::Open(LocalOpen {
             file: Some(file.clone().into()),

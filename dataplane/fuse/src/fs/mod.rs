@@ -4,7 +4,6 @@
 //! What is written, and when, is up to [`forebay_vfs::Volume`]. This adds what only a kernel needs: its node ids
 //! ([`nodes`]), its opens ([`reading`], [`open_drafts`]), and what a successor of this process must know ([`draft_log`]).
 
-mod ahead;
 mod attributes;
 mod compat;
 pub mod directory;
@@ -18,6 +17,7 @@ mod leased_names;
 pub(crate) mod links;
 mod locks;
 mod mount_root;
+mod named_files;
 mod names;
 pub(crate) mod nodes;
 mod open_drafts;

@@ -2,17 +2,17 @@
 //! them. Beside that: mounting, backing files, and invalidation.
 
 pub(crate) mod adapter;
-mod ahead;
 pub(crate) mod backing;
 pub(crate) mod closing;
 pub(crate) mod cpu_latency;
 pub(crate) mod features;
 pub(crate) mod invalidate;
+mod ioctls;
 pub mod mount;
 pub(crate) mod protocol;
 mod request_log;
 pub(crate) mod session;
 pub(crate) mod takeover;
 
-pub use ahead::read_ahead;
+pub use ioctls::read_ahead;
 pub(crate) mod walks;

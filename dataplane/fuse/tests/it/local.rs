@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{Due, Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result};
-use forebay_types::{Code, ContentId, FileRef, Ino, MountId};
+use forebay_types::{Code, ContentId, FileRef, Ino, MountId, WorkerId};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fs::File,
@@ -132,6 +132,10 @@ fn stale() -> Error {
 
 #[async_trait]
 impl LocalWorker for FakeLocal {
+    async fn id(&self) -> Result<WorkerId> {
+        Ok(WorkerId(1))
+    }
+
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         let mut state = self.state();
         state.calls.open += 1;

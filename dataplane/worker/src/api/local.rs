@@ -8,7 +8,9 @@ use forebay_client::{
     LocalWorker, Reservation, Result, StreamEvent, Upload,
 };
 use forebay_proto::v1::{LocalPut, LocalPutAhead};
-use forebay_types::{ContentId, FileId, FileRef, Fingerprint, MountId, Tag, object::Receipt};
+use forebay_types::{
+    ContentId, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt,
+};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -41,6 +43,10 @@ impl Drop for LocalSession {
 
 #[async_trait]
 impl LocalWorker for LocalSession {
+    async fn id(&self) -> Result<WorkerId> {
+        Ok(self.engine.sources.own)
+    }
+
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         self.engine.open(self.owner, file).await
     }

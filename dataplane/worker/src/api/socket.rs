@@ -15,7 +15,7 @@ use forebay_proto::v1::{
 };
 use forebay_rpc::unix::SocketFile;
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileRef, MountId, Tag, object::Receipt};
+use forebay_types::{Code, FileRef, MountId, Tag, WorkerId, object::Receipt};
 use futures::poll;
 use prost::Message;
 use std::{
@@ -161,6 +161,7 @@ impl Connection {
                     .get_or_init(|| self.session.engine.writers.subscribe());
                 return None;
             }
+            Some(Call::Identify(_)) => self.session.id().await.map(identified),
             Some(Call::Open(open)) => self.open(open).await,
             Some(Call::OpenTagged(open)) => self.open_tagged(open).await,
             Some(Call::Spill(mount)) => {
@@ -408,6 +409,14 @@ fn opened(LocalFile { lease, file, whole }: LocalFile) -> Answer {
         },
         Some(file),
     )
+}
+
+fn identified(worker: WorkerId) -> Answer {
+    let response = LocalResponse {
+        worker: worker.0,
+        ..LocalResponse::default()
+    };
+    (response, None)
 }
 
 fn accepted(is_accepted: bool) -> Answer {

@@ -8,9 +8,9 @@ use super::{
 use crate::{
     fs::{Fs, directory::rows},
     kernel::{
-        ahead::AHEAD,
         backing::BackingFile,
         closing::process_of,
+        ioctls::{AHEAD, HOMES, MAX_LOCATED, paths_in, worker_ids},
         protocol::{
             abi::{EntryOut, IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
             reply::{Dirents, Reply},
@@ -23,6 +23,9 @@ use forebay_client::Error;
 use forebay_types::Attr;
 use forebay_vfs::Listing;
 use std::time::Duration;
+
+/// A `fuse_ioctl_out` with the result 0.
+const IOCTL_DONE: [u64; 2] = [0; 2];
 
 impl Adapter {
     pub(super) fn opendir(&self, request: Request, reply: Reply) {
@@ -125,15 +128,36 @@ impl Adapter {
         });
     }
 
-    pub(super) fn ioctl(&self, request: Request, ioctl: IoctlIn, paths: Vec<u8>, reply: Reply) {
-        if ioctl.cmd != AHEAD || ioctl.flags & IOCTL_DIR == 0 {
-            return reply.error(libc::ENOTTY);
+    pub(super) fn ioctl(&self, request: Request, ioctl: IoctlIn, argument: &[u8], reply: Reply) {
+        let paths = paths_in(argument);
+        match ioctl.cmd {
+            _ if ioctl.flags & IOCTL_DIR == 0 => reply.error(libc::ENOTTY),
+            AHEAD => self.ahead(request, paths, reply),
+            HOMES if paths.len() > MAX_LOCATED => reply.error(libc::E2BIG),
+            HOMES => self.homes(request, paths, reply),
+            _ => reply.error(libc::ENOTTY),
         }
+    }
+
+    fn ahead(&self, request: Request, paths: Vec<Vec<u8>>, reply: Reply) {
         let fs = self.fs.clone();
         self.serve(Op::Other, request, async move {
-            match fs.ahead(request.ino, &paths).await {
-                // A `fuse_ioctl_out` with the result 0.
-                Ok(()) => reply.value(&[0_u32; 4]),
+            match fs.ahead(request.ino, paths).await {
+                Ok(()) => reply.value(&IOCTL_DONE),
+                Err(failure) => fail(&fs, Op::Other, &failure, reply),
+            }
+        });
+    }
+
+    fn homes(&self, request: Request, paths: Vec<Vec<u8>>, reply: Reply) {
+        let fs = self.fs.clone();
+        self.serve(Op::Other, request, async move {
+            match fs.homes(request.ino, paths).await {
+                Ok((own, homes)) => {
+                    let ids = worker_ids(own, &homes);
+                    let answer: Vec<u64> = IOCTL_DONE.into_iter().chain(ids).collect();
+                    reply.value(&answer[..]);
+                }
                 Err(failure) => fail(&fs, Op::Other, &failure, reply),
             }
         });

@@ -145,7 +145,7 @@ impl Adapter {
             Operation::GetXattr { name, size } => self.getxattr(request, name, size, reply),
             Operation::ListXattr { size } => self.listxattr(request, size, reply),
             Operation::RemoveXattr(name) => self.removexattr(request, name, reply),
-            Operation::Ioctl(ioctl, data) => self.ioctl(request, ioctl, data, reply),
+            Operation::Ioctl(ioctl, data) => self.ioctl(request, ioctl, &data, reply),
             Operation::Unsupported => reply.error(libc::ENOSYS),
         }
     }

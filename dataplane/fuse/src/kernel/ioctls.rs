@@ -1,15 +1,33 @@
-//! The request of a program that names the files it will read soon.
+//! The requests of a program that names many files.
 //!
-//! An ioctl on a directory, since it also works in mounts that are read-only, and in pods.
+//! They are ioctls on a directory, since these also work in mounts that are read-only, and in pods.
 
+use forebay_types::WorkerId;
+use forebay_vfs::FirstHomes;
 use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
 use std::{fs::File, io, os::fd::AsFd};
 
 /// Size of the argument in bytes: paths relative to the directory, each followed by a NUL byte.
 const SIZE: usize = 8192;
 
-/// The request: `_IOW('F', 1, char[8192])`.
+/// Loads the files: `_IOW('F', 1, char[8192])`.
 pub(super) const AHEAD: Opcode = opcode::write::<[u8; SIZE]>(b'F', 1);
+/// Asks for their homes: `_IOWR('F', 2, char[8192])`.
+pub(super) const HOMES: Opcode = opcode::read_write::<[u8; SIZE]>(b'F', 2);
+/// The most files whose homes fit into the argument.
+pub(super) const MAX_LOCATED: usize = (SIZE / size_of::<u64>() - 1) / 2;
+
+pub(super) fn paths_in(argument: &[u8]) -> Vec<Vec<u8>> {
+    let paths = argument.split(|byte| *byte == 0);
+    let paths = paths.filter(|path| !path.is_empty());
+    paths.map(<[u8]>::to_vec).collect()
+}
+
+/// What replaces the argument of [`HOMES`]: the worker of this node, and then two for each file. 0 stands for none.
+pub(super) fn worker_ids(own: Option<WorkerId>, homes: &[FirstHomes]) -> impl Iterator<Item = u64> {
+    let workers = [own].into_iter().chain(homes.iter().flatten().copied());
+    workers.map(|worker| worker.map_or(0, |id| id.0))
+}
 
 /// Has files cached that will be read soon. `paths` are relative to the open directory `dir`.
 pub fn read_ahead<'a>(dir: &File, paths: impl IntoIterator<Item = &'a [u8]>) -> io::Result<()> {
