@@ -2,7 +2,7 @@
 
 .PHONY: test-all ci story operator-tests scenarios e2e soak field fsx pjdfstest model outages fuzz \
 	programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes releases \
-	upgrades fixtures old-kernel upgrade-processes upgrade-kubernetes
+	upgrades fixtures old-kernel upgrade-processes upgrade-kubernetes tutorial
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
 SCENARIOS = FOREBAY_BIN=$(TEST_BIN)/forebay $(TEST_BIN)/forebay-e2e --nodes $(NODES)
@@ -127,6 +127,11 @@ soak-changes: test-build
 # What users of other systems have met with their own buckets and machines: make field CASES="proxy overlay". Needs root.
 field: test-build
 	python3 e2e/field/trial.py $(TEST_BIN)/forebay $(CASES)
+
+# The commands of the README and of the tutorial for one machine print what these pages show.
+tutorial: test-build
+	FOREBAY_BIN=$(TEST_BIN)/forebay PYTHONPATH=clients/tests \
+		python3 -B -m unittest discover --quiet --start-directory e2e/tests/manual
 
 # Random operations on a file, shared among five mounts that can be written: make fsx OPS=1000000.
 OPS ?= 100000
