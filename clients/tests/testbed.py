@@ -1,6 +1,7 @@
 """Starts stores, mounts and gateways on loopback, and stops them in reverse order.
 
-The tests of all clients share it. FOREBAY_BIN names the program.
+The tests of all clients share it. FOREBAY_BIN names the program, and FOREBAY_S3_SERVER the S3
+server if that is not in the same directory.
 """
 
 import base64
@@ -85,8 +86,9 @@ class Testbed:
         self.cleanup = cleanup
 
     def memory_s3(self) -> str:
-        """Starts the S3 server of store_server.py, with the bucket `b`. Returns its endpoint."""
-        server = self.start([sys.executable, Path(__file__).with_name("store_server.py")], r"^\d+")
+        """Starts the S3 server of e2e/testkit, with the bucket `b`. Returns its endpoint."""
+        beside = Path(self._forebay).with_name("forebay-s3-server")
+        server = self.start([os.environ.get("FOREBAY_S3_SERVER", beside)], r"^\d+")
         return f"http://127.0.0.1:{server.found}"
 
     def minio(self, *, kms: bool = False) -> str:

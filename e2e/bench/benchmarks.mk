@@ -118,8 +118,9 @@ bench.tables.run = FOREBAY_BIN=$(MEASURED) FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON
 	$(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST))) $(BENCH)
 
 #: python          the sampler against no hints, and fsspec against open
-bench.python.needs = $(FOR_PYTHON) python-env
-bench.python.run = $(MEASURE) $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
+bench.python.needs = $(FOR_PYTHON) deps-optimized python-env
+bench.python.run = $(CARGO) build $(PROFILE) --workspace --bin forebay-s3-server && \
+	FOREBAY_S3_SERVER=$(BIN)/forebay-s3-server $(MEASURE) $(PYTHON_ENV)/bin/python -B clients/python/tests/benchmark.py
 
 ## Metadata
 

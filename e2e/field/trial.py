@@ -326,7 +326,6 @@ def updatedb(b):
 def times(b):
     """one time for one version (listings with milliseconds)"""
     b.put("a/f", 9)
-    b.ctl(op="set", millis=1)
     b.mount("s3://b", "--option", "sync=always")
     seen = set()
     for _ in range(3):

@@ -28,7 +28,7 @@ class Bucket:
         return self._request("GET", f"/b/{quote(key)}")
 
     def control(self, **arguments):
-        """See e2e/field/s3server.py."""
+        """See e2e/testkit/src/s3/remote.rs."""
         return self._request("POST", f"/__ctl?{urlencode(arguments)}")
 
     def requests(self, downloads=0):
