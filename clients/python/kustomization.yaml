@@ -14,6 +14,7 @@ configMapGenerator:
   - src/forebay/filesystem.py
   - src/forebay/hints.py
   - src/forebay/homes.py
+  - src/forebay/ioctls.py
   - src/forebay/mounted.py
   - src/forebay/mounted_draft.py
   - src/forebay/mounts.py

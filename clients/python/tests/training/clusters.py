@@ -1,13 +1,12 @@
-"""A cluster whose volumes are mounted as on Kubernetes, so that they name the homes of files.
+"""A cluster whose volumes are mounted as on Kubernetes.
 
-The test plays the operator and the CSI driver: it issues certificates, which give workers their
-node names, attaches a volume on each node, and announces the pods of the volumes.
+The test plays the operator and the CSI driver: it issues certificates, and attaches a volume on
+each node.
 """
 
 import os
 import re
 import subprocess
-from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,8 +14,6 @@ import daemons
 import testbed
 
 FILE_SIZE = 4096
-# Reserved for documentation, so no interface has such an address. Nothing is sent to them.
-_OTHER_PODS = "203.0.113.{}"
 
 
 def content_of(index: int) -> bytes:
@@ -89,23 +86,6 @@ class Cluster:
         url = "http://localhost/forebay.v1.FuseHost/Attach"
         self._call(url, _field(1, volume), "--http2-prior-knowledge", "--unix-socket", socket)
         self.mounts[node] = point
-
-    def announce_pods(self, nodes: Iterable[int]) -> None:
-        """Each node has its own volume ID, under which its pod has an address of this machine."""
-        nodes, volumes = list(nodes), b""
-        for own in nodes:
-            hosts = b""
-            for node in nodes:
-                address = "127.0.0.1" if node == own else _OTHER_PODS.format(node + 1)
-                hosts += _field(1, _field(1, f"node-{node}") + _field(2, address))
-            volumes += _field(1, _field(1, f"volume-{own}") + _field(2, hosts))
-        tls = self._operator
-        self._call(
-            f"https://{self._master}/forebay.v1.Admin/SetVolumePods",
-            volumes,
-            *("--http2", "--cacert", tls / "ca.crt"),
-            *("--cert", tls / "tls.crt", "--key", tls / "tls.key"),
-        )
 
     def forebay(self, *arguments: str) -> str:
         access = f"--master={self._master}", f"--certificates={self._operator}"

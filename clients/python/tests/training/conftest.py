@@ -15,7 +15,7 @@ def bed():
 
 @pytest.fixture
 def start_cluster(bed):
-    """Starts a cluster with a worker, a volume and a pod on each of its nodes."""
+    """Starts a cluster with a worker and a volume on each of its nodes."""
     if os.geteuid() != 0:
         pytest.skip("`forebay node` needs root")
 
@@ -25,7 +25,6 @@ def start_cluster(bed):
             cluster.start_worker(node)
         for node in range(nodes):
             cluster.mount(node)
-        cluster.announce_pods(range(nodes))
         return cluster
 
     return start

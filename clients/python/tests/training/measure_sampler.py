@@ -69,12 +69,12 @@ def cpu_seconds_of_children():
 
 
 def test_lookups_in_a_volume(start_cluster, bed):
-    files = 20_000
+    files = 200_000
     cluster = start_cluster(fill(bed.directory("store"), files), nodes=4)
-    paths = list(cluster.mounts[0].iterdir())
+    paths = [entry.path for entry in os.scandir(cluster.mounts[0])]
     before, start = cpu_seconds_of_children(), time.monotonic()
     assert all(homes.locate(paths).homes)
     print(f"\n{files / (time.monotonic() - start):.0f} files/s")
     after = cpu_seconds_of_children()
     for role in "rank", "node", "master":
-        print(f"{role}: {1e6 * (after[role] - before[role]) / files:.0f} µs of CPU for each file")
+        print(f"{role}: {1e6 * (after[role] - before[role]) / files:.1f} µs of CPU for each file")

@@ -74,14 +74,16 @@ def expected_steps(ranks, epoch=0):
     return steps_of(pytorch_batches(FILES, ranks, BATCH, epoch))
 
 
-def homes_in(mount):
-    return homes.locate(paths_in(mount)).homes
+def files_at_home(mount):
+    """Returns the files whose first home is the node of a mount."""
+    located = homes.locate(paths_in(mount))
+    return {index for index, nodes in enumerate(located.homes) if nodes[0] == located.own}
 
 
-def share_at_home(batches, node, homes_of):
+def share_at_home(batches, mount):
     """Returns the share of a rank's samples whose home is its node."""
     samples = [index for batch in batches for index in batch]
-    return sum(homes_of[index] == (f"node-{node}",) for index in samples) / len(samples)
+    return len(files_at_home(mount).intersection(samples)) / len(samples)
 
 
 def local_share(workers, job):
@@ -94,12 +96,13 @@ def test_a_volume_names_the_homes_of_files_and_its_own_node(start_cluster, store
     cluster = start_cluster(store, nodes=2)
     paths = [paths_in(cluster.mounts[node])[:64] for node in range(2)]
     first, second = map(homes.locate, paths)
-    assert (first.own, second.own) == ("node-0", "node-1")
-    assert first.homes == second.homes and set(first.homes) == {("node-0",), ("node-1",)}
+    assert first.own != second.own and first.homes == second.homes
+    assert set(first.homes) == {(first.own, second.own), (second.own, first.own)}
 
     urls = [f"forebay://data/{index}" for index in range(64)]
     assert homes.locate(urls, {"mounts": {"data": cluster.mounts[1]}}) == second
-    assert homes.locate([cluster.mounts[0] / "missing", tmp_path]) == homes.Located([(), ()])
+    others = [cluster.mounts[0] / "missing", tmp_path, cluster.mounts[0], "a\0b", paths[0][7]]
+    assert homes.locate(others).homes == [()] * 4 + [first.homes[7]]
     for worker in cluster.workers.values():
         assert metric(worker.http, "forebay_worker_from_ufs_bytes_total") == 0
 
@@ -130,33 +133,29 @@ class Playground:
 
     def home_of(self, index):
         lines = self._bed.forebay("fs", "location", f"/{index}", "--json", self._master)
-        return tuple(row["address"] for row in map(json.loads, lines.splitlines()) if row["home"])
+        return next(row["address"] for row in map(json.loads, lines.splitlines()) if row["home"])
 
 
-def use_homes(rank, nodes, homes_of):
-    def locate(paths, storage_options=None):
-        found = [homes_of[int(os.path.basename(path))] for path in paths]
-        return homes.Located(found, nodes[rank.number])
-
-    homes.locate = locate
-
-
-def test_most_bytes_are_local_on_a_playground_whose_homes_are_known(bed, store):
-    """The mounts of a playground name no homes, so `forebay fs location` supplies them."""
+def test_most_bytes_are_local_on_a_playground(bed, store):
     playground = Playground(bed, store)
-    homes_of = [playground.home_of(index) for index in range(FILES)]
     with jobs.start(4) as job:
-        job.call(use_homes, [worker["address"] for worker in playground.workers], homes_of)
-        job.call(create, playground.mounts)
+        assert job.call(create, playground.mounts) == [[]] * 4
         share = local_share(playground.https, job)
     print(f"local share: {share:.3f}")
     assert share >= 0.85
 
 
-def test_mounts_that_name_no_homes_give_the_plain_order_and_one_warning(bed, store):
+def test_mounts_name_the_homes_that_the_masters_name(bed, store):
     playground = Playground(bed, store)
+    at_home = [files_at_home(mount) for mount in playground.mounts]
+    assert sorted(index for files in at_home for index in files) == list(range(FILES))
+    for worker, files in zip(playground.workers, at_home, strict=True):
+        assert {playground.home_of(index) for index in sorted(files)[::40]} == {worker["address"]}
+
+
+def test_files_outside_of_mounts_give_the_plain_order_and_one_warning(store):
     with jobs.start(4) as job:
-        (warning,), *others = job.call(create, playground.mounts)
+        (warning,), *others = job.call(create, [store] * 4)
         assert "plain order: no rank has a mount that names the nodes" in warning
         assert others == [[]] * 3
         assert read_epoch(job) == pytorch_batches(FILES, 4, BATCH)
@@ -172,23 +171,28 @@ def test_few_bytes_are_local_with_the_sampler_of_pytorch(bed, store):
     assert share < 0.5
 
 
+def knows_all_workers(cluster):
+    located = [homes.locate(paths_in(mount)) for mount in cluster.mounts.values()]
+    own = {it.own for it in located}
+    return all({nodes[0] for nodes in it.homes} == own for it in located)
+
+
 def test_a_worker_joins_during_an_epoch(start_cluster, store):
     cluster = start_cluster(store, nodes=2)
     cluster.mount(2)
-    cluster.announce_pods(range(3))
     with jobs.start(3) as job:
         job.call(create, cluster.mounts)
         job.call(start_epoch, 0)
         early = job.call(read, 3)
         cluster.start_worker(2)
-        until(lambda: ("node-2",) in homes_in(cluster.mounts[0]), "the worker is a home")
+        until(lambda: knows_all_workers(cluster), "each mount knows the worker")
         # The running epoch keeps its table.
         job.call(refresh)
         assert steps_of(early) + steps_of(job.call(read)) == expected_steps(3)
 
         batches = read_epoch(job, 1)
     assert steps_of(batches) == expected_steps(3, epoch=1)
-    assert share_at_home(batches[2], 2, homes_in(cluster.mounts[2])) > 0.6
+    assert share_at_home(batches[2], cluster.mounts[2]) > 0.6
 
 
 def test_a_worker_is_killed_during_an_epoch(start_cluster, store):
@@ -211,12 +215,10 @@ def resume(rank, epoch, samples):
 
 def test_a_job_resumes_on_other_nodes(start_cluster, store):
     cluster = start_cluster(store, nodes=4)
-    cluster.announce_pods([0, 1])
     with jobs.start(2) as job:
         job.call(create, cluster.mounts)
         job.call(start_epoch, 5)
         before = job.call(read, 2)
-    cluster.announce_pods([3, 2, 1])
     with jobs.start(3) as job:
         job.call(create, [cluster.mounts[node] for node in (3, 2, 1)])
         job.call(resume, 5, 2 * BATCH * 2)
@@ -224,7 +226,7 @@ def test_a_job_resumes_on_other_nodes(start_cluster, store):
     samples = [index for step in steps_of(before) + steps_of(after) for index in step]
     assert set(samples) == set(range(FILES))
     assert len(samples) == FILES + 2, "two samples pad the last step"
-    assert share_at_home(after[0], 3, homes_in(cluster.mounts[3])) > 0.6
+    assert share_at_home(after[0], cluster.mounts[3]) > 0.6
 
 
 def shards_of(rank):
@@ -234,8 +236,6 @@ def shards_of(rank):
 def test_a_rank_without_a_worker_reads_what_the_others_have_no_place_for(start_cluster, store):
     cluster = start_cluster(store, nodes=2)
     cluster.mount(2, has_worker=False)
-    cluster.announce_pods(range(3))
-    homes_of = homes_in(cluster.mounts[2])
     with jobs.start(3) as job:
         assert job.call(create, cluster.mounts) == [[]] * 3
         batches = read_epoch(job)
@@ -243,5 +243,5 @@ def test_a_rank_without_a_worker_reads_what_the_others_have_no_place_for(start_c
     assert steps_of(batches) == expected_steps(3)
     assert sorted(shard for share in shards for shard in share) == list(range(FILES))
     for node in range(2):
-        assert share_at_home(batches[node][:-1], node, homes_of) > 0.9
-        assert share_at_home([shards[node]], node, homes_of) == 1
+        assert share_at_home(batches[node][:-1], cluster.mounts[node]) > 0.9
+        assert share_at_home([shards[node]], cluster.mounts[node]) == 1

@@ -24,12 +24,10 @@ T = TypeVar("T")
 MAX_HOMES = 2
 # The longest time for which a process looks up its share. Process groups wait ten minutes or more.
 LOOKUP_SECONDS = 120.0
-# The files, and the time, that a process spends on finding its own node.
-PROBED_FILES = 2048
-PROBE_SECONDS = 30.0
-# The files of one lookup. The time limits are checked between lookups.
-_FILES_PER_PROBE = 64
-_FILES_PER_LOOKUP = 512
+# The files that a process asks about to find its own node.
+_PROBED_FILES = 16
+# The files of one lookup. The time limit is checked between lookups.
+_FILES_PER_LOOKUP = 8192
 
 _log = logging.getLogger("forebay")
 
@@ -81,18 +79,13 @@ class Exchange:
         return table
 
     def _probe(self) -> _Member:
-        """Looks up files from all over the dataset, until the mount reveals the own node."""
+        """Looks up files from all over the dataset, since some may be outside of mounts."""
         settings = {"num_replicas": self.num_replicas, **self.settings}
-        member = _Member(self.rank, settings, node=None, zone=None)
-        sample = range(0, len(self.paths), max(len(self.paths) // PROBED_FILES, 1))[:PROBED_FILES]
-        deadline = time.monotonic() + PROBE_SECONDS
-        for start in range(0, len(sample), _FILES_PER_PROBE):
-            located = self._locate(sample[start : start + _FILES_PER_PROBE])
-            if located and any(located.homes):
-                member = member._replace(node=located.own, zone=located.zone)
-            if located is None or member.node or time.monotonic() > deadline:
-                break
-        return member
+        step = max(len(self.paths) // _PROBED_FILES, 1)
+        located = self._locate(range(0, len(self.paths), step)[:_PROBED_FILES])
+        if located and any(located.homes):
+            return _Member(self.rank, settings, located.own, located.zone)
+        return _Member(self.rank, settings, node=None, zone=None)
 
     def _homes(self, members: list[_Member], numbers: dict[str, int]) -> NDArray[np.uint16]:
         """Returns the first homes of all zones, and then their second ones."""
