@@ -39,4 +39,9 @@ def option(subject: str, values: str) -> Facts:
     return {subject: "string"}
 
 
-OPTION = Kind("option", extract, widened, "restore it in dataplane/ufs-spec or dataplane/types/src/mount_option")
+OPTION = Kind(
+    "option",
+    extract,
+    widened,
+    "restore it in dataplane/ufs-spec or dataplane/types/src/mount_option",
+)
