@@ -53,16 +53,16 @@ spec: {mounts: [{uri: "s3://bucket/a b/year=2026/a@b//ü", secretRef: {name: s}}
 refused: "spec.mounts[0].options.secretAccessKey: unknown field"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {secretAccessKey: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, listing, requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse, sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {account: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, listing, identityProvider, tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, identityProvider, tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
 spec: {mounts: [{uri: gs://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
-refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, listing, account, tenantId, clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, account, tenantId, clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
 spec: {mounts: [{uri: az://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
-refused: "spec.mounts[0]: supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid, gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of hdfs:// are user, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, syncRequests"
 spec: {mounts: [{uri: "hdfs://a", options: {region: eu}}]}
 ---
 accepted: HDFS without a Secret, with two NameNodes
@@ -203,7 +203,7 @@ spec:
 refused: "spec.mounts[0].secondary.uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
 spec: {mounts: [{uri: "s3://a", secondary: {uri: "file:///data"}}]}
 ---
-refused: "spec.mounts[0].secondary: supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid, gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget"
+refused: "spec.mounts[0].secondary: supported options of hdfs:// are user, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, syncRequests"
 spec: {mounts: [{uri: "s3://a", secondary: {uri: "hdfs://b", options: {region: eu}}}]}
 ---
 refused: "spec.mounts[0].secondary: fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
@@ -281,7 +281,7 @@ spec: {mounts: [{uri: "hf://spaces/org/name"}]}
 refused: "spec.mounts[0]: uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"
 spec: {mounts: [{uri: "hf://org/model@"}]}
 ---
-refused: "spec.mounts[0]: supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget"
+refused: "spec.mounts[0]: supported options of hf:// are endpoint, anonymous, connectTimeout, requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries"
 spec: {mounts: [{uri: "hf://org/model", options: {region: eu}}]}
 ---
 refused: "spec.mounts[0].options.commit: unknown field"

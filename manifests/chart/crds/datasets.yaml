@@ -1063,34 +1063,34 @@ spec:
                       type: object
                       x-kubernetes-validations:
                       - message: >-
-                          supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
-                          requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse,
-                          sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
-                          syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                          supported options of s3:// are endpoint, region, pathStyle, anonymous,
+                          requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
+                          connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
+                          retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests
                         rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
-                          supported options of gs:// are endpoint, anonymous, listing, identityProvider,
-                          tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode,
-                          uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
-                          idleTimeout, connections, listParallel, retries, retryBudget
+                          supported options of gs:// are endpoint, anonymous, identityProvider,
+                          tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout,
+                          idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode,
+                          dirMode, uid, gid, retries, listing, syncRequests
                         rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
-                          supported options of az:// are endpoint, anonymous, listing, account, tenantId,
-                          clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope,
-                          fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
-                          idleTimeout, connections, retries, retryBudget
+                          supported options of az:// are endpoint, anonymous, account, tenantId,
+                          clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
+                          syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
+                          dirMode, uid, gid, retries, listing, syncRequests
                         rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
                       - message: >-
-                          supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid,
-                          gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
-                          listParallel, retries, retryBudget
-                        rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                          supported options of hdfs:// are user, requestTimeout, syncTimeout,
+                          idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
+                          uid, gid, retries, syncRequests
+                        rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                       - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
-                        rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retries) || has(self.options.retryBudget) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
-                          supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid,
-                          gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget
-                        rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.links) || has(self.options.symlinks) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                          supported options of hf:// are endpoint, anonymous, connectTimeout,
+                          requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
+                        rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: "fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
                         rule: "!has(self.options) || !(has(self.options.fileMode) || has(self.options.dirMode) || has(self.options.uid) || has(self.options.gid) || has(self.options.syncTimeout))"
                       - message: "a hub cannot be a secondary store: give it a mount of its own"
@@ -1140,34 +1140,34 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - message: >-
-                      supported options of s3:// are endpoint, region, pathStyle, anonymous, listing,
-                      requesterPays, roleArn, tokenEndpoint, links, symlinks, storageClass, sse,
-                      sseKmsKeyId, acl, fileMode, dirMode, uid, gid, connectTimeout, requestTimeout,
-                      syncRequests, syncTimeout, idleTimeout, connections, listParallel, retries, retryBudget
+                      supported options of s3:// are endpoint, region, pathStyle, anonymous,
+                      requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
+                      connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
+                      retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests
                     rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
-                      supported options of gs:// are endpoint, anonymous, listing, identityProvider,
-                      tokenEndpoint, links, symlinks, storageClass, kmsKeyName, acl, fileMode, dirMode,
-                      uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
-                      idleTimeout, connections, listParallel, retries, retryBudget
+                      supported options of gs:// are endpoint, anonymous, identityProvider,
+                      tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout,
+                      idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode,
+                      dirMode, uid, gid, retries, listing, syncRequests
                     rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
-                      supported options of az:// are endpoint, anonymous, listing, account, tenantId,
-                      clientId, tokenEndpoint, links, symlinks, storageClass, encryptionScope,
-                      fileMode, dirMode, uid, gid, connectTimeout, requestTimeout, syncRequests, syncTimeout,
-                      idleTimeout, connections, retries, retryBudget
+                      supported options of az:// are endpoint, anonymous, account, tenantId,
+                      clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
+                      syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
+                      dirMode, uid, gid, retries, listing, syncRequests
                     rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
                   - message: >-
-                      supported options of hdfs:// are user, links, symlinks, fileMode, dirMode, uid,
-                      gid, requestTimeout, syncRequests, syncTimeout, idleTimeout, connections,
-                      listParallel, retries, retryBudget
-                    rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                      supported options of hdfs:// are user, requestTimeout, syncTimeout,
+                      idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
+                      uid, gid, retries, syncRequests
+                    rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                   - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
-                    rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retries) || has(self.options.retryBudget) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
-                      supported options of hf:// are endpoint, anonymous, fileMode, dirMode, uid,
-                      gid, connectTimeout, requestTimeout, idleTimeout, connections, retries, retryBudget
-                    rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.listing) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.links) || has(self.options.symlinks) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncRequests) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      supported options of hf:// are endpoint, anonymous, connectTimeout,
+                      requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
+                    rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: can have only one of auth and secretRef
                     rule: "!has(self.auth) || !has(self.secretRef)"
                   - message: "events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"
