@@ -56,8 +56,8 @@ SECTIONS = [
         "forebay master",
         [
             "dataplane/master/src/metrics.rs",
-            "dataplane/namespace/src/metrics.rs",
-            "dataplane/namespace/src/event_metrics.rs",
+            "dataplane/namespace/src/metrics/mod.rs",
+            "dataplane/namespace/src/metrics/events.rs",
         ],
     ),
     Section(
