@@ -210,10 +210,14 @@ impl StoreWriter for Union {
         number: u32,
         content: PartContent<'_>,
     ) -> Result<Part> {
-        if matches!(content, PartContent::Copied { original: None, .. }) {
+        let content = match content {
             // That object may be in the secondary store.
-            return Err(unable("reuse parts in a mount with two stores"));
-        }
+            PartContent::Copied { original: None, .. } => {
+                return Err(unable("reuse parts in a mount with two stores"));
+            }
+            PartContent::Unchecked(bytes) => bytes.into(),
+            content => content,
+        };
         self.primary_writer()
             .upload_part(upload, number, content)
             .await

@@ -83,9 +83,10 @@ pub struct Part {
 
 impl Part {
     pub fn new(number: u32, etag: &str) -> Part {
+        let unquoted = etag.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         Part {
             number,
-            etag: etag.trim_matches('"').to_owned(),
+            etag: unquoted.unwrap_or(etag).to_owned(),
             encryption: Headers::new(),
         }
     }
@@ -136,4 +137,15 @@ pub struct ListedUpload {
 pub(crate) fn too_many_uploads() -> Error {
     let text = format!("more than {MAX_LISTED} uploads are incomplete: use a longer prefix");
     Error::new(Code::TooLarge, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_weak_etag_stays_whole() {
+        let etags = ["x", r#""x""#, r#"W/"x""#].map(|etag| Part::new(1, etag).etag);
+        assert_eq!(etags, ["x", "x", r#"W/"x""#]);
+    }
 }
