@@ -3,7 +3,9 @@
 use super::{Activity, Removal, Request, Runner};
 use crate::error::Result;
 use forebay_types::{Code, MountId, Side};
-use forebay_ufs::{Copied, Leftovers, Object, is_marker, on_disk, rename_directory, writer_of};
+use forebay_ufs::{
+    Copied, Leftovers, Object, is_marker, on_disk, rename_directory, writer_for_gateway, writer_of,
+};
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 
 /// Deletions that are under way.
@@ -20,10 +22,10 @@ impl Runner {
             .await?)
     }
 
-    /// Removes an empty directory, although an upload into it may be under way.
+    /// Removes an empty directory for a gateway, although an upload into it may be under way.
     pub(in crate::change) async fn prune(&self, (mount, prefix): (MountId, &[u8])) -> Result<()> {
         let store = &*self.mounts.store(mount)?;
-        Ok(writer_of(store)?
+        Ok(writer_for_gateway(store)?
             .remove_directory(prefix, Leftovers::Keep)
             .await?)
     }
