@@ -74,14 +74,13 @@ impl Work for Removal {
         let namespace = &route.context.namespace;
         let through = &route.context.through;
         for dir in list_all(namespace, namespace.resolve(&route.path(b"")).await?).await? {
-            if through
-                .directory(dir)
-                .is_ok_and(|state| state.mount == Some(self.mount))
+            let state = namespace.meta().dir_state(dir)?;
+            if state.is_some_and(|state| state.mount == Some(self.mount))
+                && let Err(error) = through.submit(Intent::KeepDir(dir)).await
+                // Otherwise a program has just removed it.
+                && namespace.meta().path(dir)?.is_some()
             {
-                match through.submit(Intent::KeepDir(dir)).await {
-                    Err(error) if error.code != Code::NotFound => return Err(error),
-                    _ => {}
-                }
+                return Err(error);
             }
         }
         route.submit(Relocate::Disown).await
