@@ -2,11 +2,11 @@
 
 use super::plan::{DUE, Standing, standing};
 use crate::{
-    change::{Intent, Relocate},
+    change::{Earlier, Intent, Relocate},
     error::{Error, Result, blocking},
     jobs::{Context, table::Job},
     paths::{join, segments},
-    reserved::require_outside_feed,
+    reserved::{require_outside_feed, require_renamed},
     stores::drops,
 };
 use bytes::Bytes;
@@ -222,7 +222,7 @@ impl Route<'_> {
             after = last.clone();
             let mut obsolete = Vec::new();
             for (key, row) in rows {
-                if !self.is_in_tree(&key)?
+                if self.is_removed(&key).await?
                     || row.state == RelocationState::Copying
                         && self.source()?.version(&key).await?.is_none()
                 {
@@ -231,6 +231,18 @@ impl Route<'_> {
             }
             self.forget(obsolete).await?;
         }
+    }
+
+    /// While a directory is renamed, the records of its files are ahead of the tree, or behind it.
+    async fn is_removed(&self, key: &[u8]) -> Result<bool> {
+        if self.is_in_tree(key)? {
+            return Ok(false);
+        }
+        let earlier = Earlier::Changes((self.mount, key));
+        self.context.through.wait_for(earlier).await;
+        let meta = self.context.namespace.meta();
+        let prefix = [key, b"/"].concat();
+        Ok(require_renamed(meta, Some(self.mount), &prefix).is_ok() && !self.is_in_tree(key)?)
     }
 
     fn is_in_tree(&self, key: &[u8]) -> Result<bool> {
