@@ -14,12 +14,12 @@ pub(crate) enum Bug {
     RequestsAreForgotten,
     /// The journal drops the records that a tiered version was replaced, so it passes for one that no mount has shown.
     ReplacementsAreForgotten,
-    /// An upload is published without the question whether a request has hit it.
-    UploadsAreNotConfirmed,
+    /// A volume acknowledges an upload that the masters do not find in the store.
+    UploadsAreNotRepeated,
     /// A volume ignores the recall of its lease, and uploads into a directory that is renamed.
     RecallsAreIgnored,
-    /// Stores ignore the conditions of uploads.
-    ConditionsAreIgnored,
+    /// A store claims that its deletions destroy no other version, although they can.
+    DeletionsPassForSafe,
 }
 
 thread_local! {
@@ -64,8 +64,8 @@ fn a_replacement_without_a_record_is_found() {
 }
 
 #[test]
-fn an_upload_that_is_not_confirmed_is_found() {
-    assert_found(Bug::UploadsAreNotConfirmed);
+fn an_upload_that_is_not_repeated_is_found() {
+    assert_found(Bug::UploadsAreNotRepeated);
 }
 
 #[test]
@@ -74,6 +74,6 @@ fn an_upload_into_a_renamed_directory_is_found() {
 }
 
 #[test]
-fn an_upload_without_its_condition_is_found() {
-    assert_found(Bug::ConditionsAreIgnored);
+fn a_store_that_claims_too_much_is_found() {
+    assert_found(Bug::DeletionsPassForSafe);
 }

@@ -221,10 +221,6 @@ impl Store {
         bytes: Bytes,
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        if Bug::ConditionsAreIgnored.is_planted() {
-            let put = self.send(key, |store, objects, key| store.insert(objects, key, bytes));
-            return Ok(put.await);
-        }
         let is_enforced = if self.is_file_system() {
             *condition == Precondition::Absent
         } else {
@@ -363,7 +359,7 @@ impl StoreWriter for Store {
             max_copy: u64::MAX,
             copies_parts: false,
             creates_exclusively: true,
-            has_safe_deletes: self.enforces_deletions(),
+            has_safe_deletes: self.enforces_deletions() || Bug::DeletionsPassForSafe.is_planted(),
             has_safe_renames: self.enforces_deletions() || self.is_file_system(),
             has_tags: false,
             serves_gateways: true,

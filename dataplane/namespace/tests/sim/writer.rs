@@ -225,10 +225,7 @@ impl Writer<'_> {
     ) -> Result<()> {
         let (mut uploads, mut conflict) = (Uploads::default(), Ok(()));
         loop {
-            let mut since = self.cluster.meta().applied();
-            if Bug::UploadsAreNotConfirmed.is_planted() {
-                since = u64::MAX;
-            }
+            let since = self.cluster.meta().applied();
             let content = match self.upload(file, replaces.clone()).await {
                 Err(error) if error.code == Code::Stale && conflict.is_ok() => {
                     let suffix = [b".conflict-", &self.bytes[..]].concat();
@@ -276,6 +273,12 @@ impl Writer<'_> {
                     .await
             };
             match published {
+                Err(error)
+                    if error.code == Code::Unconfirmed
+                        && Bug::UploadsAreNotRepeated.is_planted() =>
+                {
+                    return conflict;
+                }
                 Err(error) if uploads.repeats(error.code) => {}
                 // The session has ended with a restore.
                 Err(error) if error.code == Code::Stale => {
