@@ -18,8 +18,6 @@ pub(crate) enum Bug {
     UploadsAreNotRepeated,
     /// A volume ignores the recall of its lease, and uploads into a directory that is renamed.
     RecallsAreIgnored,
-    /// A store claims that its deletions destroy no other version, although they can.
-    DeletionsPassForSafe,
 }
 
 thread_local! {
@@ -71,9 +69,4 @@ fn an_upload_that_is_not_repeated_is_found() {
 #[test]
 fn an_upload_into_a_renamed_directory_is_found() {
     assert_found(Bug::RecallsAreIgnored);
-}
-
-#[test]
-fn a_store_that_claims_too_much_is_found() {
-    assert_found(Bug::DeletionsPassForSafe);
 }

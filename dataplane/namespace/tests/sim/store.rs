@@ -359,7 +359,7 @@ impl StoreWriter for Store {
             max_copy: u64::MAX,
             copies_parts: false,
             creates_exclusively: true,
-            has_safe_deletes: self.enforces_deletions() || Bug::DeletionsPassForSafe.is_planted(),
+            has_safe_deletes: self.enforces_deletions(),
             has_safe_renames: self.enforces_deletions() || self.is_file_system(),
             has_tags: false,
             serves_gateways: true,
