@@ -86,7 +86,7 @@ class Testbed:
         self.cleanup = cleanup
 
     def memory_s3(self) -> str:
-        """Starts the S3 server of e2e/testkit, with the bucket `b`. Returns its endpoint."""
+        """Starts the S3 server of e2e/testkit, with the bucket `lake`. Returns its endpoint."""
         beside = Path(self._forebay).with_name("forebay-s3-server")
         server = self.start([os.environ.get("FOREBAY_S3_SERVER", beside)], r"^\d+")
         return f"http://127.0.0.1:{server.found}"

@@ -77,10 +77,10 @@ class Bed:
     def put(self, key, body):
         if isinstance(body, int):
             return self.ctl(op="put", key=key, size=body)
-        ur.urlopen(ur.Request(f"{self.url}/b/" + up.quote(key), data=body, method="PUT")).read()
+        ur.urlopen(ur.Request(f"{self.url}/lake/" + up.quote(key), data=body, method="PUT")).read()
 
     def mount(
-        self, uri="s3://b", *extra, opts=None, env=None, wait=30, must=True, m=None, tier=True, program=(FB,)
+        self, uri="s3://lake", *extra, opts=None, env=None, wait=30, must=True, m=None, tier=True, program=(FB,)
     ):
         m = m or self.m
         d = self.t + "/d" + str(self.mounts)
@@ -143,7 +143,7 @@ def exec_bit(b):
     if "hi" in r.stdout:
         return
     os.mkdir(b.t + "/m2")
-    ok = b.mount("s3://b", "--option", "file_mode=0755", m=b.t + "/m2", must=False)
+    ok = b.mount("s3://lake", "--option", "file_mode=0755", m=b.t + "/m2", must=False)
     check(
         ok and "hi" in sh(f"{b.t}/m2/bin/run.sh").stdout,
         "permission denied, also with the option file_mode=0755",
@@ -311,7 +311,7 @@ def gcs_slashes(b):
     """gs://: one key with //"""
     b.put("d/ok", 9)
     b.ctl(op="put", key="d//json/x", size=9)
-    b.mount("gs://b", opts={"endpoint": b.url, "anonymous": "true"})
+    b.mount("gs://lake", opts={"endpoint": b.url, "anonymous": "true"})
     check(len(open(b.m + "/d/ok", "rb").read()) == 9, "")
 
 
@@ -326,7 +326,7 @@ def updatedb(b):
 def times(b):
     """one time for one version (listings with milliseconds)"""
     b.put("a/f", 9)
-    b.mount("s3://b", "--option", "sync=always")
+    b.mount("s3://lake", "--option", "sync=always")
     seen = set()
     for _ in range(3):
         seen.add(sh(f"ls -l --full-time {b.m}/a | grep f$ | awk '{{print $6,$7}}'").stdout.strip())
@@ -355,7 +355,7 @@ def container(b):
     )
     check(r.returncode == 0, "bed: " + r.stderr)
     e = dict(b.env, HOME=b.t + "/home")
-    command = [FB, "local", b.m, "s3://b", "--option", f"endpoint={b.url}", "--option", "path_style=true"]
+    command = [FB, "local", b.m, "s3://lake", "--option", f"endpoint={b.url}", "--option", "path_style=true"]
     check(b.start(command, e, 10), "refused: " + b.said(200))
 
 
@@ -376,12 +376,12 @@ def without_root(b):
         mount --bind {b.t}/dev/fuse /dev/fuse
         exec {user} {b.t}/forebay "$@"
     """
-    b.mount("s3://b", "--option", "write=through", program=["unshare", "--mount", "sh", "-c", desktop, "sh"])
+    b.mount("s3://lake", "--option", "write=through", program=["unshare", "--mount", "sh", "-c", desktop, "sh"])
     with open(f"/proc/{b.p.pid}/mounts") as mounts:
         check(f" {b.m} " in mounts.read(), "it is not in the mount table")
         r = sh(f"nsenter --mount --target {b.p.pid} {user} cp {b.m}/old {b.m}/new")
         check(r.returncode == 0, r.stderr)
-        check(ur.urlopen(b.url + "/b/new").read() == b"stored", "the bucket has other bytes")
+        check(ur.urlopen(b.url + "/lake/new").read() == b"stored", "the bucket has other bytes")
         b.p.terminate()
         check(b.p.wait(30) == 0, b.said())
         mounts.seek(0)
@@ -412,7 +412,7 @@ def requester_pays(b):
     b.ctl(op="set", payer=1)
     check(not b.mount(must=False), "mounted without paying")
     check("requester_pays=true" in b.said(400), "no word of the option: " + b.said(160))
-    b.mount("s3://b", "--option", "requester_pays=true")
+    b.mount("s3://lake", "--option", "requester_pays=true")
     check(len(open(b.m + "/a/f", "rb").read()) == 10, "")
 
 
@@ -453,7 +453,7 @@ def prefix_only(b):
     b.put("team/data/f", 10)
     b.put("other", 1)
     b.ctl(op="set", allow_list="team/data/")
-    b.mount("s3://b/team/data")
+    b.mount("s3://lake/team/data")
     check(os.listdir(b.m) == ["f"], str(os.listdir(b.m)))
 
 
@@ -464,7 +464,7 @@ def unlisted(b):
     b.put("top", 5)
     b.ctl(op="set", allow_list="nothing/")
     check(not b.mount(must=False) and "listing=false" in b.said(), "no remedy: " + b.said())
-    b.mount("s3://b", "--option", "listing=false", "--option", "sync=1s")
+    b.mount("s3://lake", "--option", "listing=false", "--option", "sync=1s")
     read = lambda name: len(open(f"{b.m}/{name}", "rb").read())
     check((read("a/b/f"), read("top")) == (10, 5), "wrong size")
     r = sh(f"ls {b.m}; ls {b.m}/a")
@@ -540,7 +540,7 @@ def root_gone(b):
 def fresh_listing(b):
     """after the sync interval the first look shows the present"""
     b.put("d/old", 10)
-    b.mount("s3://b", "--option", "sync=2s")
+    b.mount("s3://lake", "--option", "sync=2s")
     os.listdir(b.m + "/d")
     b.put("d/new", 10)
     time.sleep(5)
@@ -552,7 +552,7 @@ def fresh_listing(b):
 def fresh_content(b):
     """after the sync interval the first read of a replaced object succeeds"""
     b.ctl(op="put", key="d/f", size=5000, seed="v1")
-    b.mount("s3://b", "--option", "sync=2s")
+    b.mount("s3://lake", "--option", "sync=2s")
     os.listdir(b.m + "/d")
     b.ctl(op="put", key="d/f", size=500000, seed="v2")
     time.sleep(5)
@@ -568,7 +568,7 @@ def slow_listing(b):
     """a store that needs longer than request_timeout for each LIST"""
     b.put("d/f", 9)
     b.ctl(op="set", slowlist=2500)
-    b.mount("s3://b", "--option", "request_timeout=1s", "--option", "sync_timeout=1m")
+    b.mount("s3://lake", "--option", "request_timeout=1s", "--option", "sync_timeout=1m")
     check(os.listdir(b.m + "/d") == ["f"], "")
 
 
@@ -610,7 +610,7 @@ def requests(b):
         b.ctl(op="put", key=f"long/f{n:05}", size=1000)
         b.ctl(op="put", key=f"listed/f{n:05}", size=1000)
     b.ctl(op="put", key="large", size=64 << 20)
-    b.mount("s3://b", "--option", "sync=5s")
+    b.mount("s3://lake", "--option", "sync=5s")
     read = lambda name: len(open(f"{b.m}/{name}", "rb").read())
 
     def costs(what, act, **most):

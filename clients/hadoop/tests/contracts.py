@@ -13,8 +13,8 @@ from testbed import testbed
 
 def main(jar: str, hadoop: str, *arguments: str) -> None:
     with testbed() as bed:
-        bed.local("bucket", "s3://b", f"endpoint={bed.memory_s3()}", "write=through")
-        metrics = bed.two_nodes("s3://b", f"endpoint={bed.memory_s3()}", "write=through")
+        bed.local("bucket", "s3://lake", f"endpoint={bed.memory_s3()}", "write=through")
+        metrics = bed.two_nodes("s3://lake", f"endpoint={bed.memory_s3()}", "write=through")
         (bed.work / "directory").mkdir()
         bed.local("directory", bed.work / "directory", "write=through")
         (bed.work / "read-only").mkdir()

@@ -16,16 +16,16 @@ on_the_gateway = pytest.mark.parametrize("access", ["gateway"])
 
 
 class Bucket:
-    """The bucket `b` of an S3 server on loopback."""
+    """The bucket `lake` of an S3 server on loopback."""
 
     def __init__(self, port):
         self.port = port
 
     def put(self, key, content):
-        self._request("PUT", f"/b/{quote(key)}", content)
+        self._request("PUT", f"/lake/{quote(key)}", content)
 
     def get(self, key):
-        return self._request("GET", f"/b/{quote(key)}")
+        return self._request("GET", f"/lake/{quote(key)}")
 
     def control(self, **arguments):
         """See e2e/testkit/src/s3/remote.rs."""
@@ -38,7 +38,7 @@ class Bucket:
 
     def downloads(self, at_least=0):
         """Waits for downloads, and returns the sorted keys of all so far."""
-        parts = (request.partition("GET /b/") for request in self.requests(at_least))
+        parts = (request.partition("GET /lake/") for request in self.requests(at_least))
         return sorted(key for _, is_download, key in parts if is_download)
 
     def _request(self, method, target, body=None):
@@ -50,7 +50,7 @@ class Bucket:
 
 
 def _is_health_check(request):
-    return request == f"HEAD /b/{FIRST_KEY}" or "max-keys=1" in request.split("&")
+    return request == f"HEAD /lake/{FIRST_KEY}" or "max-keys=1" in request.split("&")
 
 
 @contextmanager
@@ -71,14 +71,14 @@ def _options(bucket, **others):
 def mount(bucket, point, prefix="", **options):
     """Runs `forebay local` with a mount."""
     with testbed.testbed(point.parent) as bed:
-        bed.local(point.name, f"s3://b/{prefix}", *_options(bucket, **options), cache="2GiB")
+        bed.local(point.name, f"s3://lake/{prefix}", *_options(bucket, **options), cache="2GiB")
         yield point
 
 
 @contextmanager
 def gateway(bucket, prefixes, **options):
     """Runs `forebay local` with a gateway. `prefixes` has the prefix of each claim."""
-    stores = {claim: f"s3://b/{prefix}" for claim, prefix in prefixes.items()}
+    stores = {claim: f"s3://lake/{prefix}" for claim, prefix in prefixes.items()}
     with testbed.testbed() as bed:
         yield bed.gateway(stores, *_options(bucket, **options), cache="2GiB")
 
@@ -93,7 +93,7 @@ def use(service, monkeypatch):
 def two_nodes(bucket):
     """Runs a master and two workers, each with a writable mount, and yields the mount points."""
     with testbed.testbed() as bed:
-        bed.two_nodes("s3://b", *_options(bucket, write="through"))
+        bed.two_nodes("s3://lake", *_options(bucket, write="through"))
         yield bed.claims / "node-0", bed.claims / "node-1"
 
 
@@ -101,4 +101,4 @@ def two_nodes(bucket):
 def two_gateways(bucket, claim, **settings):
     """Runs a master and two workers, each with a gateway that has these settings."""
     with testbed.testbed() as bed:
-        yield bed.two_gateways(claim, "s3://b", *_options(bucket, write="through"), **settings)
+        yield bed.two_gateways(claim, "s3://lake", *_options(bucket, write="through"), **settings)

@@ -127,19 +127,30 @@ impl Quirks {
                 .replace('+', "%20");
         }
         if is_first_version {
-            if let Some(token) = texts(&document, "NextContinuationToken").next() {
-                let last = texts(&document, "Key")
-                    .chain(texts(&document, "Prefix"))
-                    .max();
-                let token = format!("<NextContinuationToken>{token}</NextContinuationToken>");
-                let marker = format!("<NextMarker>{}</NextMarker>", last.unwrap_or_default());
-                let with_marker = document.replace(&token, &marker);
-                return with_marker.replace("StartAfter>", "Marker>");
-            }
-            document = document.replace("StartAfter>", "Marker>");
+            as_first_version(&document)
+        } else {
+            document
         }
-        document
     }
+}
+
+/// Such a listing always has a `Marker`, and neither a count nor a token.
+fn as_first_version(listing: &str) -> String {
+    let element = |name| {
+        let text = texts(listing, name).next()?;
+        Some(format!("<{name}>{text}</{name}>"))
+    };
+    let after = texts(listing, "StartAfter").next().unwrap_or_default();
+    let mut markers = format!("<Marker>{after}</Marker>");
+    if element("NextContinuationToken").is_some() {
+        let last = texts(listing, "Key").chain(texts(listing, "Prefix")).max();
+        markers.extend(last.map(|last| format!("<NextMarker>{last}</NextMarker>")));
+    }
+    let end = "</ListBucketResult>";
+    let newer = ["StartAfter", "KeyCount", "NextContinuationToken"].map(element);
+    let document = listing.replace(end, &(markers + end));
+    let remove = |document: String, element: String| document.replace(&element, "");
+    newer.into_iter().flatten().fold(document, remove)
 }
 
 /// The texts of the elements with a name.

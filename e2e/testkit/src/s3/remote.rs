@@ -1,4 +1,4 @@
-//! The server for tests in other languages, which control it by HTTP. It has the bucket `b`, and accepts any signature.
+//! The server for tests in other languages, which control it by HTTP. It has the bucket `lake`, and accepts any signature.
 //!
 //! `POST /__ctl?op=…` answers with the numbers of requests since the last `reset`, unless it says otherwise:
 //!
@@ -31,8 +31,8 @@ use tokio::{
 };
 use url::form_urlencoded;
 
-const BUCKET: &str = "b";
-const DOWNLOAD: &str = "GET /b/";
+const BUCKET: &str = "lake";
+const DOWNLOAD: &str = "GET /lake/";
 /// How long a test waits for downloads.
 const PATIENCE: Duration = Duration::from_secs(30);
 

@@ -14,7 +14,6 @@ use s3s::{
     Body, S3ErrorCode, S3Result,
     auth::{S3Auth, SecretKey, SimpleAuth},
     service::{S3Service, S3ServiceBuilder},
-    validation::NameValidation,
 };
 use std::{
     fmt, io,
@@ -49,15 +48,6 @@ impl S3Auth for Auth {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
         let known = self.0.lookup(access_key).cloned();
         known.ok_or_else(|| S3ErrorCode::InvalidAccessKeyId.into())
-    }
-}
-
-/// S3 would refuse `b`, the bucket of a [remote-controlled](S3Server::remote_controlled) server, as too short.
-struct AnyName;
-
-impl NameValidation for AnyName {
-    fn validate_bucket_name(&self, _: &str) -> bool {
-        true
     }
 }
 
@@ -140,9 +130,6 @@ impl S3Server {
             uploads: Arc::clone(&uploads),
             replacing: parking_lot::Mutex::default(),
         });
-        if remote.is_some() {
-            service.set_validation(AnyName);
-        }
         if let Some(Credentials {
             access_key,
             secret_key,
