@@ -35,7 +35,7 @@ def test_a_mount_is_preferred_and_files_move_between_both(
     use(served, monkeypatch)
     mounts = {"out": root / "out", "alias": root / "other"}
     fs = ForebayFileSystem(root=tmp_path, mounts=mounts)
-    assert fs.ls("", detail=False) == ["alias", "b", "other", "out"]
+    assert fs.ls("", detail=False) == ["alias", "lake", "other", "out"]
     with fs.open("out/between", "ab") as file:
         file.write(b"1")
     fs.mv("out/between", "other/between")
