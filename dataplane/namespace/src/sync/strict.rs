@@ -1,6 +1,6 @@
 //! Strict metadata: answers that are those of the under store at the time of the call (decision 82).
 //!
-//! [`freshness`](super::freshness) decides which answers are strict. This module sends the requests, and the metadata then
+//! [`freshness`](mod@super::freshness) decides which answers are strict. This module sends the requests, and the metadata then
 //! answers as usual.
 
 use super::{
