@@ -128,7 +128,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for number in 0..20 {
         let file = store.get_or_create(id(number), MountId(1), PAGE_SIZE)?;
         store
-            .writer(&file, 0, PAGE_SIZE)?
+            .writer(&file, 0..PAGE_SIZE)?
             .write(&vec![0; PAGE_SIZE as usize])?;
         store.maintain();
     }

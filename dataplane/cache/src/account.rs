@@ -4,7 +4,7 @@
 //! [`HomeRule`]. The result is kept with each file, one bit per extent, so that pages are
 //! subtracted as they were added.
 
-use crate::{Store, Summary, file::pages::PageSet};
+use crate::{Store, Summary, budget::Budget, file::pages::PageSet};
 use forebay_types::{
     FileId, MountId, PageIndex,
     page::{self, EXTENT_PAGES, EXTENT_SIZE, PAGE_SIZE, in_blocks},
@@ -75,14 +75,16 @@ impl HomeExtents {
         let ours = page::extents(size)
             .filter(|extent| self.has_page(extent.start))
             .flatten();
-        ours.filter(|page| pages.contains(*page))
-            .map(|page| page::page_len(size, page))
-            .sum()
+        ours.map(|page| pages.bytes_in(page, size)).sum()
     }
 }
 
-#[derive(Default)]
+/// Bytes of memory for a partial page: an entry of a B-tree, with the room that stays free.
+const PARTIAL_BYTES: u64 = 48;
+
 pub(crate) struct Accounts {
+    /// What the [`Budget`] has spent.
+    memory: Arc<AtomicU64>,
     mounts: RwLock<BTreeMap<MountId, Account>>,
     /// See [`Store::next_generation`].
     pub(crate) generation: AtomicU32,
@@ -97,6 +99,23 @@ struct Account {
 }
 
 impl Accounts {
+    pub(crate) fn new(budget: &Budget) -> Accounts {
+        Accounts {
+            memory: Arc::clone(&budget.used),
+            mounts: RwLock::default(),
+            generation: AtomicU32::new(0),
+        }
+    }
+
+    /// The number of partial pages of a file has changed.
+    pub(crate) fn count_partial(&self, before: usize, now: usize) {
+        if now != before {
+            let pages = (now as u64).wrapping_sub(before as u64);
+            self.memory
+                .fetch_add(pages.wrapping_mul(PARTIAL_BYTES), Relaxed);
+        }
+    }
+
     /// A file has gained `bytes`, of which `home` are at home here.
     pub(crate) fn add(&self, mount: MountId, bytes: u64, home: u64) {
         self.with(mount, |account| {

@@ -10,7 +10,7 @@ pub(crate) const HASH_SLOT: u64 = 8;
 
 pub(crate) struct Budget {
     pub(crate) limit: u64,
-    used: Arc<AtomicU64>,
+    pub(crate) used: Arc<AtomicU64>,
 }
 
 /// Bytes of the budget, until it is dropped.

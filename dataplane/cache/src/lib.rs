@@ -1,5 +1,5 @@
 //! The tiered page store: one sparse file per inode and content version on a tier, a page bitmap in
-//! memory, and an index row with the CRC32C of each page.
+//! memory, and an index row with the CRC32C of each page. Of columnar files, pages may be partial.
 //!
 //! It neither fetches data (the worker's fills write here) nor serves a network. Decisions (which
 //! tier, what to evict, what to move) are pure functions in `policy`, `tier::admission` and

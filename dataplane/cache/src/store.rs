@@ -25,10 +25,11 @@ use crate::{
     },
 };
 use forebay_kv::{Batch, Kv};
-use forebay_types::{FileId, Media, Medium, MountId, PAGE_SIZE, PageIndex};
+use forebay_types::{FileId, Media, Medium, MountId};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::{BTreeMap, VecDeque},
+    ops::Range,
     sync::{Arc, atomic::AtomicUsize},
 };
 
@@ -114,7 +115,7 @@ impl Store {
             low: config.low_watermark,
         };
         let signal = Arc::new(Signal::default());
-        let accounts = Arc::new(Accounts::default());
+        let accounts = Arc::new(Accounts::new(&budget));
         let mut tiers = config.tiers;
         tiers.sort_by_key(|tier| tier.medium);
         let tiers = tiers
@@ -271,33 +272,31 @@ impl Store {
         Lease::new(Arc::clone(self), Arc::clone(file))
     }
 
-    /// A writer for the missing pages, starting at `first`. Fails with `NoSpace` if the tier has no
-    /// room for `bytes` (and requests maintenance), and with `Busy` while the file is being dropped
+    /// A writer for `bytes`, which start with a piece. Fails with `NoSpace` if the tier has no
+    /// room for them (and requests maintenance), and with `Busy` while the file is being dropped
     /// or moved.
     pub fn writer(
         self: &Arc<Self>,
         file: &Arc<CachedFile>,
-        first: PageIndex,
-        bytes: u64,
+        bytes: Range<u64>,
     ) -> Result<PageWriter, Error> {
-        self.reserve(file, first, bytes, false)
+        self.reserve(file, bytes, false)
     }
 
     /// The same for a whole file, but without a call to the disk: the first write opens the file. It fails with `Busy` if
     /// another writer has created the file on another tier by then.
     pub fn lazy_writer(self: &Arc<Self>, file: &Arc<CachedFile>) -> Result<PageWriter, Error> {
-        self.reserve(file, 0, file.size(), true)
+        self.reserve(file, 0..file.size(), true)
     }
 
     fn reserve(
         self: &Arc<Self>,
         file: &Arc<CachedFile>,
-        first: PageIndex,
-        bytes: u64,
+        range: Range<u64>,
         is_lazy: bool,
     ) -> Result<PageWriter, Error> {
         let (id, size) = (file.id(), file.size());
-        let bytes = bytes.min(size.saturating_sub(u64::from(first) * PAGE_SIZE));
+        let bytes = range.end.min(size).saturating_sub(range.start);
         if !self.may_grow(file, bytes) || !self.admit_while_loading(bytes) {
             return Err(Error::Declined(id));
         }
@@ -331,7 +330,7 @@ impl Store {
             tier,
             lease,
             disk,
-            first,
+            range,
             bytes,
             share,
         ))

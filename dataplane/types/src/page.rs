@@ -5,6 +5,9 @@ use std::ops::Range;
 /// Bytes of a page; the last page of a file may be shorter.
 pub const PAGE_SIZE: u64 = 1 << 20;
 
+/// Bytes of a piece: what is fetched at least of a columnar file, whose queries skip most of each page.
+pub const PIECE_SIZE: u64 = PAGE_SIZE / 64;
+
 /// Bytes of an extent: the unit of striping of very large files (pages of one extent share their
 /// homes).
 pub const EXTENT_SIZE: u64 = 1 << 30;
@@ -62,6 +65,15 @@ pub fn bytes_of(pages: Range<PageIndex>, size: u64) -> Range<u64> {
     (u64::from(pages.start) * PAGE_SIZE).min(size)..(u64::from(pages.end) * PAGE_SIZE).min(size)
 }
 
+/// The bytes of all units of `unit` bytes that `range` touches, cut at the end of a file of `size` bytes.
+pub fn aligned(range: Range<u64>, unit: u64, size: u64) -> Range<u64> {
+    let end = range.end.min(size);
+    if range.start >= end {
+        return 0..0;
+    }
+    range.start - range.start % unit..end.next_multiple_of(unit).min(size)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,6 +86,8 @@ mod tests {
         assert_eq!(page_count(PAGE_SIZE + 1), 2);
         assert_eq!(page_len(PAGE_SIZE + 7, 1), 7);
         assert_eq!(page_len(PAGE_SIZE + 7, 2), 0);
+        assert_eq!(aligned(5..9, 4, 11), 4..11);
+        assert_eq!(aligned(11..12, 4, 11), 0..0);
         assert_eq!(pages_of(0..1, 10), 0..1);
         assert_eq!(pages_of(10..20, 10), 0..0);
         assert_eq!(pages_of(PAGE_SIZE - 1..PAGE_SIZE + 1, 3 * PAGE_SIZE), 0..2);

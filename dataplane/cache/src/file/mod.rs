@@ -15,6 +15,7 @@ use forebay_kv::Batch;
 use forebay_types::{FileId, Medium, MountId, PageIndex, caching::Treatment, page};
 use pages::PageSet;
 use parking_lot::Mutex;
+use pieces::Pieces;
 use std::{
     fs::File,
     io,
@@ -25,6 +26,7 @@ use std::{
 pub(crate) mod lease;
 pub(crate) mod map;
 pub(crate) mod pages;
+pub(crate) mod pieces;
 pub(crate) mod writer;
 
 /// A cached file: a sparse file on a tier, and the state of its pages.
@@ -156,7 +158,7 @@ impl CachedFile {
         self.state.lock().tier.medium
     }
 
-    /// Bytes of cached pages.
+    /// Bytes of cached pages and pieces.
     pub fn cached_bytes(&self) -> u64 {
         self.state.lock().pages.bytes(self.size)
     }
@@ -217,7 +219,25 @@ impl CachedFile {
         }
     }
 
-    /// The ranges of cached pages.
+    /// The bytes of the absent pieces that `bytes` touch. All are absent while the tier is out of service.
+    pub fn absent(&self, bytes: Range<u64>) -> Vec<Range<u64>> {
+        let state = self.state.lock();
+        if state.serves() {
+            return state.pages.absent(bytes, self.size);
+        }
+        let all = page::aligned(bytes, page::PIECE_SIZE, self.size);
+        (!all.is_empty()).then_some(all).into_iter().collect()
+    }
+
+    /// The cached bytes of the pages that are not whole. No range spans two pages.
+    pub fn pieces(&self) -> Vec<Range<u64>> {
+        let state = self.state.lock();
+        let partial = state.pages.partial().iter().filter(|_| state.serves());
+        let runs = partial.flat_map(|(page, held)| pieces::runs(held.mask, *page, self.size));
+        runs.collect()
+    }
+
+    /// The ranges of whole pages.
     pub fn present(&self) -> Vec<Range<PageIndex>> {
         let pages = page::page_count(self.size);
         let gaps = self
@@ -370,38 +390,60 @@ impl FileState {
         self.has_copies = self.homes.bytes(&self.pages, file.size) < self.pages.bytes(file.size);
     }
 
-    /// Adds a page. Returns `false` if it was present.
-    pub(crate) fn add_page(&mut self, file: &CachedFile, page: PageIndex, verified: bool) -> bool {
-        let came = self.pages.insert(page, verified);
-        if came {
-            let first = self.pages.count() == 1;
-            self.generation = self.tier.accounts.generation.load(Relaxed);
-            self.has_copies |= !self.homes.has_page(page);
-            let bytes = page::page_len(file.size, page);
-            self.tier.page_added(bytes, first);
-            self.tier.accounts.add(
-                file.mount,
-                bytes,
-                bytes * u64::from(self.homes.has_page(page)),
-            );
-        }
-        came
+    /// Adds a whole page.
+    pub(crate) fn add_page(&mut self, file: &CachedFile, page: PageIndex, verified: bool) {
+        self.change_page(file, page, |pages| {
+            pages.insert(page, verified);
+        });
     }
 
-    /// Removes a page. Returns `false` if it was absent.
-    pub(crate) fn drop_page(&mut self, file: &CachedFile, page: PageIndex) -> bool {
-        let left = self.pages.remove(page);
-        if left {
-            let last = self.pages.count() == 0;
-            let bytes = page::page_len(file.size, page);
-            self.tier.pages_removed(bytes, last);
-            self.tier.accounts.subtract(
-                file.mount,
-                bytes,
-                bytes * u64::from(self.homes.has_page(page)),
-            );
+    /// Replaces what is cached of a page that is not whole yet, by more.
+    pub(crate) fn set_pieces(
+        &mut self,
+        file: &CachedFile,
+        page: PageIndex,
+        pieces: Pieces,
+        verified: bool,
+    ) {
+        if pieces.is_whole(page, file.size) {
+            return self.add_page(file, page, verified);
         }
-        left
+        self.change_page(file, page, |pages| pages.set_pieces(page, pieces, verified));
+    }
+
+    /// Removes all that is cached of a page.
+    pub(crate) fn drop_page(&mut self, file: &CachedFile, page: PageIndex) {
+        self.change_page(file, page, |pages| {
+            pages.remove(page);
+        });
+    }
+
+    /// Accounts for what a page gains or loses.
+    fn change_page(
+        &mut self,
+        file: &CachedFile,
+        page: PageIndex,
+        change: impl FnOnce(&mut PageSet),
+    ) {
+        let was_empty = self.pages.count() == 0;
+        let partial = self.pages.partial().len();
+        let before = self.pages.bytes_in(page, file.size);
+        change(&mut self.pages);
+        let now = self.pages.bytes_in(page, file.size);
+        let accounts = &self.tier.accounts;
+        accounts.count_partial(partial, self.pages.partial().len());
+        let is_home = self.homes.has_page(page);
+        let bytes = now.abs_diff(before);
+        let home = bytes * u64::from(is_home);
+        if now > before {
+            self.generation = accounts.generation.load(Relaxed);
+            self.has_copies |= !is_home;
+            self.tier.page_added(bytes, was_empty);
+            accounts.add(file.mount, bytes, home);
+        } else if now < before {
+            self.tier.pages_removed(bytes, self.pages.count() == 0);
+            accounts.subtract(file.mount, bytes, home);
+        }
     }
 
     /// See [`CachedFile::retire`].
@@ -413,6 +455,7 @@ impl FileState {
         let empty = PageSet::new(self.pages.pages());
         let pages = std::mem::replace(&mut self.pages, empty);
         let bytes = pages.bytes(file.size);
+        self.tier.accounts.count_partial(pages.partial().len(), 0);
         if pages.count() > 0 {
             self.tier.pages_removed(bytes, true);
             self.tier

@@ -1,3 +1,4 @@
+use super::pieces::{self, Pieces};
 use crate::{
     CachedFile, Error, Lease, Store,
     index::{Announcement, Index},
@@ -5,13 +6,17 @@ use crate::{
     tier::Tier,
 };
 use forebay_kv::Batch;
-use forebay_types::{PAGE_SIZE, PageIndex, page};
-use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
+use forebay_types::{
+    PAGE_SIZE, PageIndex,
+    page::{self, PIECE_SIZE},
+};
+use std::{fs::File, ops::Range, os::unix::fs::FileExt, sync::Arc};
 
-/// Writes contiguous bytes to a file, starting at a page boundary. Each page becomes available when
-/// its last byte is written. Protects the file like a lease.
+/// Writes contiguous bytes to a file, in runs: whole pages, or pieces of one where its range or the
+/// cached pieces leave less. Each run becomes available when its last byte is written. Protects the
+/// file like a lease.
 ///
-/// Pages that are already cached are skipped.
+/// Bytes that are already cached are skipped.
 pub struct PageWriter {
     store: Arc<Store>,
     tier: Arc<Tier>,
@@ -19,11 +24,15 @@ pub struct PageWriter {
     disk: Option<File>,
     /// The offset of the next byte.
     position: u64,
-    /// CRC32C of the current page so far.
+    /// A run ends here at the latest.
+    end: u64,
+    /// The current run; it has ended if `position` is at its end.
+    run: Range<u64>,
+    /// CRC32C of the current run so far.
     crc: u32,
-    /// The current page is already cached.
+    /// The current run is already cached.
     skip: bool,
-    /// Bytes of the current page may have been written.
+    /// Bytes of the current run may have been written.
     dirty: bool,
     /// A write failed; all further ones do, too.
     failed: bool,
@@ -43,17 +52,20 @@ impl PageWriter {
         tier: Arc<Tier>,
         lease: Lease,
         disk: Option<File>,
-        first: PageIndex,
+        range: Range<u64>,
         reserved: u64,
         share: Reservation,
     ) -> PageWriter {
+        debug_assert!(range.start.is_multiple_of(PIECE_SIZE));
         let is_small = lease.file().size() <= PAGE_SIZE;
         PageWriter {
             announcement: is_small.then(|| store.index().announce()),
             store,
             tier,
             disk,
-            position: u64::from(first) * PAGE_SIZE,
+            position: range.start,
+            end: range.end.next_multiple_of(PIECE_SIZE),
+            run: range.start..range.start,
             crc: 0,
             skip: false,
             dirty: false,
@@ -64,7 +76,7 @@ impl PageWriter {
         }
     }
 
-    /// Writes the next bytes. After an error, the completed pages remain, and all further writes
+    /// Writes the next bytes. After an error, the completed runs remain, and all further writes
     /// fail.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
         if self.failed {
@@ -82,10 +94,10 @@ impl PageWriter {
                 return Err(Error::PastEnd(self.file().id()));
             }
             let page = (self.position / PAGE_SIZE) as PageIndex;
-            let end = (u64::from(page) * PAGE_SIZE) + page::page_len(size, page);
-            if self.position.is_multiple_of(PAGE_SIZE) {
-                self.begin(page, end - self.position)?;
+            if self.position == self.run.end {
+                self.begin(page)?;
             }
+            let end = self.run.end;
             let here = bytes.len().min((end - self.position) as usize);
             let (now, later) = bytes.split_at(here);
             if !self.skip {
@@ -123,13 +135,25 @@ impl PageWriter {
         state.open_write(file.id(), file.size())
     }
 
-    /// Called before the first byte of a page of `len` bytes.
-    fn begin(&mut self, page: PageIndex, len: u64) -> Result<(), Error> {
-        self.skip = {
+    /// Called before the first byte of a run.
+    fn begin(&mut self, page: PageIndex) -> Result<(), Error> {
+        let cached = {
             let state = self.file().state.lock();
             state.check(self.file().id())?;
-            state.pages.contains(page)
+            state.pages.mask(page)
         };
+        let start = self.position;
+        self.skip = cached & pieces::mask_of(&(start..start + 1)) != 0;
+        let alike = if self.skip { cached } else { !cached };
+        let run = pieces::runs(alike, page, self.file().size()).find(|run| run.contains(&start));
+        let end = run.expect("the position is in the file").end;
+        let end = if start < self.end {
+            end.min(self.end)
+        } else {
+            end
+        };
+        self.run = start..end;
+        let len = end - start;
         self.crc = 0;
         if !self.skip && self.reserved < len {
             let more = len - self.reserved;
@@ -143,13 +167,29 @@ impl PageWriter {
         Ok(())
     }
 
-    /// Called after the last byte of a page: writes its row, then marks it as cached.
+    /// Called after the last byte of a run: writes the row of its page, then marks it as cached.
     fn finish(&mut self, page: PageIndex) -> Result<(), Error> {
         if std::mem::take(&mut self.skip) {
             return Ok(());
         }
+        let len = self.run.end - self.run.start;
+        if len == page::page_len(self.file().size(), page) {
+            self.record_page(page)?;
+        } else {
+            self.record_pieces(page)?;
+        }
+        self.store.enlist(self.lease.file());
+        self.dirty = false;
+        let len = len.min(self.reserved);
+        self.reserved -= len;
+        self.tier.unreserve(len);
+        self.share.release(len);
+        Ok(())
+    }
+
+    fn record_page(&mut self, page: PageIndex) -> Result<(), Error> {
         let file = self.lease.file();
-        let (id, size) = (file.id(), file.size());
+        let id = file.id();
         let mut batch = Batch::default();
         {
             let state = file.state.lock();
@@ -161,18 +201,37 @@ impl PageWriter {
             Some(own) => self.store.index().write_announced(batch, own)?,
             None => self.store.index().write(&batch)?,
         }
-        {
-            let mut state = file.state.lock();
-            state.check(id)?;
-            state.set_recorded();
-            state.add_page(file, page, true);
+        let mut state = file.state.lock();
+        state.check(id)?;
+        state.set_recorded();
+        state.add_page(file, page, true);
+        Ok(())
+    }
+
+    /// The row is written under the lock of the file, because other writers add to the same one.
+    fn record_pieces(&self, page: PageIndex) -> Result<(), Error> {
+        let file = self.lease.file();
+        let new = Pieces::of(&self.run, self.crc, file.size());
+        let mut state = file.state.lock();
+        state.check(file.id())?;
+        if state.pages.mask(page) & new.mask != 0 {
+            // Another writer has been faster with some of them. The others will be fetched again.
+            state.untrimmed = true;
+            return Ok(());
         }
-        self.store.enlist(file);
-        self.dirty = false;
-        let len = page::page_len(size, page).min(self.reserved);
-        self.reserved -= len;
-        self.tier.unreserve(len);
-        self.share.release(len);
+        let old = state.pages.partial().get(&page).copied();
+        let all = old.unwrap_or_default().with(new);
+        let mut batch = Batch::default();
+        state.record(file, &mut batch);
+        if all.is_whole(page, file.size()) {
+            Index::put_page(&mut batch, file.id(), page, all.sum);
+        } else {
+            Index::put_pieces(&mut batch, file.id(), page, all);
+        }
+        self.store.index().write(&batch)?;
+        state.set_recorded();
+        let is_verified = !state.pages.is_unverified(page);
+        state.set_pieces(file, page, all, is_verified);
         Ok(())
     }
 }
@@ -182,7 +241,7 @@ impl Drop for PageWriter {
         self.tier.unreserve(self.reserved);
         let mut state = self.lease.file().state.lock();
         let page = (self.position / PAGE_SIZE) as PageIndex;
-        // An incomplete page is not accounted for. Maintenance frees its blocks once nobody has the
+        // An incomplete run is not accounted for. Maintenance frees its blocks once nobody has the
         // file open.
         state.untrimmed |= self.dirty && !state.pages.contains(page);
     }

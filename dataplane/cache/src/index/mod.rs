@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `f` inode version | [`FileRow`] |
 //! | `f` inode version page | CRC32C of the page, 4 bytes, big end first |
+//! | the same | or, of a partial page, its [`Pieces`]: 8 bytes of mask and 4 of sum |
 //! | `k` inode version | [`Origin`]; absent for files that must stay in memory, and those of older versions |
 //! | `n` inode version | empty: the file is pinned |
 //! | `s` | [`ScrubMark`] |
@@ -16,7 +17,7 @@
 
 pub(crate) mod stored;
 
-use crate::file::pages::PageSet;
+use crate::file::{pages::PageSet, pieces::Pieces};
 use forebay_kv::{Batch, Durability, Error, Kv};
 use forebay_types::{ContentVersion, FileId, Fingerprint, Ino, MountId, PageIndex};
 use parking_lot::Mutex;
@@ -188,6 +189,11 @@ impl Index {
         batch.put(page_key(id, page), crc.to_be_bytes());
     }
 
+    pub(crate) fn put_pieces(batch: &mut Batch, id: FileId, page: PageIndex, pieces: Pieces) {
+        let row = [&pieces.mask.to_be_bytes()[..], &pieces.sum.to_be_bytes()].concat();
+        batch.put(page_key(id, page), row);
+    }
+
     pub(crate) fn delete_page(batch: &mut Batch, id: FileId, page: PageIndex) {
         batch.delete(page_key(id, page));
     }
@@ -218,7 +224,7 @@ impl Index {
         }
     }
 
-    /// The checksum of a page.
+    /// The checksum of a whole page.
     pub(crate) fn page(&self, id: FileId, page: PageIndex) -> Result<Option<u32>, Error> {
         self.try_flush();
         let value = self.kv.get(&page_key(id, page))?;
@@ -277,7 +283,7 @@ mod tests {
                 stored.pages,
                 index.page(id, 0).unwrap()
             ),
-            (id, Some(row), vec![0], Some(0xdead_beef))
+            (id, Some(row), vec![(0, None)], Some(0xdead_beef))
         );
     }
 

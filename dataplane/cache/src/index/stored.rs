@@ -1,15 +1,20 @@
 //! Reads the index file by file.
 
 use super::{FILE, FileRow, Index, ORIGIN, Origin, PIN, key, page_key, parse};
+use crate::file::pieces::{self, Pieces};
 use forebay_kv::{Batch, Error, Scan};
-use forebay_types::{FileId, PageIndex, page::page_count};
+use forebay_types::{
+    FileId, PageIndex,
+    page::{bytes_of, page_count},
+};
 use std::iter::{Peekable, from_fn};
 
 /// The rows with the id of a file. Any may be missing: older versions drop files without knowing all.
 pub(crate) struct Stored {
     pub(crate) id: FileId,
     pub(crate) row: Option<FileRow>,
-    pub(crate) pages: Vec<PageIndex>,
+    /// With the pieces of those that are partial.
+    pub(crate) pages: Vec<(PageIndex, Option<Pieces>)>,
     pub(crate) origin: Option<Origin>,
     pub(crate) is_pinned: bool,
     /// The keys of those that make no sense.
@@ -34,8 +39,12 @@ impl Stored {
             (FILE, []) => self.row = Some(postcard::from_bytes(value).ok()?),
             (FILE, page) => {
                 let page = PageIndex::from_be_bytes(page.try_into().ok()?);
-                self.pages
-                    .push((value.len() == 4 && page < page_count(self.row?.size)).then_some(page)?);
+                let size = self.row.filter(|row| page < page_count(row.size))?.size;
+                let pieces = match value.len() {
+                    4 => None,
+                    _ => Some(pieces_in(value, page, size)?),
+                };
+                self.pages.push((page, pieces));
             }
             (ORIGIN, []) => self.origin = Some(postcard::from_bytes(value).ok()?),
             (PIN, []) => self.is_pinned = true,
@@ -55,7 +64,7 @@ impl Stored {
             .into_iter()
             .filter(|(_, exists)| *exists)
             .map(|(kind, _)| key(kind, self.id));
-        let own = own.chain(self.pages.iter().map(|page| page_key(self.id, *page)));
+        let own = own.chain(self.pages.iter().map(|(page, _)| page_key(self.id, *page)));
         let mut batch = Batch::default();
         for key in (!is_kept)
             .then_some(own)
@@ -67,6 +76,17 @@ impl Stored {
         }
         batch
     }
+}
+
+/// `None`: the row is unreadable.
+fn pieces_in(row: &[u8], page: PageIndex, size: u64) -> Option<Pieces> {
+    let (mask, sum) = row.split_first_chunk()?;
+    let pieces = Pieces {
+        mask: u64::from_be_bytes(*mask),
+        sum: u32::from_be_bytes(sum.try_into().ok()?),
+    };
+    let possible = pieces::mask_of(&bytes_of(page..page + 1, size));
+    (pieces.mask != 0 && pieces.mask & !possible == 0).then_some(pieces)
 }
 
 impl Index {

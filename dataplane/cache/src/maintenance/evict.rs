@@ -166,8 +166,8 @@ impl Store {
 
     /// Evicts the [`least_useful`] pages of a file. `None`: evict the whole file instead.
     fn truncate(&self, file: &Arc<CachedFile>, need: u64) -> Option<u64> {
-        let (id, size) = (file.id(), file.size());
-        let pages = {
+        let id = file.id();
+        let (pages, freed) = {
             let mut state = file.state.lock();
             if !state.is_evictable() {
                 return None;
@@ -176,14 +176,16 @@ impl Store {
             if pages.len() as u32 == state.pages.count() {
                 return None;
             }
+            let mut freed = 0;
             for page in &pages {
+                freed += state.pages.bytes_in(*page, file.size());
                 state.drop_page(file, *page);
             }
             state.count_copies(file);
             state.untrimmed = true;
             // Until the rows are deleted, a new writer could lose the rows of its pages.
             state.busy = true;
-            pages
+            (pages, freed)
         };
         let mut batch = Batch::default();
         for page in &pages {
@@ -196,7 +198,6 @@ impl Store {
             .evicted_pages
             .fetch_add(pages.len() as u64, Relaxed);
         self.no_longer_busy(file);
-        let freed = pages.iter().map(|page| page::page_len(size, *page)).sum();
         self.trim(file).then_some(freed)
     }
 }
@@ -250,13 +251,13 @@ fn least_useful(file: &CachedFile, state: &FileState, need: u64) -> Vec<PageInde
         .iter()
         .rev()
         .filter(|page| Some(*page) != footer);
-    let pages = body.chain(footer.filter(|page| state.pages.contains(*page)));
+    let pages = body.chain(footer.filter(|page| state.pages.holds(*page)));
     let mut got = 0;
     pages
         .filter(|page| !state.has_copies || !state.homes.has_page(*page))
         .take_while(|page| {
             let more = got < need;
-            got += page::in_blocks(page::page_len(file.size(), *page));
+            got += page::in_blocks(state.pages.bytes_in(*page, file.size()));
             more
         })
         .collect()

@@ -135,8 +135,11 @@ impl Store {
             return Ok(written?);
         }
         (state.created, state.recorded, state.pinned) = (true, true, stored.is_pinned);
-        for page in &stored.pages {
-            state.add_page(&file, *page, false);
+        for (page, pieces) in &stored.pages {
+            match pieces {
+                Some(pieces) => state.set_pieces(&file, *page, *pieces, false),
+                None => state.add_page(&file, *page, false),
+            }
         }
         // A process that was killed may have left incomplete pages.
         state.untrimmed = !state.pages.is_full();

@@ -136,7 +136,7 @@ impl Store {
         self.clean_up(&retired);
     }
 
-    /// Frees the blocks of all absent pages. Returns `false` if the file is open or the file system
+    /// Frees the blocks of all absent bytes. Returns `false` if the file is open or the file system
     /// does not support holes.
     fn trim(&self, file: &Arc<CachedFile>) -> bool {
         let id = file.id();
@@ -147,8 +147,8 @@ impl Store {
             }
             // Until the holes are punched, a new writer could lose its bytes.
             state.busy = true;
-            let all = 0..state.pages.pages();
-            (Arc::clone(&state.tier), state.pages.missing(all))
+            let absent = state.pages.absent(0..file.size(), file.size());
+            (Arc::clone(&state.tier), absent)
         };
         let trimmed = tier.device().claim(id).and_then(|claimed| {
             let Some(claimed) = claimed else {

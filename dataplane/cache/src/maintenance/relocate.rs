@@ -2,12 +2,12 @@
 
 use crate::{
     CachedFile, Store,
-    file::pages::PageSet,
+    file::{pages::PageSet, pieces},
     index::Index,
     tier::{Tier, device, watermark::Usage},
 };
 use forebay_kv::Batch;
-use forebay_types::{Media, page};
+use forebay_types::Media;
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -138,7 +138,9 @@ fn copy_pages(file: &CachedFile, pages: &PageSet, from: &Tier, to: &Tier) -> boo
             if file.state.lock().leases > 0 {
                 return Ok(false);
             }
-            device::copy(&source, &target, page::bytes_of(page..page + 1, size))?;
+            for run in pieces::runs(pages.mask(page), page, size) {
+                device::copy(&source, &target, run)?;
+            }
         }
         Ok(true)
     });

@@ -2,7 +2,7 @@
 
 use crate::{CachedFile, Error, ScrubMark, Store, file::pages::PageSet, index::Index};
 use forebay_kv::Batch;
-use forebay_types::{FileId, PAGE_SIZE, PageIndex, page};
+use forebay_types::{FileId, PAGE_SIZE, PageIndex};
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
 
 /// Of the buffer and the length of a direct read; enough for every disk.
@@ -18,7 +18,7 @@ impl Store {
     ) -> Result<Vec<PageIndex>, Error> {
         let (tier, present) = {
             let mut state = file.state.lock();
-            let present: Vec<_> = pages.filter(|page| state.pages.contains(*page)).collect();
+            let present: Vec<_> = pages.filter(|page| state.pages.holds(*page)).collect();
             if present.is_empty() || state.busy || !state.serves() {
                 return Ok(Vec::new());
             }
@@ -44,10 +44,11 @@ impl Store {
         let start = memory.as_ptr().align_offset(ALIGNMENT);
         let (buffer, mut damaged) = (&mut memory[start..start + longest], Vec::new());
         for page in pages {
-            let found = checksum(disk, page::bytes_of(page..page + 1, file.size()), buffer);
-            let found = found.map_err(|error| self.unreadable(file, error))?;
-            if Some(found) != self.index().page(file.id(), page)? {
-                self.drop_wrong(file, page, PageSet::contains);
+            let is_intact = self.recorded(file, page)?.map_or(Ok(false), |pieces| {
+                pieces.are_intact(page, file.size(), |run| checksum(disk, run, buffer))
+            });
+            if !is_intact.map_err(|error| self.unreadable(file, error))? {
+                self.drop_wrong(file, page, PageSet::holds);
                 damaged.push(page);
             }
         }
@@ -79,6 +80,9 @@ impl Store {
 fn checksum(disk: &File, range: Range<u64>, buffer: &mut [u8]) -> io::Result<u32> {
     let wanted = (range.end - range.start) as usize;
     // Only the end of the file cuts a read of a page short.
-    let read = disk.read_at(buffer, range.start)?;
+    let read = disk.read_at(
+        &mut buffer[..wanted.next_multiple_of(ALIGNMENT)],
+        range.start,
+    )?;
     Ok(crc32c::crc32c(&buffer[..read.min(wanted)]))
 }

@@ -1,8 +1,15 @@
 //! Verifies the checksums of pages before their first use.
 
-use crate::{CachedFile, Error, Store, file::pages::PageSet, index::Index};
+use crate::{
+    CachedFile, Error, Store,
+    file::{
+        pages::PageSet,
+        pieces::{self, Pieces},
+    },
+    index::Index,
+};
 use forebay_kv::Batch;
-use forebay_types::{PageIndex, page};
+use forebay_types::PageIndex;
 use std::{
     fs::File,
     io,
@@ -34,17 +41,15 @@ impl Store {
     }
 
     fn verify_pages(&self, file: &Arc<CachedFile>, pages: &[PageIndex]) -> Result<(), Error> {
-        let (id, size) = (file.id(), file.size());
         let disk = file.file()?;
-        let mut buffer = vec![0; VERIFY_CHUNK.min(size) as usize];
+        let mut buffer = vec![0; VERIFY_CHUNK.min(file.size()) as usize];
         for page in pages {
-            let expected = self.index().page(id, *page)?;
-            let found = checksum(&disk, page::bytes_of(*page..page + 1, size), &mut buffer);
-            match found {
-                Ok(found) if Some(found) == expected => {
-                    file.state.lock().pages.mark_verified(*page);
-                }
-                Ok(_) => self.drop_wrong(file, *page, PageSet::is_unverified),
+            let is_intact = self.recorded(file, *page)?.map_or(Ok(false), |pieces| {
+                pieces.are_intact(*page, file.size(), |run| checksum(&disk, run, &mut buffer))
+            });
+            match is_intact {
+                Ok(true) => file.state.lock().pages.mark_verified(*page),
+                Ok(false) => self.drop_wrong(file, *page, PageSet::is_unverified),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                     self.drop_wrong(file, *page, PageSet::is_unverified);
                 }
@@ -52,6 +57,20 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// What is cached of a page, with its checksum. `None`: the index has lost that.
+    pub(super) fn recorded(
+        &self,
+        file: &CachedFile,
+        page: PageIndex,
+    ) -> Result<Option<Pieces>, Error> {
+        if let Some(pieces) = file.state.lock().pages.partial().get(&page) {
+            return Ok(Some(*pieces));
+        }
+        let sum = self.index().page(file.id(), page)?;
+        let mask = pieces::ALL;
+        Ok(sum.map(|sum| Pieces { mask, sum }))
     }
 
     /// Drops a page with a wrong checksum, if it `is_still` what was read.

@@ -5,7 +5,7 @@
 //! a file only while nobody else has it open. So holes are punched only under such a lease, and an
 //! open file is only ever deleted as a whole, which leaves its readers their bytes.
 
-use forebay_types::{PAGE_SIZE, PageIndex};
+use forebay_types::page::in_blocks;
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
@@ -31,10 +31,11 @@ impl Exclusive {
         Ok(lease(&file)?.then_some(Exclusive(file)))
     }
 
-    /// Frees the blocks of some pages. The file must be open for writing.
-    pub(crate) fn punch(&self, pages: Range<PageIndex>) -> io::Result<()> {
-        let start = u64::from(pages.start) * PAGE_SIZE;
-        let len = u64::from(pages.end - pages.start) * PAGE_SIZE;
+    /// Frees the blocks of some pieces. The file must be open for writing.
+    pub(crate) fn punch(&self, bytes: Range<u64>) -> io::Result<()> {
+        let start = bytes.start;
+        // With the last block of a file.
+        let len = in_blocks(bytes.end) - start;
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         Ok(fallocate(&self.0, flags, start, len)?)
     }
@@ -88,6 +89,7 @@ fn fcntl(file: &File, command: libc::c_int, argument: libc::c_int) -> io::Result
 #[cfg(test)]
 mod tests {
     use super::*;
+    use forebay_types::PAGE_SIZE;
     use std::{io::Write, path::Path, thread};
 
     fn open(path: &Path) -> File {
@@ -112,7 +114,7 @@ mod tests {
         let claimed = Exclusive::claim(open(&path)).unwrap().unwrap();
         thread::scope(|scope| {
             let read = scope.spawn(|| std::fs::read(&path).unwrap());
-            claimed.punch(1..2).unwrap();
+            claimed.punch(PAGE_SIZE..2 * PAGE_SIZE).unwrap();
             drop(claimed);
             let bytes = read.join().unwrap();
             assert!(bytes[..PAGE_SIZE as usize].iter().all(|byte| *byte == 7));

@@ -42,7 +42,7 @@ fn a_page_is_present_when_its_last_byte_is_in() {
         let store = fixture.open();
         let file = store.get_or_create(id(1), MountId(1), 3 * MIB).unwrap();
         let bytes = content(id(1), MIB..3 * MIB);
-        let mut writer = store.writer(&file, 1, 2 * MIB).unwrap();
+        let mut writer = store.writer(&file, MIB..3 * MIB).unwrap();
         writer.write(&bytes[..MIB as usize - 1]).unwrap();
         assert_eq!(file.missing(0..3), [0..3]);
         writer
@@ -65,7 +65,7 @@ fn half_a_page_that_was_given_up_leaves_no_blocks() {
         let store = fixture.open();
         let file = store.get_or_create(id(1), MountId(1), 3 * MIB).unwrap();
         let bytes = content(id(1), 0..2 * MIB);
-        let mut writer = store.writer(&file, 0, 2 * MIB).unwrap();
+        let mut writer = store.writer(&file, 0..2 * MIB).unwrap();
         writer.write(&bytes[..MIB as usize + 500_000]).unwrap();
         drop(writer);
         store.maintain();
@@ -139,7 +139,7 @@ fn a_write_past_the_end_is_refused() {
     let fixture = Fixture::new(&disk(), 64 * MIB);
     let store = fixture.open();
     let file = store.get_or_create(id(1), MountId(1), 10).unwrap();
-    let mut writer = store.writer(&file, 0, 10).unwrap();
+    let mut writer = store.writer(&file, 0..10).unwrap();
     let error = writer.write(&[0; 11]).unwrap_err();
     assert_eq!(error.code(), Code::InvalidArgument);
     assert!(file.is_whole());
@@ -319,7 +319,7 @@ fn leased_files_in_the_way_are_named() {
     assert_eq!(store.tiers()[0].used, 4 * MIB);
     let file = store.get_or_create(id(5), MountId(1), MIB).unwrap();
     assert!(matches!(
-        store.writer(&file, 0, MIB),
+        store.writer(&file, 0..MIB),
         Err(Error::NoSpace(_))
     ));
     drop(leases);
@@ -360,7 +360,7 @@ fn a_writer_without_room_is_refused_and_finds_some_after_maintenance() {
     store.maintain();
     let file = store.get_or_create(id(9), MountId(1), 4 * MIB).unwrap();
     assert!(matches!(
-        store.writer(&file, 0, 4 * MIB),
+        store.writer(&file, 0..4 * MIB),
         Err(Error::NoSpace(_))
     ));
     assert!(store.needs_maintenance());
@@ -403,9 +403,12 @@ fn a_writer_given_up_gives_its_room_back() {
     let store = fixture.open();
     let file = store.get_or_create(id(1), MountId(1), 4 * MIB).unwrap();
     for _ in 0..3 {
-        let mut writer = store.writer(&file, 0, 4 * MIB).unwrap();
+        let mut writer = store.writer(&file, 0..4 * MIB).unwrap();
         writer.write(&[1; 100]).unwrap();
-        assert!(matches!(store.writer(&file, 1, 1), Err(Error::NoSpace(1))));
+        assert!(matches!(
+            store.writer(&file, MIB..MIB + 1),
+            Err(Error::NoSpace(1))
+        ));
     }
     fill(&store, &file, 0..4).unwrap();
     assert_eq!(check(&store, &file), [0, 1, 2, 3]);

@@ -139,7 +139,7 @@ fn a_crash_between_any_two_chunks_keeps_the_pages_that_were_complete() {
     let store = fixture.open();
     let size = 3 * MIB + 1000;
     let file = store.get_or_create(id(1), MountId(1), size).unwrap();
-    let mut writer = store.writer(&file, 0, size).unwrap();
+    let mut writer = store.writer(&file, 0..size).unwrap();
     for piece in content(id(1), 0..size).chunks(400_000) {
         writer.write(piece).unwrap();
         let copy = tempfile::tempdir_in(fast()).unwrap();

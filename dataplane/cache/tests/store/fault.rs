@@ -20,7 +20,7 @@ fn a_directory_that_vanishes_takes_its_tier_out_of_service_until_it_is_back() {
     assert!(!file.is_whole());
     assert_eq!(file.missing(0..2), [0..2]);
     assert_eq!(file.file().unwrap_err().code(), Code::Unavailable);
-    assert!(store.writer(&file, 0, 1).is_err());
+    assert!(store.writer(&file, 0..1).is_err());
     assert!(store.get_or_create(id(2), MountId(1), 1).is_err());
     store.maintain();
     assert!(store.tiers()[0].fault.is_some());

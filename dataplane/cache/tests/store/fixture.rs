@@ -192,11 +192,11 @@ pub(crate) fn fill(
     file: &Arc<CachedFile>,
     pages: Range<PageIndex>,
 ) -> Result<(), Error> {
-    let range = bytes_of(pages.clone(), file.size());
+    let range = bytes_of(pages, file.size());
     if range.is_empty() {
         return Ok(());
     }
-    let mut writer = store.writer(file, pages.start, range.end - range.start)?;
+    let mut writer = store.writer(file, range.clone())?;
     for piece in content(file.id(), range).chunks(300_007) {
         writer.write(piece)?;
     }

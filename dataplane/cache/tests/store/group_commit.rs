@@ -12,7 +12,7 @@ use std::{
 fn small_writers(store: &Arc<Store>, inos: Range<u64>) -> Vec<(u64, PageWriter)> {
     let writers = inos.map(|ino| {
         let file = store.get_or_create(id(ino), MountId(1), 10).unwrap();
-        (ino, store.writer(&file, 0, 10).unwrap())
+        (ino, store.writer(&file, 0..10).unwrap())
     });
     writers.collect()
 }

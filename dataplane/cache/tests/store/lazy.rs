@@ -37,7 +37,7 @@ fn a_writer_does_not_follow_its_file_to_a_tier_where_it_has_no_room() {
     for ino in 1..=9 {
         put(&store, id(ino), MIB).unwrap();
     }
-    drop(store.writer(&file, 0, MIB).unwrap());
+    drop(store.writer(&file, 0..MIB).unwrap());
     assert_eq!(file.medium(), Medium::Ssd);
     assert!(matches!(lazy.write(b"x"), Err(Error::Busy(_))));
     fill(&store, &file, 0..1).unwrap();

@@ -11,6 +11,7 @@ mod fixture;
 mod group_commit;
 mod lazy;
 mod model;
+mod pieces;
 mod proof;
 mod readers;
 mod rules;

@@ -127,7 +127,9 @@ impl Run {
             Op::Abandon(ino, page) => {
                 let Some(file) = self.file(ino) else { return };
                 if page < page_count(size(ino))
-                    && let Ok(mut writer) = self.store().writer(&file, page, MIB)
+                    && let Ok(mut writer) = self
+                        .store()
+                        .writer(&file, u64::from(page) * MIB..u64::from(page + 1) * MIB)
                 {
                     // Half of a page: the right bytes, as always.
                     let start = u64::from(page) * MIB;

@@ -130,7 +130,7 @@ fn files_that_the_index_lost_are_replaced_and_not_overwritten() {
         // As if a name had come back that the store does not expect.
         std::fs::rename(&saved, &path).unwrap();
         let file = store.get_or_create(id(1), MountId(1), 3 * MIB).unwrap();
-        let mut writer = store.writer(&file, 0, 3 * MIB).unwrap();
+        let mut writer = store.writer(&file, 0..3 * MIB).unwrap();
         writer.write(&[0; 10]).unwrap();
         drop(writer);
         store.maintain();

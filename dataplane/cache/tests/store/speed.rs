@@ -63,7 +63,9 @@ fn through_a_writer(base: &Path, chunk: &[u8]) -> f64 {
     seconds(|| {
         let file = store.get_or_create(id(1), MountId(1), GIB).unwrap();
         for part in 0..GIB / (8 * MIB) {
-            let mut writer = store.writer(&file, part as u32 * 8, 8 * MIB).unwrap();
+            let mut writer = store
+                .writer(&file, part as u64 * 8 * MIB..(part as u64 + 1) * 8 * MIB)
+                .unwrap();
             for _ in 0..8 * MIB / chunk.len() as u64 {
                 writer.write(chunk).unwrap();
             }
@@ -79,7 +81,7 @@ fn store_small_files(base: &Path, bytes: &[u8]) -> f64 {
         for ino in 0..10_000 {
             let size = bytes.len() as u64;
             let file = store.get_or_create(id(ino), MountId(1), size).unwrap();
-            let mut writer = store.writer(&file, 0, size).unwrap();
+            let mut writer = store.writer(&file, 0..size).unwrap();
             for piece in bytes.chunks(64 << 10) {
                 writer.write(piece).unwrap();
             }
@@ -158,7 +160,7 @@ fn a_hit_among_many_files() {
     let before = resident();
     for ino in 0..FILES {
         let file = store.get_or_create(id(ino), MountId(1), 10).unwrap();
-        store.writer(&file, 0, 10).unwrap().write(&[1; 10]).unwrap();
+        store.writer(&file, 0..10).unwrap().write(&[1; 10]).unwrap();
     }
     println!(
         "{} bytes of memory for each file",

@@ -322,10 +322,10 @@ impl Filler {
         loop {
             let room = self.room.notified();
             let (store, file) = (self.store.clone(), file_fill.file.clone());
-            let (first, bytes) = (fill.pages.start, fill.bytes.end - fill.bytes.start);
+            let bytes = fill.bytes.clone();
             let error = match self
                 .disk
-                .run(move || store.writer(&file, first, bytes))
+                .run(move || store.writer(&file, bytes))
                 .await
             {
                 Err(error @ forebay_cache::Error::NoSpace(_)) => error,
