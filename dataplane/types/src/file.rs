@@ -93,6 +93,11 @@ impl FileRef {
         is_scratch.then(|| ScratchContent::of(&self.fingerprint))?
     }
 
+    /// Whether it is a Parquet or ORC file of several pages, of which queries read only some columns.
+    pub fn is_columnar(&self) -> bool {
+        self.size() > crate::PAGE_SIZE && crate::caching::is_columnar(&self.key)
+    }
+
     /// Bytes of content.
     pub fn size(&self) -> u64 {
         self.fingerprint.size

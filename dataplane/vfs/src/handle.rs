@@ -2,13 +2,14 @@
 
 use crate::{throttling::Wait, vfs::OpenFile};
 use forebay_client::{HomeReader, Kept, LeaseId};
-use forebay_types::FileRef;
+use forebay_types::{FileRef, page::PIECE_SIZE};
 use parking_lot::Mutex;
 use std::{
     fs::File,
+    ops::Range,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -21,6 +22,8 @@ pub struct ReadHandle {
     stale: AtomicBool,
     /// The worker no longer answers for the cached file.
     is_distrusted: AtomicBool,
+    /// Of a columnar file: up to where it was read without a gap.
+    scanned: AtomicU64,
     /// Of a live file: a version that starts with this one.
     later: Mutex<Option<Arc<OpenFile>>>,
     pub(crate) wait: Mutex<Wait>,
@@ -57,6 +60,7 @@ impl ReadHandle {
             source,
             stale: AtomicBool::new(false),
             is_distrusted: AtomicBool::new(false),
+            scanned: AtomicU64::new(0),
             later: Mutex::default(),
             wait: Mutex::default(),
             kept: Mutex::default(),
@@ -113,6 +117,22 @@ impl ReadHandle {
         };
         let is_whole = whole.load(Ordering::Relaxed) && !self.is_distrusted.load(Ordering::Relaxed);
         is_whole.then_some((&**file, *lease))
+    }
+
+    /// Whether it is a columnar file that is fetched as it is read, so that each needless read costs a request.
+    pub fn is_fetched_by_column(&self) -> bool {
+        self.file.is_columnar()
+            && !matches!(self.source, Source::Passthrough)
+            && self.whole_file().is_none()
+    }
+
+    /// Records a read. Returns `true` once, when the first half of the file has been read without a gap.
+    pub(crate) fn proves_scan(&self, read: &Range<u64>) -> bool {
+        let extend = |end: u64| (read.start < end + PIECE_SIZE).then_some(end.max(read.end));
+        let before = self
+            .scanned
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, extend);
+        before.is_ok_and(|before| (before..read.end).contains(&(self.file.size() / 2)))
     }
 
     /// Makes each further read ask the worker, which has lost or revoked the lease.

@@ -83,6 +83,7 @@ impl OpenFile {
         if matches!(self.handle().source(), Source::Homes(_)) {
             return Ok(None);
         }
+        self.vfs.note_read(self.handle(), &range);
         self.vfs.fill(self.handle(), range).await
     }
 
@@ -231,37 +232,40 @@ impl Vfs {
             None if already_open => local.open(&file).await.map(Opened::Here),
             None => local.open_or_refer(&file).await,
         };
-        match cached {
-            Ok(Opened::Elsewhere(homes)) => {
-                if let Some(ahead) = &self.ahead {
-                    ahead.opened(ino, true);
-                }
-                Ok(ReadHandle::new(
-                    file,
-                    Source::Homes(Box::new(HomeReader::new(
-                        self.remote.clone(),
-                        local.clone(),
-                        homes,
-                    ))),
-                ))
-            }
-            Ok(Opened::Here(cached)) => {
-                if let Some(ahead) = &self.ahead {
-                    ahead.opened(ino, !cached.whole);
-                }
-                let source = Source::Cached {
-                    file: cached.file,
-                    lease: cached.lease,
-                    whole: cached.whole.into(),
-                };
-                Ok(ReadHandle::new(file, source))
-            }
-            Err(error) if error.code == Code::Stale => Err(self.stale(&file)),
+        let source = match cached {
+            Ok(Opened::Elsewhere(homes)) => Source::Homes(Box::new(HomeReader::new(
+                self.remote.clone(),
+                local.clone(),
+                homes,
+            ))),
+            Ok(Opened::Here(cached)) => Source::Cached {
+                file: cached.file,
+                lease: cached.lease,
+                whole: cached.whole.into(),
+            },
+            Err(error) if error.code == Code::Stale => return Err(self.stale(&file)),
             Err(error) => {
                 // The cache may cost time, never an error.
                 tracing::debug!(%error, file = %file.id, "the node's worker cannot open; streaming");
-                Ok(ReadHandle::new(file, Source::Streamed))
+                return Ok(ReadHandle::new(file, Source::Streamed));
             }
+        };
+        let handle = ReadHandle::new(file, source);
+        if let Some(ahead) = &self.ahead
+            && !handle.is_fetched_by_column()
+        {
+            ahead.opened(ino, handle.whole_file().is_none());
+        }
+        Ok(handle)
+    }
+
+    /// Counts a columnar file as opened once it is scanned. A query that skips columns wants no whole files ahead.
+    fn note_read(&self, handle: &ReadHandle, range: &Range<u64>) {
+        if let Some(ahead) = &self.ahead
+            && handle.is_fetched_by_column()
+            && handle.proves_scan(range)
+        {
+            ahead.opened(handle.file().id.ino, true);
         }
     }
 
@@ -391,6 +395,7 @@ impl Vfs {
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
+        self.note_read(handle, &range);
         if let Source::Homes(homes) = handle.source()
             && let Some(read) = Box::pin(homes.read(handle.file(), range.clone()))
                 .await

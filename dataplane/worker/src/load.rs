@@ -3,16 +3,19 @@
 use crate::{
     activity::Use,
     engine::Engine,
-    fill::{Access, Pattern, prefetch::MAX_PIECE},
+    fill::{
+        Access, Pattern, joined,
+        prefetch::{FOOTER, MAX_PIECE},
+    },
     source::Reach,
 };
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{
-    Code, FileId, FileRef, PageIndex,
+    Code, FileId, FileRef,
     caching::Prefetch,
-    page::{EXTENT_SIZE, bytes_of, page_count, pages_of},
+    page::{EXTENT_SIZE, page_count},
 };
 use std::{ops::Range, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -28,7 +31,7 @@ const CHILD_POLL: Duration = Duration::from_millis(10);
 #[derive(Clone, Debug)]
 pub struct Load {
     pub file: FileRef,
-    pub pages: Vec<Range<PageIndex>>,
+    pub bytes: Vec<Range<u64>>,
     pub reach: Reach,
     /// Most bytes per second of all loads with the same limiter; 0: no limit.
     pub bandwidth: u64,
@@ -43,7 +46,7 @@ impl Load {
     /// All of a file, as a reader would get it.
     pub fn of(file: FileRef) -> Load {
         Load {
-            pages: std::iter::once(0..page_count(file.size())).collect(),
+            bytes: std::iter::once(0..file.size()).collect(),
             file,
             reach: Reach::Peers,
             bandwidth: 0,
@@ -84,9 +87,12 @@ impl Engine {
         }
         let fill = self.filler.join(file, &file_ref);
         let mut has_children = matches!(load.reach, Reach::Tree { .. }) && !file_ref.is_isolated;
-        for pages in load.pages.into_iter().flat_map(|pages| file.missing(pages)) {
+        for Range { mut start, end } in load
+            .bytes
+            .into_iter()
+            .flat_map(|it| joined(file.absent(it)))
+        {
             loaded.cached_before = false;
-            let Range { mut start, end } = bytes_of(pages, bytes);
             while start < end {
                 let next = (start + 1).next_multiple_of(MAX_PIECE).min(end);
                 if has_children && self.is_root(file.id(), start) {
@@ -133,10 +139,7 @@ impl Engine {
     /// come from the under store twice. Returns `false` if they do not ask for it.
     async fn await_children(&self, file: &CachedFile, range: Range<u64>) -> bool {
         let (extent, mut seen) = ((file.id(), range.start / EXTENT_SIZE), Instant::now());
-        while !file
-            .missing(pages_of(range.clone(), file.size()))
-            .is_empty()
-        {
+        while !file.absent(range.clone()).is_empty() {
             if self.crowds.has_relays(extent) {
                 seen = Instant::now();
             } else if seen.elapsed() >= CHILD_PATIENCE {
@@ -178,14 +181,17 @@ impl Engine {
         let is_wanted = treatment.prefetch == Prefetch::Whole
             || treatment.prefetch == Prefetch::AfterHeader && is_past_header
             || self.is_worth_completing(file);
-        let whole = (is_wanted && fits()).then_some(0..pages);
-        let footer = treatment.has_footer.then(|| pages.saturating_sub(1)..pages);
+        let size = file.size();
+        let whole = (is_wanted && fits()).then_some(0..size);
+        let footer = treatment
+            .has_footer
+            .then(|| size.saturating_sub(FOOTER)..size);
         let wanted: Vec<_> = footer.into_iter().chain(whole).collect();
         if wanted.is_empty() || pages <= 1 {
             return None;
         }
         let load = Load {
-            pages: wanted,
+            bytes: wanted,
             ..Load::of(file_ref.clone())
         };
         let task = self.disk.spawn(self.clone().try_load(load));

@@ -8,7 +8,7 @@ use forebay_config::ScrubConfig;
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::{
     Code, FileRef, PageIndex,
-    page::{bytes_of, page_count},
+    page::{bytes_of, page_count, pages_of},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -100,11 +100,16 @@ impl Scrub {
         let (store, own) = (self.engine.store.clone(), file.clone());
         // First, because a file that the disk cannot read is dropped with its rows.
         let origin = self.engine.disk.blocking(move || store.origin(&own)).await;
-        for run in file.present() {
+        let pieces = file.pieces().into_iter();
+        let mut partial: Vec<_> = pieces.map(|bytes| pages_of(bytes, file.size())).collect();
+        partial.dedup();
+        for run in file.present().into_iter().chain(partial) {
             for first in run.clone().step_by(STEP as usize) {
                 let pages = first..run.end.min(first.saturating_add(STEP));
                 let bytes = bytes_of(pages.clone(), file.size());
-                let bytes = bytes.end - bytes.start;
+                let absent = file.absent(bytes.clone()).into_iter();
+                let bytes =
+                    bytes.end - bytes.start - absent.map(|it| it.end - it.start).sum::<u64>();
                 limiter
                     .acquire(bytes.max(MIN_READ), self.config.bandwidth.0)
                     .await;
@@ -152,7 +157,10 @@ impl Scrub {
             && let Some(origin) = origin
         {
             let load = Load {
-                pages: damaged.into_iter().map(|page| page..page + 1).collect(),
+                bytes: damaged
+                    .into_iter()
+                    .map(|page| bytes_of(page..page + 1, file.size()))
+                    .collect(),
                 // Other workers accept only references that the masters have signed.
                 reach: Reach::Store,
                 pin: file.is_pinned(),

@@ -1,12 +1,14 @@
 //! Reads files of other nodes: pages streamed from their home workers, with read-ahead.
 
 mod budget;
+mod columns;
 mod home;
 mod keep;
 mod put;
 mod streams;
 
 pub use budget::ReadAhead;
+pub use columns::Runs;
 use forebay_concurrency::Backoff;
 pub use home::HomeReader;
 pub use keep::Kept;
@@ -80,6 +82,7 @@ struct Files {
 #[derive(Default)]
 struct FileReadAhead {
     streams: Streams,
+    runs: Runs,
     pages: BTreeMap<PageIndex, (PendingPage, Reservation)>,
     used: u64,
 }
@@ -192,7 +195,13 @@ impl Inner {
         let mut files = self.files.lock();
         let usage = files.usage(file.mount);
         let ahead = files.entry(file.id);
-        let window = ahead.streams.observe(range);
+        let mut window = ahead.streams.observe(range);
+        if file.is_columnar()
+            && let Some(limit) = ahead.runs.observe(range)
+        {
+            // Whole pages are fetched, which adds up to one at each end.
+            window = window.min(limit.saturating_sub(2 * PAGE_SIZE));
+        }
         let FileReadAhead { streams, pages, .. } = ahead;
         pages.retain(|page, _| streams.wants(&bytes_of(*page..page + 1, file.size())));
         let mut runs = match window {

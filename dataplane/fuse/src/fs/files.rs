@@ -8,8 +8,8 @@ use super::{
 };
 use crate::inodes::{Backing, Inode, is_mutable, master_ino};
 use forebay_client::DraftRecord;
-use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
-use forebay_vfs::{Data, Durability, NewFile, Start, Writer};
+use forebay_types::{Attr, Code, Ino, Level, PAGE_SIZE};
+use forebay_vfs::{Data, Durability, NewFile, ReadHandle, Start, Writer};
 use rustix::fs::{FallocateFlags, OFlags};
 use std::{
     fs::File,
@@ -67,6 +67,11 @@ impl<B: Backing> Fs<B> {
             Box::pin(self.drafts.settle(node)).await;
         }
         opened
+    }
+
+    /// Whether the workers fetch only the pieces of an open file that are read.
+    pub(crate) fn reads_pieces(&self, handle: &ReadHandle) -> bool {
+        handle.is_fetched_by_column() && self.namespace().level() >= Level::V0_5
     }
 
     /// Whether a node has a draft.

@@ -11,7 +11,7 @@ use forebay_namespace::{
     jobs::table::Job,
     tree::Namespace,
 };
-use forebay_proto::v1::{self, PageRange, list_response::File};
+use forebay_proto::v1::{self, PageRange, PieceRange, list_response::File};
 use forebay_types::{
     Code, FileId, FileRef, Ino, WorkerId,
     page::{EXTENT_PAGES, bytes_of, page_count},
@@ -95,7 +95,7 @@ impl HandOver<'_> {
                 });
                 continue;
             };
-            let mut shares = shares(self.homes, self.copies, &reference, &file.pages);
+            let mut shares = shares(self.homes, self.copies, &reference, &file);
             shares.remove(&self.source.id);
             let transfer = Transfer {
                 pending: shares.len(),
@@ -109,11 +109,12 @@ impl HandOver<'_> {
             // The further copies of a worker that leaves must not displace what others keep.
             let is_kept = self.is_final && (file.pinned || self.is_home(&reference));
             transfers.insert(reference.id.ino, transfer);
-            for (worker, pages) in shares {
+            for (worker, Share { pages, pieces }) in shares {
                 loads.entry(worker).or_default().push(v1::LoadFile {
                     file: Some(reference.clone().into()),
                     holder: self.source.id.0,
                     pages,
+                    pieces,
                     is_on_trial: !is_kept,
                     cached_s: file.cached_s,
                     pin: self.is_final && file.pinned,
@@ -192,15 +193,27 @@ fn current(namespace: &Namespace, file: &File) -> Option<FileRef> {
     namespace.file(id.ino, false).ok().filter(|it| it.id == id)
 }
 
-/// The pages that each worker gets: those of the extents for which it is among the first `copies` homes.
+/// What one worker gets of a file.
+#[derive(Default)]
+struct Share {
+    pages: Vec<PageRange>,
+    pieces: Vec<PieceRange>,
+}
+
+/// What each worker gets: the bytes of the extents for which it is among the first `copies` homes.
 fn shares(
     homes: &Topology,
     copies: usize,
     file: &FileRef,
-    pages: &[PageRange],
-) -> BTreeMap<WorkerId, Vec<PageRange>> {
-    let mut shares = BTreeMap::<WorkerId, Vec<PageRange>>::new();
-    for range in pages {
+    cached: &File,
+) -> BTreeMap<WorkerId, Share> {
+    let mut shares = BTreeMap::<WorkerId, Share>::new();
+    for range in &cached.pieces {
+        for home in homes.homes(file.id, range.start).into_iter().take(copies) {
+            shares.entry(home.id).or_default().pieces.push(*range);
+        }
+    }
+    for range in &cached.pages {
         let (mut start, last) = (range.start, range.end.min(page_count(file.size())));
         while start < last {
             let end = last.min((start - start % EXTENT_PAGES).saturating_add(EXTENT_PAGES));
@@ -209,6 +222,7 @@ fn shares(
                 shares
                     .entry(home.id)
                     .or_default()
+                    .pages
                     .push(PageRange { start, end });
             }
             start = end;
@@ -238,9 +252,19 @@ mod tests {
         };
         let range = |start, end| PageRange { start, end };
         let file = FileRef::unlocated(id, EXTENT_SIZE + 9 * PAGE_SIZE);
-        let shares = shares(&homes, 1, &file, &[range(3, 5), range(1000, u32::MAX)]);
+        let piece = PieceRange {
+            start: EXTENT_SIZE,
+            end: EXTENT_SIZE + 1,
+        };
+        let cached = File {
+            pages: vec![range(3, 5), range(1000, u32::MAX)],
+            pieces: vec![piece],
+            ..File::default()
+        };
+        let shares = shares(&homes, 1, &file, &cached);
         let of = |offset| &shares[&homes.homes(id, offset)[0].id];
-        assert_eq!(of(0), &[range(3, 5), range(1000, 1024)]);
-        assert_eq!(of(EXTENT_SIZE), &[range(1024, 1033)]);
+        assert_eq!(of(0).pages, [range(3, 5), range(1000, 1024)]);
+        assert_eq!(of(EXTENT_SIZE).pages, [range(1024, 1033)]);
+        assert_eq!(of(EXTENT_SIZE).pieces, [piece]);
     }
 }

@@ -17,8 +17,8 @@ use std::{fmt::Display, str::FromStr, time::Duration};
 
 /// Most replicas that can be asked for.
 pub const MAX_REPLICAS: u32 = 64;
-/// Formats whose readers start with a footer.
-const FOOTER_FIRST: [&str; 2] = [".parquet", ".orc"];
+/// Formats whose readers start with a footer, and skip columns.
+const COLUMNAR: [&str; 2] = [".parquet", ".orc"];
 /// Formats that are mapped into memory and read completely, in an order that looks random.
 const MAPPED: [&str; 2] = [".safetensors", ".gguf"];
 
@@ -46,7 +46,7 @@ pub struct Treatment {
     pub is_admitted: bool,
     pub priority: Priority,
     pub prefetch: Prefetch,
-    /// Its last page is fetched first and evicted last.
+    /// Its end is fetched first and evicted last.
     pub has_footer: bool,
     /// Seconds after which it is freed; 0: never.
     pub ttl_s: u32,
@@ -132,14 +132,8 @@ impl CacheSettings {
 
     /// For the file with this key in the mount's under store.
     pub fn treatment(&self, key: &[u8], size: u64) -> Treatment {
-        let has_suffix = |suffixes: &[&str]| {
-            suffixes.iter().any(|suffix| {
-                let end = &key[key.len().saturating_sub(suffix.len())..];
-                end.eq_ignore_ascii_case(suffix.as_bytes())
-            })
-        };
         let rule = self.rule(key, size);
-        let usual = if has_suffix(&MAPPED) {
+        let usual = if has_suffix(key, &MAPPED) {
             Prefetch::AfterHeader
         } else {
             Prefetch::Auto
@@ -152,7 +146,7 @@ impl CacheSettings {
                 .and_then(|rule| rule.priority)
                 .unwrap_or(Priority::Normal),
             prefetch: rule.and_then(|rule| rule.prefetch).unwrap_or(usual),
-            has_footer: has_suffix(&FOOTER_FIRST),
+            has_footer: is_columnar(key),
             ttl_s: ttl.map_or(0, |ttl| seconds(ttl).unwrap_or(u32::MAX)),
         }
     }
@@ -165,6 +159,18 @@ impl CacheSettings {
     pub fn has_replicas(&self) -> bool {
         self.min_replicas > 1 || self.max_replicas.is_some()
     }
+}
+
+fn has_suffix(key: &[u8], suffixes: &[&str]) -> bool {
+    suffixes.iter().any(|suffix| {
+        let end = &key[key.len().saturating_sub(suffix.len())..];
+        end.eq_ignore_ascii_case(suffix.as_bytes())
+    })
+}
+
+/// Whether the key is that of a Parquet or ORC file.
+pub(crate) fn is_columnar(key: &[u8]) -> bool {
+    has_suffix(key, &COLUMNAR)
 }
 
 /// A file that is not admitted needs a TTL, too: one that was read ahead and never opened has no last close.

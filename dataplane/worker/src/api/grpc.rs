@@ -18,6 +18,7 @@ use forebay_proto::{
 };
 use forebay_rpc::{Transport, caller, frames};
 use forebay_service::bandwidth::BandwidthLimiter;
+use forebay_types::page::bytes_of;
 use forebay_types::{Code, FileId, FileRef, Principal, WorkerId, page::extents};
 use futures::{Stream, StreamExt, stream};
 use prost::Message as _;
@@ -355,8 +356,14 @@ async fn load(
         cached_s: request.cached_s,
         ..Load::of(file_of(request.file)?)
     };
-    if !request.pages.is_empty() {
-        load.pages = request.pages.iter().map(|it| it.start..it.end).collect();
+    if !(request.pages.is_empty() && request.pieces.is_empty()) {
+        let size = load.file.size();
+        let pages = request
+            .pages
+            .iter()
+            .map(|it| bytes_of(it.start..it.end, size));
+        let pieces = request.pieces.iter().map(|it| it.start..it.end);
+        load.bytes = pages.chain(pieces).collect();
     }
     let ino = load.file.id.ino.0;
     Ok(match engine.load(load, &limiter).await {

@@ -2,16 +2,17 @@
 
 use crate::dirty::table::random_id;
 use forebay_cache::{CachedFile, Store};
-use forebay_proto::v1::{ListRequest, ListResponse, PageRange, list_response::File};
+use forebay_proto::v1::{ListRequest, ListResponse, PageRange, PieceRange, list_response::File};
 use std::{
     collections::BTreeSet,
     iter,
+    ops::Range,
     sync::{Arc, LazyLock},
 };
 
 /// Files in a message …
 const BATCH: usize = 256;
-/// … and ranges of each, which keeps a message below 4 MiB.
+/// … and ranges of each, which keeps a message below 4 MiB. One of pieces counts twice.
 const MAX_RANGES: usize = 1024;
 
 /// Tells the marks of this process from those of earlier ones, whose generations began at 0, too.
@@ -61,13 +62,20 @@ pub(super) fn list(store: &Store, request: ListRequest) -> impl Iterator<Item = 
 
 fn describe(file: &Arc<CachedFile>) -> File {
     let ranges = file.present().into_iter().take(MAX_RANGES);
-    let range = |pages: std::ops::Range<u32>| PageRange {
+    let range = |pages: Range<u32>| PageRange {
         start: pages.start,
         end: pages.end,
     };
+    let pieces = file
+        .pieces()
+        .into_iter()
+        .take((MAX_RANGES - ranges.len()) / 2);
     File {
         file: Some(file.id().into()),
         pages: ranges.map(range).collect(),
+        pieces: pieces
+            .map(|Range { start, end }| PieceRange { start, end })
+            .collect(),
         cached_bytes: file.cached_bytes(),
         pinned: file.is_pinned(),
         cached_s: file.cached_s(),

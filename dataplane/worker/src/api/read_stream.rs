@@ -148,7 +148,7 @@ impl ReadStream {
                     .blocking(move || store.verify(&cached, pages));
                 verified.await.map_err(|_| not_cached())?;
             }
-            if !cached.missing(pages).is_empty() {
+            if !cached.absent(piece.clone()).is_empty() {
                 return Err(not_cached());
             }
             self.range.start = piece.end;
@@ -203,11 +203,7 @@ impl ReadStream {
 
 /// Whether a request adds to a partly cached file. One pass over many extents must not look like many uses.
 fn continues_scan(file: &CachedFile, offset: u64) -> bool {
-    offset > 0
-        && file.cached_bytes() > 0
-        && !file
-            .missing(pages_of(offset..offset + 1, file.size()))
-            .is_empty()
+    offset > 0 && file.cached_bytes() > 0 && !file.absent(offset..offset + 1).is_empty()
 }
 
 fn not_cached() -> Error {

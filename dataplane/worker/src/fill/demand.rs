@@ -1,15 +1,15 @@
 //! The reader's side of a fill: starts the page fills that a range needs, and waits for them.
 
 use super::{
-    Access, FillHandle, Pattern, RunningFill,
+    Access, FillHandle, FillState, Pattern, RunningFill,
     page_fill::{FillOutcome, PageFill, plan_fills},
-    prefetch::{Advice, MAX_PIECE, max_window},
+    prefetch::{Advice, FOOTER, LEAST_MISS, MAX_PIECE, max_window},
 };
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
 use forebay_types::{
     Code, PAGE_SIZE,
-    page::{bytes_of, pages_of},
+    page::{PIECE_SIZE, aligned, pages_of},
 };
 use futures::FutureExt as _;
 use std::{ops::Range, sync::Arc, time::Instant};
@@ -145,20 +145,60 @@ impl FillHandle {
         Ok(plan.awaited)
     }
 
+    /// The bytes to fetch for a read, and what to fetch ahead. Both are whole pages, or pieces for a query.
+    fn advise(
+        &self,
+        state: &mut FillState,
+        read: &Range<u64>,
+        pattern: Pattern,
+    ) -> (Range<u64>, Advice) {
+        let size = self.file().size();
+        let max_window = max_window(self.filler.sources.memory);
+        let has_pieces = self.filler.has_pieces() && self.file_fill().file_ref.is_columnar();
+        let (unit, advice) = match pattern {
+            Pattern::Observed => match has_pieces.then(|| state.runs.observe(read)).flatten() {
+                Some(window) => {
+                    let mut advice = Advice::in_columns(read, window.min(max_window));
+                    if !self.file().absent(read.clone()).is_empty() {
+                        advice.ahead.end = advice.ahead.end.max(read.start + LEAST_MISS);
+                    }
+                    (PIECE_SIZE, advice)
+                }
+                None => (PAGE_SIZE, state.streams.access(read.clone(), size)),
+            },
+            Pattern::Until(end) => {
+                let end = in_order(read.end, end.min(size), max_window);
+                if has_pieces {
+                    (PIECE_SIZE, Advice::until(read, end))
+                } else {
+                    let ahead = read.end..end;
+                    (
+                        PAGE_SIZE,
+                        Advice {
+                            ahead,
+                            piece: MAX_PIECE,
+                        },
+                    )
+                }
+            }
+        };
+        let footer = size.saturating_sub(FOOTER);
+        let wanted = if has_pieces && read.start >= footer {
+            footer..size
+        } else {
+            read.clone()
+        };
+        let wanted = aligned(wanted, unit, size);
+        let ahead = aligned(advice.ahead, unit, size);
+        let ahead = ahead.start.max(wanted.end)..ahead.end;
+        (wanted, Advice { ahead, ..advice })
+    }
+
     fn plan(&self, range: &Range<u64>, access: Access) -> Result<Plan> {
         let file_fill = self.file_fill();
-        let size = file_fill.file.size();
-        let wanted = pages_of(range.clone(), size);
         let mut state = file_fill.state.lock();
-        let advice = match access.pattern {
-            Pattern::Observed => state.streams.access(range.clone(), size),
-            Pattern::Until(end) => in_order(
-                range.end,
-                end.min(size),
-                max_window(self.filler.sources.memory),
-            ),
-        };
-        let missing = file_fill.file.missing(wanted.clone());
+        let (wanted, advice) = self.advise(&mut state, range, access.pattern);
+        let missing = file_fill.file.absent(wanted.clone());
         if missing.is_empty() && advice.ahead.is_empty() {
             return Ok(Plan::default());
         }
@@ -177,24 +217,24 @@ impl FillHandle {
                 ),
             ));
         }
-        let mut absent = missing;
-        let ahead = pages_of(advice.ahead, size);
-        let ahead = ahead.start.max(wanted.end)..ahead.end;
-        if !ahead.is_empty() && state.fills.len() < MAX_FILLS {
-            join(&mut absent, file_fill.file.missing(ahead));
+        let mut absent = missing.clone();
+        if state.fills.len() < MAX_FILLS {
+            absent.extend(file_fill.file.absent(advice.ahead));
         }
-        let busy: Vec<_> = state.fills.iter().map(|f| f.pages.clone()).collect();
+        let busy: Vec<_> = state.fills.iter().map(|f| f.bytes.clone()).collect();
         let started: Vec<Arc<PageFill>> = plan_fills(&absent, &busy, advice.piece)
             .into_iter()
-            .map(|pages| {
-                let urgent = access.urgent && pages.start < wanted.end;
-                let bytes = bytes_of(pages.clone(), size);
-                Arc::new(PageFill::new(pages, bytes, urgent))
+            .map(|bytes| {
+                let urgent = access.urgent && bytes.start < wanted.end;
+                Arc::new(PageFill::new(bytes, urgent))
             })
             .collect();
         state.fills.extend(started.iter().cloned());
         // A fill that has just completed may still be listed; waiting for it costs nothing.
-        let overlaps = |f: &PageFill| f.pages.start < wanted.end && wanted.start < f.pages.end;
+        let overlaps = |f: &PageFill| {
+            let meets = |it: &Range<u64>| f.bytes.start < it.end && it.start < f.bytes.end;
+            meets(range) && missing.iter().any(meets)
+        };
         let others = state.fills.len() - started.len();
         let fills = state.fills.iter().enumerate().filter(|(_, f)| overlaps(f));
         let is_requested = |fill| {
@@ -219,27 +259,12 @@ impl FillHandle {
     }
 }
 
-/// Read-ahead for a caller who reads everything up to `end` in order.
-fn in_order(from: u64, end: u64, window: u64) -> Advice {
-    let from = from.next_multiple_of(PAGE_SIZE);
-    let reach = from + window;
-    let reach = if reach >= end {
-        end
+/// Where read-ahead ends for a caller who reads everything from `from` up to `end` in order.
+fn in_order(from: u64, end: u64, window: u64) -> u64 {
+    let reach = from.next_multiple_of(PAGE_SIZE) + window;
+    if reach >= end {
+        end.max(from)
     } else {
         reach - reach % MAX_PIECE
-    };
-    Advice {
-        ahead: from.min(reach)..reach,
-        piece: MAX_PIECE,
-    }
-}
-
-/// Appends ranges of pages, merging adjacent ones.
-fn join(runs: &mut Vec<Range<u32>>, more: Vec<Range<u32>>) {
-    for run in more {
-        match runs.last_mut() {
-            Some(last) if last.end == run.start => last.end = run.end,
-            _ => runs.push(run),
-        }
     }
 }

@@ -12,13 +12,14 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_cache::{CachedFile, PageWriter, Store};
-use forebay_client::{Error, Result, disk::Disk};
+use forebay_client::{Error, Result, disk::Disk, read::Runs};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE, page::EXTENT_SIZE};
 use futures::{
     TryFutureExt,
     future::{BoxFuture, try_join},
 };
+pub(crate) use page_fill::joined;
 use page_fill::{FillOutcome, PageFill};
 use parking_lot::Mutex;
 use prefetch::Streams;
@@ -26,7 +27,10 @@ use quick_cache::sync::Cache;
 use std::{
     collections::{BTreeSet, HashMap},
     fmt,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 use tokio::{sync::Notify, task::yield_now, time::timeout};
@@ -100,6 +104,7 @@ pub struct Filler {
     /// Per mount, because the limit of one tenant says nothing about the room for others.
     no_room_until: Mutex<HashMap<MountId, Instant>>,
     files: Box<[Shard]>,
+    has_pieces: AtomicBool,
 }
 
 impl fmt::Debug for Filler {
@@ -118,6 +123,7 @@ struct FileFill {
 struct FillState {
     fills: Vec<Arc<PageFill>>,
     streams: Streams,
+    runs: Runs,
     stale_until: Option<Instant>,
     /// The extents from which something was fetched. Their homes count the first request as a use.
     extents: BTreeSet<u64>,
@@ -187,6 +193,7 @@ impl Filler {
             room: Notify::new(),
             no_room_until: Mutex::default(),
             files,
+            has_pieces: AtomicBool::new(false),
         }
     }
 
@@ -200,6 +207,7 @@ impl Filler {
                 let state = Mutex::new(FillState {
                     fills: Vec::new(),
                     streams: Streams::new(prefetch::max_window(self.sources.memory)),
+                    runs: Runs::default(),
                     stale_until: None,
                     extents: BTreeSet::new(),
                 });
@@ -218,6 +226,15 @@ impl Filler {
             file_fill: Some(file_fill),
             requested: None,
         }
+    }
+
+    /// Fetches pieces of columnar files from now on, instead of whole pages. Versions before 0.5 do not know those.
+    pub fn use_pieces(&self) {
+        self.has_pieces.store(true, Relaxed);
+    }
+
+    fn has_pieces(&self) -> bool {
+        self.has_pieces.load(Relaxed)
     }
 
     /// Wakes fills that wait for space.
@@ -297,14 +314,16 @@ impl Filler {
         generation: u64,
         error: Error,
     ) -> Result<Arc<FileRef>> {
-        if error.code != Code::Stale {
+        // A drain may have moved a scratch file before its worker has left.
+        let may_have_moved = file.scratch_content().is_some() && error.code.is_transient();
+        if error.code != Code::Stale && !may_have_moved {
             return Err(error);
         }
         let Some(moved) = (self.on_stale)(file.clone(), generation)
             .await
             .map(Arc::new)
         else {
-            self.metrics.stale_fills.inc();
+            self.metrics.stale_fills.inc_by(u64::from(!may_have_moved));
             return Err(error);
         };
         self.moved.insert(file.id, moved.clone());
@@ -323,11 +342,7 @@ impl Filler {
             let room = self.room.notified();
             let (store, file) = (self.store.clone(), file_fill.file.clone());
             let bytes = fill.bytes.clone();
-            let error = match self
-                .disk
-                .run(move || store.writer(&file, bytes))
-                .await
-            {
+            let error = match self.disk.run(move || store.writer(&file, bytes)).await {
                 Err(error @ forebay_cache::Error::NoSpace(_)) => error,
                 done => return done,
             };

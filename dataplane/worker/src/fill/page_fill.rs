@@ -1,8 +1,8 @@
-//! One request for missing pages, and the readers that wait for its bytes.
+//! One request for missing bytes, and the readers that wait for its bytes.
 
 use crate::source::schedule::Urgency;
 use forebay_client::Error;
-use forebay_types::{PAGE_SIZE, PageIndex};
+use forebay_types::PAGE_SIZE;
 use parking_lot::Mutex;
 use std::{
     future::Future,
@@ -21,11 +21,9 @@ pub(super) enum FillOutcome {
     Failed(Error),
 }
 
-/// A request for contiguous pages, in progress.
+/// A request for contiguous pages or pieces, in progress.
 #[derive(Debug)]
 pub(super) struct PageFill {
-    pub(super) pages: Range<PageIndex>,
-    /// The range of the pages in the file, in bytes.
     pub(super) bytes: Range<u64>,
     pub(super) urgency: Arc<Urgency>,
     progress: Mutex<Progress>,
@@ -41,14 +39,13 @@ struct Progress {
 }
 
 impl PageFill {
-    pub(super) fn new(pages: Range<PageIndex>, bytes: Range<u64>, urgent: bool) -> PageFill {
+    pub(super) fn new(bytes: Range<u64>, urgent: bool) -> PageFill {
         let progress = Progress {
             position: bytes.start,
             outcome: None,
             waiters: Vec::new(),
         };
         PageFill {
-            pages,
             bytes,
             urgency: Urgency::new(urgent),
             progress: Mutex::new(progress),
@@ -147,24 +144,34 @@ impl Drop for Reached {
     }
 }
 
-/// The fills to start: `missing` pages that are not `busy`, merged where contiguous and split at
-/// multiples of `piece` bytes.
-pub(super) fn plan_fills(
-    missing: &[Range<PageIndex>],
-    busy: &[Range<PageIndex>],
-    piece: u64,
-) -> Vec<Range<PageIndex>> {
-    let piece = (piece / PAGE_SIZE).max(1) as PageIndex;
-    let mut fills: Vec<Range<PageIndex>> = Vec::new();
-    for page in missing.iter().cloned().flatten() {
-        if busy.iter().any(|b| b.contains(&page)) {
-            continue;
+/// Joins ranges with less than a page between them. To fetch that again costs less than another request.
+pub(crate) fn joined(ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    let mut joined: Vec<Range<u64>> = Vec::new();
+    for range in ranges {
+        match joined.last_mut() {
+            Some(last) if range.start < last.end + PAGE_SIZE => last.end = range.end,
+            _ => joined.push(range),
         }
-        match fills.last_mut() {
-            Some(fill) if fill.end == page && !page.is_multiple_of(piece) => {
-                fill.end = page + 1;
+    }
+    joined
+}
+
+/// The fills to start: `absent` bytes that are not `busy`, [`joined`], and split at multiples of `cut` bytes.
+pub(super) fn plan_fills(absent: &[Range<u64>], busy: &[Range<u64>], cut: u64) -> Vec<Range<u64>> {
+    let mut fills = Vec::new();
+    for Range { mut start, end } in joined(absent.to_vec()) {
+        while start < end {
+            if let Some(running) = busy.iter().find(|it| it.contains(&start)) {
+                start = running.end;
+                continue;
             }
-            _ => fills.push(page..page + 1),
+            let later = busy.iter().map(|it| it.start).filter(|at| *at > start);
+            let next = later.fold(end.min((start + 1).next_multiple_of(cut)), u64::min);
+            let is_needed = |it: &Range<u64>| it.start < next && start < it.end;
+            if absent.iter().any(is_needed) {
+                fills.push(start..next);
+            }
+            start = next;
         }
     }
     fills
@@ -179,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_waiter_goes_on_when_its_own_bytes_are_there() {
-        let fill = Arc::new(PageFill::new(0..2, 0..2 * PAGE_SIZE, true));
+        let fill = Arc::new(PageFill::new(0..2 * PAGE_SIZE, true));
         let mut near = pin!(fill.reached(100));
         let mut far = pin!(fill.reached(PAGE_SIZE + 1));
         assert!(near.as_mut().now_or_never().is_none() && far.as_mut().now_or_never().is_none());
@@ -205,17 +212,23 @@ mod tests {
     #[test]
     fn flights_join_neighbours_and_are_cut_at_pieces() {
         let mib = PAGE_SIZE;
-        let plan = |missing: Range<u32>, busy: Range<u32>, piece| {
-            plan_fills(
-                std::slice::from_ref(&missing),
-                std::slice::from_ref(&busy),
-                piece,
-            )
+        let bytes = |pages: Range<u64>| pages.start * mib..pages.end * mib;
+        let pages = |fills: Vec<Range<u64>>| {
+            let pages = fills.iter().map(|it| it.start / mib..it.end / mib);
+            pages.collect::<Vec<_>>()
         };
+        let plan = |missing, busy, cut| pages(plan_fills(&[bytes(missing)], &[bytes(busy)], cut));
         assert_eq!(plan(0..20, 0..0, 8 * mib), [0..8, 8..16, 16..20]);
         assert_eq!(plan(3..9, 5..6, 8 * mib), [3..5, 6..8, 8..9]);
         assert_eq!(plan(1..3, 0..4, 8 * mib), []);
         assert_eq!(plan(1..3, 0..0, mib), [1..2, 2..3]);
-        assert_eq!(plan_fills(&[1..3, 5..6], &[], 8 * mib), [1..3, 5..6]);
+        assert_eq!(
+            pages(plan_fills(&[1..3, 4..6].map(bytes), &[], 8 * mib)),
+            [1..3, 4..6]
+        );
+        assert_eq!(
+            plan_fills(&[0..10, 20..30, 40..50], &[30..40, 90..99], mib),
+            [0..30, 40..50]
+        );
     }
 }

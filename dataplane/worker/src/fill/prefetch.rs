@@ -7,7 +7,10 @@
 //! follows the kernel's read-ahead: Fengguang Wu et al., "On the design of a new Linux readahead
 //! framework", ACM SIGOPS Operating Systems Review 42(5), 2008.)
 
-use forebay_types::PAGE_SIZE;
+use forebay_types::{
+    PAGE_SIZE,
+    page::{EXTENT_SIZE, PIECE_SIZE},
+};
 use std::ops::Range;
 
 /// The largest window of a stream in bytes, on a small and on a large worker.
@@ -16,6 +19,12 @@ const MAX_WINDOWS: [u64; 2] = [64 << 20, 512 << 20];
 pub const MAX_PIECE: u64 = 8 << 20;
 /// Files up to this size are fetched completely, in one request, when they are read from the start.
 pub const SMALL_FILE: u64 = MAX_PIECE;
+
+/// Bytes at the end of a columnar file that are fetched together, because readers ask for the length of the footer first.
+pub const FOOTER: u64 = 64 << 10;
+
+/// Bytes that a miss in a columnar file fetches at least. A shorter read is that of a header, and its data follows.
+pub const LEAST_MISS: u64 = 64 << 10;
 
 /// Streams tracked per file; the least recently used one is replaced.
 const STREAMS: usize = 16;
@@ -37,6 +46,25 @@ pub struct Advice {
     pub ahead: Range<u64>,
     /// Requests are split at multiples of this many bytes.
     pub piece: u64,
+}
+
+impl Advice {
+    /// For a read in a columnar file, after which `window` bytes may be fetched.
+    pub fn in_columns(read: &Range<u64>, window: u64) -> Advice {
+        // It advances in steps, so that there is one request per step and not one per read.
+        let step = 1 << window.clamp(PIECE_SIZE, MAX_PIECE).ilog2();
+        let target = read.end + window;
+        Advice::until(read, read.end.max(target - target % step))
+    }
+
+    /// The same with a known end. What fits into one request is not split, unless it has two homes.
+    pub fn until(read: &Range<u64>, end: u64) -> Advice {
+        let is_short = end - read.start <= MAX_PIECE;
+        Advice {
+            ahead: read.end..end,
+            piece: if is_short { EXTENT_SIZE } else { MAX_PIECE },
+        }
+    }
 }
 
 /// The streams of one file.

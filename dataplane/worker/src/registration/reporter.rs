@@ -109,6 +109,9 @@ impl Registrant for Reporter {
 
     /// Starts to use the formats of the cluster's level, once older versions are locked out of the data directory.
     fn set_level(&self, level: Level) {
+        if level >= Level::V0_5 {
+            self.engine.filler.use_pieces();
+        }
         if level >= Level::V0_4 && !self.engine.store.dirty.has_log() {
             match self.data_dir.require(Level::V0_4) {
                 Ok(()) => self.engine.store.dirty.use_log(),

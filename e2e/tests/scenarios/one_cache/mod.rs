@@ -1,6 +1,7 @@
 //! Several workers as one cache.
 
 mod broadcast;
+mod columns;
 mod elasticity;
 mod epochs;
 pub(crate) mod jobs;

@@ -99,7 +99,7 @@ fn footers_are_fetched_when_opened_and_models_when_a_tensor_is_read() {
     for model in &names[2..4] {
         read_range(&cluster.at(0, model), 10 * MIB, 1).unwrap();
     }
-    let wanted = [MIB, MIB, 20 * MIB, 20 * MIB, 0];
+    let wanted = [MIB / 16, MIB / 16, 20 * MIB, 20 * MIB, 0];
     eventually("they are fetched", PATIENCE, || {
         names.map(|name| cached(&cluster, &format!("/{name}"))) == wanted
     });
@@ -120,7 +120,13 @@ fn a_table_of_which_most_was_read_is_completed_and_then_opens_without_the_store(
     let cluster = Cluster::start(world, 1, 256 * MIB, &["sync=1h"]);
     for (name, pages) in files {
         for page in (20 - pages..20).rev() {
-            read_range(&cluster.at(0, name), page * MIB + MIB / 2, 1).unwrap();
+            let page = page * MIB..(page + 1) * MIB;
+            // A whole page of a table, and of the other file a byte that brings its page.
+            let (start, length) = match name {
+                "other.bin" => (page.start + MIB / 2, 1),
+                _ => (page.start, MIB as usize),
+            };
+            read_range(&cluster.at(0, name), start, length).unwrap();
         }
     }
     eventually("only the wide table is completed", PATIENCE, || {

@@ -68,11 +68,13 @@ async fn answer_reader(
     }
     match inode.backing() {
         Some(backing) => reply.value(&backing.opened(handle, quiet)),
-        // Only the kernel itself changes the content of a node: what the page cache has of it stays right.
-        None => reply.value(&OpenOut::new(
-            handle,
-            quiet | flag_if(own, fopen::KEEP_CACHE),
-        )),
+        None => {
+            // The read-ahead of the kernel would fetch the columns that a query skips.
+            let direct = flag_if(fs.reads_pieces(inode.handle()), direct);
+            // Only the kernel itself changes the content of a node: what the page cache has of it stays right.
+            let keep = flag_if(own, fopen::KEEP_CACHE);
+            reply.value(&OpenOut::new(handle, quiet | direct | keep));
+        }
     }
 }
 
