@@ -234,6 +234,20 @@ pub enum Command {
     },
     /// Records that the store no longer has the version of a file in a frozen directory.
     ReportChanged { dir: Ino, name: Name },
+    /// As `StartWarmup`, for the files that are named in the file at the absolute path `list`.
+    StartListedWarmup {
+        name: String,
+        run: String,
+        spec: Box<WarmupSpec>,
+        list: Bytes,
+    },
+    /// Gives a scratch file a copy of its content that another worker holds. The original becomes garbage, or the copy if
+    /// the file no longer has the original.
+    MoveContent {
+        ino: Ino,
+        original: ScratchContent,
+        copy: ScratchContent,
+    },
 }
 
 impl Command {
@@ -258,6 +272,7 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
+            Command::StartListedWarmup { .. } | Command::MoveContent { .. } => Level::V0_5,
             Command::StartEra { .. }
             | Command::Describe { .. }
             | Command::ReleaseLost

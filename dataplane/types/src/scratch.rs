@@ -38,6 +38,17 @@ impl ScratchContent {
         }
     }
 
+    /// What the fingerprints of a content and of its copies on other workers have in common. That of a copy has it in
+    /// place of a time.
+    pub fn lineage(fingerprint: &Fingerprint) -> Option<i64> {
+        let own = ScratchContent::of(fingerprint)?.id.cast_signed();
+        Some(
+            Some(fingerprint.mtime_ns)
+                .filter(|it| *it != 0)
+                .unwrap_or(own),
+        )
+    }
+
     /// The reverse of [`ScratchContent::fingerprint`]. Only for files of scratch mounts: S3 has etags of the same form,
     /// which the masters store compactly.
     pub fn of(fingerprint: &Fingerprint) -> Option<ScratchContent> {

@@ -142,6 +142,17 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::Reap { before_ns, limit } => orphan::reap(txn, *before_ns, *limit),
         Command::Op(op) => namespace::apply(txn, op),
         Command::StartWarmup { name, run, spec } => warmup::start(txn, name, run, spec),
+        Command::StartListedWarmup {
+            name,
+            run,
+            spec,
+            list,
+        } => warmup::start_listed(txn, name, run, spec, list),
+        Command::MoveContent {
+            ino,
+            original,
+            copy,
+        } => scratch::relocate(txn, *ino, *original, *copy),
         Command::FollowWarmup { name, following } => warmup::follow(txn, name, following),
         Command::AdvanceWarmup {
             name,

@@ -7,7 +7,7 @@ use super::txn::{Fault, Txn, refused};
 use crate::{
     outcome::Reply,
     table::{
-        inode::{File, InodeRow},
+        inode::{Body, File, InodeRow},
         schema,
     },
 };
@@ -47,7 +47,7 @@ pub(super) fn admit(
                 && present
                     .as_file()
                     .zip(replaces)
-                    .is_some_and(|(file, replaces)| file.matches(replaces))
+                    .is_some_and(|(file, replaces)| is_same(file, replaces))
         }
     };
     if is_expected {
@@ -59,6 +59,46 @@ pub(super) fn admit(
     )
 }
 
+/// Whether a file has a content, or a copy that a drain has made of it.
+fn is_same(file: &File, content: &Fingerprint) -> bool {
+    let own = file.fingerprint();
+    file.matches(content)
+        || own.mtime_ns != 0 && ScratchContent::lineage(content) == Some(own.mtime_ns)
+}
+
+/// See [`Command::MoveContent`](crate::Command::MoveContent).
+pub(super) fn relocate(
+    txn: &mut Txn,
+    ino: Ino,
+    original: ScratchContent,
+    copy: ScratchContent,
+) -> Result<Reply, Fault> {
+    let old = txn.inode(ino)?;
+    let content = old.as_ref().and_then(|row| content_of(txn, row));
+    if content == Some(copy) {
+        return Ok(Reply::Done);
+    }
+    let is_wanted = content == Some(original) && txn.is_attached(ino)?;
+    let Some(old) = old.filter(|_| is_wanted) else {
+        txn.batch.put(schema::garbage(copy), Vec::new());
+        return Ok(Reply::Done);
+    };
+    let mut row = InodeRow::clone(&old);
+    if let Body::File(file) = &mut row.body {
+        file.set_fingerprint(&Fingerprint {
+            mtime_ns: ScratchContent::lineage(&file.fingerprint()).unwrap_or(0),
+            ..copy.fingerprint(file.size)
+        });
+    }
+    removed(txn, ino, &old);
+    added(txn, &row);
+    for (dir, name) in old.names() {
+        txn.invalidate_entry(dir, name);
+    }
+    txn.put_inode(ino, row);
+    Ok(Reply::Done)
+}
+
 /// For an inode that is added to the tree.
 pub(super) fn added(txn: &mut Txn, row: &InodeRow) {
     if let Some(content) = content_of(txn, row) {
@@ -66,7 +106,7 @@ pub(super) fn added(txn: &mut Txn, row: &InodeRow) {
     }
 }
 
-/// For an inode that becomes an orphan. Its content is deleted at once, unlike its row: the space is needed.
+/// For an inode that becomes an orphan, or gets a copy. Its content is deleted at once, unlike its row: the space is needed.
 pub(super) fn removed(txn: &mut Txn, ino: Ino, row: &InodeRow) {
     if let Some(content) = content_of(txn, row) {
         txn.batch.delete(schema::content(content));

@@ -11,6 +11,7 @@ use crate::{
         warmup::{Following, Warmup, WarmupEnd, WarmupSpec},
     },
 };
+use bytes::Bytes;
 use forebay_types::Code;
 
 /// Most warm-ups of a cluster.
@@ -72,6 +73,20 @@ pub(crate) fn start(
     Ok(Reply::Done)
 }
 
+/// The same for the files in a list.
+pub(crate) fn start_listed(
+    txn: &mut Txn,
+    name: &str,
+    run: &str,
+    spec: &WarmupSpec,
+    list: &Bytes,
+) -> Result<Reply, Fault> {
+    let started = start(txn, name, run, spec)?;
+    txn.batch
+        .put(schema::file_list(name), schema::encode(&(run, list)));
+    Ok(started)
+}
+
 /// Ignored unless `run` is the current one.
 pub(crate) fn end(txn: &mut Txn, name: &str, run: &str, end: &WarmupEnd) -> Result<Reply, Fault> {
     if let Some(mut warmup) = get(txn, name)?
@@ -118,6 +133,7 @@ pub(crate) fn remove(txn: &mut Txn, name: &str, pins_released: bool) -> Result<R
             return Ok(Reply::Done);
         }
         txn.batch.delete(schema::following(name));
+        txn.batch.delete(schema::file_list(name));
         if pins_released || !warmup.holds() {
             txn.batch.delete(schema::warmup(name));
             txn.batch.delete(schema::position(name));

@@ -39,6 +39,7 @@ const DAILY: u8 = 0x28;
 const DELETION: u8 = 0x29;
 const POSITION: u8 = 0x2a;
 const FREEZE: u8 = 0x2b;
+const FILE_LIST: u8 = 0x2c;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -179,6 +180,16 @@ pub(crate) fn warmups() -> Range<Vec<u8>> {
 pub(crate) fn warmup_of(key: &[u8]) -> Result<String> {
     let name = String::from_utf8(key.get(1..).unwrap_or_default().to_vec());
     name.map_err(|error| Error::Damaged(format!("key of a warm-up: {error}")))
+}
+
+/// The run of a warm-up that has a list of files, and the path of that.
+pub(crate) fn file_list(name: &str) -> Vec<u8> {
+    [&[FILE_LIST], name.as_bytes()].concat()
+}
+
+/// The contents on the workers from `first` on.
+pub(crate) fn contents_from(first: WorkerId) -> Range<Vec<u8>> {
+    tagged(CONTENT, first.0, 0)..vec![CONTENT + 1]
 }
 
 /// A content of a scratch mount that a file has.

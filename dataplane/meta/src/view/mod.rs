@@ -35,6 +35,7 @@ use forebay_types::{
     Attr, Details, FileKind, FileRef, Ino, MountId, MountSpec, Name, RequestId, ScratchContent,
     SessionId, WorkerId,
 };
+use std::collections::BTreeMap;
 use std::{ops::ControlFlow, sync::Arc, sync::atomic::Ordering};
 
 /// Where a directory's entries come from, and how fresh they are.
@@ -343,6 +344,29 @@ impl Meta {
     /// Whether a file of a scratch mount has this content, or had it when the mount was removed.
     pub fn has_content(&self, content: ScratchContent) -> Result<bool> {
         Ok(self.kv.get(&schema::content(content))?.is_some())
+    }
+
+    /// For each scratch mount with contents on the chosen workers, their number.
+    pub fn count_contents(
+        &self,
+        is_chosen: impl Fn(WorkerId) -> bool,
+    ) -> Result<BTreeMap<MountId, u64>> {
+        let mut counts = BTreeMap::new();
+        let mut next = Some(0);
+        while let Some(first) = next.take() {
+            let range = schema::contents_from(WorkerId(first));
+            for row in self.kv.scan(range.start.as_slice()..range.end.as_slice()) {
+                let content = schema::content_of(&row?.0)?;
+                if !is_chosen(content.worker) {
+                    next = content.worker.0.checked_add(1);
+                    break;
+                }
+                *counts.entry(content.mount).or_default() += 1;
+            }
+        }
+        // A removed mount leaves its rows until the workers have deleted the contents.
+        counts.retain(|mount, _| self.mount(*mount).is_some());
+        Ok(counts)
     }
 
     /// Up to `limit` contents of scratch files that a worker must delete.

@@ -8,6 +8,7 @@ use crate::{
         warmup::{Following, Warmup},
     },
 };
+use bytes::Bytes;
 
 impl Meta {
     pub fn warmups(&self) -> Result<Vec<(String, Warmup)>> {
@@ -26,6 +27,15 @@ impl Meta {
             .get(&schema::position(name))?
             .map(|row| schema::decode(&row, "position of a warm-up"))
             .transpose()
+    }
+
+    /// The absolute path of the list of files that this run of a warm-up has, if any.
+    pub fn warmup_list(&self, name: &str, run: &str) -> Result<Option<Bytes>> {
+        let row = self.kv.get(&schema::file_list(name))?;
+        let row = row.map(|row| schema::decode::<(String, Bytes)>(&row, "file list of a warm-up"));
+        Ok(row
+            .transpose()?
+            .and_then(|(of, list)| (of == run).then_some(list)))
     }
 
     /// `None`: this run of the warm-up was not asked to follow new files.
