@@ -89,6 +89,14 @@ pub struct WarmupPolicySpec {
         validation = Rule::new("self.all(glob, !glob.startsWith('/'))").message("patterns must not start with /: use train/** instead of /train/**"),
     )]
     pub include: Vec<String>,
+    /// Loads only the files that this text file in the Dataset names, such as `lists/hot.txt`: one on each line, relative to
+    /// the root of the Dataset or as a URI of its store. With `follow`, each change of the list is loaded, and files that have
+    /// left it are released. Defaults to all files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    #[x_kube(validation = Rule::new("self.matches('^[^/]+(/[^/]+)*$') && !self.matches('(^|/)[.][.]?(/|$)')")
+        .message("must be a path relative to the root of the Dataset, without . and .., such as lists/hot.txt"))]
+    pub file_list: Option<String>,
     /// Loads only files that were modified within this time before the run, such as `14d` or `12h`.
     /// Defaults to files of any age.
     #[serde(default, skip_serializing_if = "Option::is_none")]

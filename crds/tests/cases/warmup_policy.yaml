@@ -69,3 +69,9 @@ spec: {gateTimeout: 2h30m}
 ---
 refused: "spec.gateTimeout: must be a duration such as 500ms, 30s, 5m, 1h30m or 14d"
 spec: {gateTimeout: 0s}
+---
+accepted: a list names the files
+spec: {fileList: lists/.hot.txt, follow: true}
+---
+refused: "spec.fileList: must be a path relative to the root of the Dataset, without . and .., such as lists/hot.txt"
+spec: {fileList: ../other/hot.txt}

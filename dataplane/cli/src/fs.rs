@@ -6,6 +6,7 @@ mod cp;
 mod discard;
 mod du;
 mod editor;
+mod file_list;
 mod find;
 mod free;
 mod load;
@@ -32,6 +33,7 @@ use crate::{
     failure::Failure,
 };
 use editor::Editor;
+use file_list::List;
 use forebay_rpc::Dialer;
 use std::ffi::OsStr;
 
@@ -63,7 +65,7 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         }
         FsCommand::Move(a) => moves::run(&at(&a.path)?, a.dry_run, json).await,
         FsCommand::Rm(a) => rm::run(&editor().await?, a).await,
-        FsCommand::Load(a) => load::run(&at(&a.path)?, a, json).await,
+        FsCommand::Load(a) => load::run(&at(&a.path)?, a, List::of(a, at)?, json).await,
         FsCommand::Ahead(a) => ahead::run(a),
         FsCommand::Free(a) => free::run(&at(&a.path)?, json).await,
         FsCommand::Pin(a) => pin::run(&at(&a.path)?, true, json).await,

@@ -93,6 +93,10 @@ impl Namespace {
         &self.meta
     }
 
+    pub(crate) fn mounts(&self) -> &super::mounts::Mounts {
+        &self.mounts
+    }
+
     /// A permit to have many entries of a listing in memory, if one is free.
     pub fn large_listing(&self) -> Option<OwnedSemaphorePermit> {
         self.large_listings.clone().try_acquire_owned().ok()

@@ -252,11 +252,16 @@ pub(crate) async fn start_warmup(
     masters: &MasterGroup,
     request: v1::StartWarmupRequest,
 ) -> Result<(), CallError> {
-    // An older leader would ignore the field.
-    if request.spec.as_ref().is_some_and(|spec| spec.follow)
-        && highest_level(masters).await? < Level::V0_3
-    {
-        return Err(too_old("spec.follow"));
+    // An older leader would ignore these fields.
+    let spec = request.spec.clone().unwrap_or_default();
+    let fields = [
+        ("spec.fileList", !spec.file_list.is_empty(), Level::V0_5),
+        ("spec.follow", spec.follow, Level::V0_3),
+    ];
+    for (field, is_set, level) in fields {
+        if is_set && highest_level(masters).await? < level {
+            return Err(too_old(field));
+        }
     }
     let start = |mut admin: Admin| async move { admin.start_warmup(request).await };
     masters.call("start a warm-up", start).await.map(|_| ())

@@ -189,6 +189,15 @@ pub(crate) struct LoadArgs {
     /// Load names and attributes only
     #[arg(long)]
     pub(crate) metadata_only: bool,
+    /// Load only the files in this list: one on each line, relative to PATH or as a URI; '-' reads the standard input
+    #[arg(long, value_name = "LIST")]
+    pub(crate) files_from: Option<OsString>,
+    /// Keep running, and load the list again whenever it changes. It must be in a mount
+    #[arg(long, requires = "files_from", conflicts_with = "metadata_only")]
+    pub(crate) follow: bool,
+    /// Pin the files of the list while it is followed
+    #[arg(long, requires = "follow")]
+    pub(crate) pin: bool,
 }
 
 #[derive(Args)]

@@ -1,5 +1,6 @@
 //! `forebay fs load`.
 
+use super::file_list::{List, follow};
 use crate::{
     args::LoadArgs, cluster::Target, failure::Failure, output, progress::View, signal::StopSignals,
 };
@@ -8,6 +9,7 @@ use forebay_proto::{
     convert::code_of,
     v1::{JobProgress, LoadRequest},
 };
+use futures::stream;
 use globset::Glob;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -18,16 +20,37 @@ use tonic::{Status, Streaming};
 const MAX_RESTARTS: u32 = 3;
 const RESTART_DELAY: Duration = Duration::from_millis(300);
 
+pub(super) async fn run(
+    target: &Target,
+    args: &LoadArgs,
+    list: Option<List>,
+    json: bool,
+) -> Result<(), Failure> {
+    match &list {
+        Some(List::InTree(path)) if args.follow => {
+            // This finds out whether the masters can read the list. Older ones would load all files.
+            drop(start(target, args, list.as_ref()).await?);
+            follow(target, args, path, json).await
+        }
+        list => load(target, args, list.as_ref(), json).await,
+    }
+}
+
 /// Loads a path and shows the progress. An interrupt cancels the job; running the command again
 /// continues it, because cached files are not fetched again.
-pub(crate) async fn run(target: &Target, args: &LoadArgs, json: bool) -> Result<(), Failure> {
+async fn load(
+    target: &Target,
+    args: &LoadArgs,
+    list: Option<&List>,
+    json: bool,
+) -> Result<(), Failure> {
     for glob in &args.include {
         Glob::new(glob)
             .map_err(|error| Failure::usage(format!("invalid glob '{glob}': {}", error.kind())))?;
     }
     let mut stop = StopSignals::install()?;
     let started = Instant::now();
-    let mut progress = start(target, args).await?;
+    let mut progress = start(target, args, list).await?;
     let mut view = View::new(json);
     let mut last = JobProgress::default();
     let mut restarts = 0;
@@ -55,7 +78,7 @@ pub(crate) async fn run(target: &Target, args: &LoadArgs, json: bool) -> Result<
             ended if restarts < MAX_RESTARTS && is_transient(&ended) => {
                 restarts += 1;
                 sleep(RESTART_DELAY).await;
-                progress = start(target, args).await?;
+                progress = start(target, args, list).await?;
             }
             Ok(None) => break,
             Err(status) => {
@@ -79,7 +102,11 @@ pub(crate) async fn run(target: &Target, args: &LoadArgs, json: bool) -> Result<
     Ok(())
 }
 
-async fn start(target: &Target, args: &LoadArgs) -> Result<Streaming<JobProgress>, Failure> {
+async fn start(
+    target: &Target,
+    args: &LoadArgs,
+    list: Option<&List>,
+) -> Result<Streaming<JobProgress>, Failure> {
     let start = || {
         let mut admin = target.master.admin();
         let request = LoadRequest {
@@ -87,7 +114,12 @@ async fn start(target: &Target, args: &LoadArgs) -> Result<Streaming<JobProgress
             include: args.include.clone(),
             metadata_only: args.metadata_only,
         };
-        async move { admin.load(request).await }
+        async move {
+            match list {
+                Some(list) => admin.load_list(stream::iter(list.messages(request))).await,
+                None => admin.load(request).await,
+            }
+        }
     };
     Ok(target.master.retrying("load", start).await?.into_inner())
 }

@@ -193,6 +193,9 @@ impl Load {
             pins: HashMap::new(),
             marks: Marks::default(),
         };
+        if let Some(list) = &self.filter.list {
+            running.progress.missed(list);
+        }
         let mut tick = tokio::time::interval(TELL_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut listing = true;

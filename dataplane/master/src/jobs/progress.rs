@@ -1,5 +1,6 @@
 //! The progress of a load job.
 
+use forebay_namespace::jobs::file_list::FileList;
 use forebay_proto::v1;
 use forebay_types::Code;
 
@@ -60,6 +61,15 @@ impl Progress {
                 reason,
             });
         }
+    }
+
+    /// Counts the entries of a list that name no file.
+    pub(crate) fn missed(&mut self, list: &FileList) {
+        for (entry, why) in &list.missing {
+            self.failed(|| entry.clone(), why.code, &why.message);
+        }
+        self.now.files_failed += list.missing_count - list.missing.len() as u64;
+        self.now.files_total += list.missing_count;
     }
 
     /// The next report; takes the failures.

@@ -1,11 +1,11 @@
 //! The gRPC service for administration: the command line and the operator use it.
 
-use super::{Answer, backup};
+use super::{Answer, backup, load};
 use crate::{
     access::{Authorizer, changes},
     backup::checkpoint::Checkpoints,
     insight::ledger::commit_before_leaving,
-    jobs::{dispatch::Copies, drain, free::free, load::Load, location::location, pin},
+    jobs::{drain, free::free, location::location, pin},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
@@ -16,7 +16,7 @@ use forebay_consensus::Member;
 use forebay_meta::WarmupSpec;
 use forebay_namespace::{
     error::{Error, Result},
-    jobs::{copy, dirty::require_clean, freeze, refresh::refresh, volume, walk::Filter},
+    jobs::{copy, dirty::require_clean, freeze, refresh::refresh, volume},
     ports::Levels as _,
 };
 use forebay_proto::{
@@ -28,8 +28,6 @@ use forebay_service::audit::Entry;
 use forebay_types::{Address, Code, Level};
 use futures::StreamExt;
 use std::{collections::BTreeSet, sync::Arc, time::Instant};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) struct AdminService {
@@ -73,27 +71,26 @@ fn rename_to_wire(rename: forebay_meta::BackgroundRename) -> v1::BackgroundRenam
 #[tonic::async_trait]
 impl Admin for AdminService {
     type LoadStream = Answer<v1::JobProgress>;
+    type LoadListStream = Self::LoadStream;
 
     async fn load(
         &self,
         request: Request<v1::LoadRequest>,
     ) -> std::result::Result<Response<Self::LoadStream>, Status> {
         self.metrics.call("Load");
-        let request = request.into_inner();
-        let filter = Filter::new(&request.include)?;
         let term = self.settled_term().await?;
-        let load = Load {
-            filter,
-            start: term.namespace.resolve(&request.path).await?,
-            metadata_only: request.metadata_only,
-            copies: Copies::Some(1),
-            pin: false,
-            bandwidth: 0,
-            context: term.context.clone(),
-        };
-        let (listener, progress) = mpsc::channel(2);
-        load.start_for(request.path, listener);
-        Ok(Response::new(ReceiverStream::new(progress).boxed()))
+        let progress = load::start(&term, request.into_inner(), None).await?;
+        Ok(Response::new(progress.boxed()))
+    }
+
+    async fn load_list(
+        &self,
+        request: Request<Streaming<v1::LoadListRequest>>,
+    ) -> std::result::Result<Response<Self::LoadStream>, Status> {
+        self.metrics.call("LoadList");
+        let term = self.settled_term().await?;
+        let progress = load::start_listed(&term, request.into_inner()).await?;
+        Ok(Response::new(progress.boxed()))
     }
 
     async fn free(
@@ -533,6 +530,7 @@ impl Admin for AdminService {
         let v1::StartWarmupRequest { name, run, spec } = request.into_inner();
         let spec = spec.unwrap_or_default();
         let follow = spec.follow;
+        let list = Some(spec.file_list).filter(|path| !path.is_empty());
         let spec = WarmupSpec {
             path: spec.path,
             include: spec.include,
@@ -542,7 +540,7 @@ impl Admin for AdminService {
             bandwidth: spec.bandwidth,
         };
         let term = self.leadership.term().await?;
-        term.warmups.start(name, run, spec, follow).await?;
+        term.warmups.start(name, run, spec, list, follow).await?;
         Ok(Response::new(v1::StartWarmupResponse {}))
     }
 

@@ -10,6 +10,7 @@ mod insight;
 mod keys;
 mod leader_hint;
 mod listing;
+mod load;
 mod locations;
 mod locks;
 pub(crate) mod metadata;

@@ -2,6 +2,7 @@
 
 pub mod copy;
 pub mod dirty;
+pub mod file_list;
 pub mod freeze;
 pub mod moves;
 pub mod quota;

@@ -1,6 +1,9 @@
 //! Walks a part of the tree, with several directories in parallel.
 
-use super::trail::{Trail, Visited};
+use super::{
+    file_list::FileList,
+    trail::{Trail, Visited},
+};
 use crate::{
     error::{Error, Result, blocking},
     tree::{DIR_BATCH, Namespace, Resolved},
@@ -51,6 +54,8 @@ pub struct Filter {
     first: Option<Ino>,
     /// Only directories of this mount.
     mount: Option<MountId>,
+    /// Only these files. Their directories were listed when it was read.
+    pub list: Option<Arc<FileList>>,
     /// Only files after its start.
     pub trail: Option<Arc<Trail>>,
     /// Only files of directories that have changed since.
@@ -81,7 +86,7 @@ impl Filter {
     }
 
     /// Everything in a mount, without the mounts inside it.
-    pub(crate) fn within(mount: MountId) -> Filter {
+    pub fn within(mount: MountId) -> Filter {
         Filter {
             mount: Some(mount),
             ..Filter::default()
@@ -123,7 +128,12 @@ impl Filter {
         self.since_ns.is_none_or(|since| attr.mtime_ns >= since)
             && self.before_ns.is_none_or(|before| attr.mtime_ns < before)
             && self.first.is_none_or(|first| attr.ino >= first)
-            && (self.globs.as_ref()).is_none_or(|globs| globs.is_match(OsStr::from_bytes(&path())))
+            && (self.globs.is_none() && self.list.is_none() || self.wants_path(&path()))
+    }
+
+    fn wants_path(&self, path: &[u8]) -> bool {
+        (self.globs.as_ref()).is_none_or(|globs| globs.is_match(OsStr::from_bytes(path)))
+            && self.list.as_ref().is_none_or(|list| list.has_file(path))
     }
 }
 
@@ -225,7 +235,7 @@ async fn read(
         Unlisted::LoadOnce => state.is_some_and(|state| state.synced_ns.is_none()),
         Unlisted::Skip => false,
     };
-    if lists {
+    if lists && filter.list.is_none() {
         namespace.sync().directory(dir).await?;
     }
     if out.send(Found::Directory(dir)).await.is_err() {
@@ -294,7 +304,14 @@ impl Part {
         ) in entries.iter().map(|(name, attr)| (name.as_bytes(), attr))
         {
             if attr.kind == FileKind::Directory {
-                part.directories.push((ino, [path, name, b"/"].concat()));
+                let below = [path, name, b"/"].concat();
+                if filter
+                    .list
+                    .as_ref()
+                    .is_none_or(|list| list.has_directory(&below))
+                {
+                    part.directories.push((ino, below));
+                }
             } else if filter.wants(attr, || [path, name].concat())
                 && !filter
                     .trail

@@ -4,6 +4,7 @@ mod broadcast;
 mod columns;
 mod elasticity;
 mod epochs;
+mod file_lists;
 pub(crate) mod jobs;
 mod media;
 mod pins;

@@ -318,6 +318,9 @@ fn start(observed: &Observed<'_>, run: &Run) -> Call {
             },
             pin: spec.pin,
             follow: spec.follow,
+            file_list: (spec.file_list.as_ref())
+                .map(|list| format!("{}/{list}", root(&dataset)).into())
+                .unwrap_or_default(),
             bandwidth: limits
                 .and_then(|l| l.bandwidth.as_ref())
                 .map_or(0, forebay_crds::Quantity::bytes),

@@ -29,6 +29,9 @@ pub(super) struct Follow(pub(super) Subject);
 
 impl Work for Follow {
     async fn run(&self, job: &Job) -> Result<()> {
+        if self.0.has_list()? {
+            return self.0.follow_list(job).await;
+        }
         let (context, spec) = (self.0.context(), &self.0.row.spec);
         let interval = UNPIN_INTERVAL.min(Duration::from_secs(spec.newer_than_s) / UNPINS_PER_AGE);
         let (mut first, mut workers, mut attempts) = (Ino(0), BTreeSet::new(), 0);

@@ -1,12 +1,14 @@
 //! Warm-ups: loads that are recorded in the metadata, so that the next leader continues them.
 
 mod follow;
+mod list;
 mod pins;
 mod proof;
 mod run;
 
 use super::{context::JobContext, dispatch::Copies, load::Load};
 use crate::upgrade::Upgrade;
+use bytes::Bytes;
 use follow::Follow;
 use forebay_meta::{Command, Following, Warmup, WarmupEnd, WarmupSpec};
 use forebay_namespace::{
@@ -15,10 +17,12 @@ use forebay_namespace::{
         table::{Kind, Spec},
         walk::Filter,
     },
+    paths::segments,
     ports::{Journal as _, Levels as _},
 };
 use forebay_proto::v1::{self, warmups_response};
 use forebay_types::Level;
+use list::LastRead;
 use parking_lot::Mutex;
 use pins::Unpin;
 use run::Run;
@@ -33,9 +37,12 @@ pub(crate) struct Warmups {
     reconciling: Arc<Mutex<()>>,
     /// How many workers there were when the runs in progress began.
     workers: Arc<Mutex<BTreeMap<String, u32>>>,
+    /// The lists of files, by the names of their warm-ups.
+    lists: Arc<Mutex<BTreeMap<String, LastRead>>>,
 }
 
 /// A warm-up as a job gets it.
+#[derive(Clone)]
 struct Subject {
     warmups: Warmups,
     name: String,
@@ -50,6 +57,7 @@ impl Warmups {
             upgrade,
             reconciling: Arc::default(),
             workers: Arc::default(),
+            lists: Arc::default(),
         };
         warmups.reconcile()?;
         Ok(warmups)
@@ -61,6 +69,7 @@ impl Warmups {
         name: String,
         run: String,
         spec: WarmupSpec,
+        list: Option<Bytes>,
         follow: bool,
     ) -> Result<()> {
         Filter::new(&spec.include)?;
@@ -69,7 +78,21 @@ impl Warmups {
             raised.map_err(|error| error.context("cannot follow new files yet"))?;
         }
         let following = follow.then(|| following(&name, &run, false));
-        let start = Command::StartWarmup { name, run, spec };
+        let start = match list {
+            None => Command::StartWarmup { name, run, spec },
+            Some(list) => {
+                segments(&list)?;
+                let raised = self.upgrade.raise(Level::V0_5).await;
+                raised.map_err(|error| error.context("cannot load a list of files yet"))?;
+                let spec = Box::new(spec);
+                Command::StartListedWarmup {
+                    name,
+                    run,
+                    spec,
+                    list,
+                }
+            }
+        };
         self.record([start].into_iter().chain(following)).await
     }
 
@@ -133,6 +156,10 @@ impl Warmups {
         self.workers
             .lock()
             .retain(|name, _| rows.contains_key(name));
+        self.lists.lock().retain(|name, read| {
+            rows.get(name)
+                .is_some_and(|row| row.run == read.run && !row.removed)
+        });
         for (name, row) in rows {
             let spec = |kind| Spec {
                 kind,

@@ -55,6 +55,30 @@ impl Subject {
 
     /// Unpins the files below `path` that match a filter, except those that a pin or another warm-up covers.
     pub(super) async fn unpin(&self, path: &[u8], filter: Filter) -> Result<()> {
+        self.unpin_except(path, filter, self.others(path).await?)
+            .await
+    }
+
+    /// The same for all files that its list does not name, if it has one. Nobody remembers the earlier lists.
+    pub(super) async fn unpin_unlisted(&self) -> Result<()> {
+        let mut own = Filter::default();
+        own.list = self.list().await?;
+        if own.list.is_none() {
+            return Ok(());
+        }
+        let spec = &self.row.spec;
+        let mut kept = vec![(spec.path.clone(), own)];
+        kept.extend(self.others(&spec.path).await?);
+        self.unpin_except(&spec.path, Filter::new(&spec.include)?, kept)
+            .await
+    }
+
+    async fn unpin_except(
+        &self,
+        path: &[u8],
+        filter: Filter,
+        others: Vec<(Bytes, Filter)>,
+    ) -> Result<()> {
         let JobContext {
             namespace, fleet, ..
         } = self.context();
@@ -62,7 +86,6 @@ impl Subject {
             Err(error) if error.code == Code::NotFound => return Ok(()),
             resolved => resolved?,
         };
-        let others = self.others(path)?;
         in_batches(FILES, namespace, start, filter, async |files| {
             let files =
                 pin::unpinned(namespace, files.iter().map(|file| file.id).collect()).await?;
@@ -77,14 +100,19 @@ impl Subject {
     }
 
     /// What other warm-ups pin at, above or below a path.
-    fn others(&self, path: &[u8]) -> Result<Vec<(Bytes, Filter)>> {
+    async fn others(&self, path: &[u8]) -> Result<Vec<(Bytes, Filter)>> {
         let mut others = Vec::new();
         for (name, row) in self.context().namespace.meta().warmups()? {
             let overlaps = is_within(path, &row.spec.path) || is_within(&row.spec.path, path);
             if name != self.name && overlaps && row.spec.pin && !row.removed {
                 let follows = self.warmups.follows(&name, &row)?;
                 let at_ns = if follows { now_ns() } else { row.started_ns };
-                others.push((row.spec.path.clone(), selection(&row.spec, at_ns)?));
+                let mut pinned = selection(&row.spec, at_ns)?;
+                let warmups = self.warmups.clone();
+                let other = Subject { warmups, name, row };
+                // While its list is unknown, it may have pinned any of its files.
+                pinned.list = other.pinned_list().await.unwrap_or_default();
+                others.push((other.row.spec.path, pinned));
             }
         }
         Ok(others)

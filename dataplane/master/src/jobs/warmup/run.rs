@@ -27,17 +27,7 @@ pub(super) struct Run(pub(super) Subject);
 
 impl Work for Run {
     async fn run(&self, job: &Job) -> Result<()> {
-        let Subject { name, row, .. } = &self.0;
-        self.0.context().fleet.staffed().await;
-        // The next run tries again.
-        if let Err(error) = self.release_pins().await {
-            tracing::warn!(warmup = name, %error, "cannot release some pins of the warm-up");
-        }
-        let end = self.load(job).await;
-        job.update(|progress| *progress = super::ended(end.clone()));
-        self.record(end).await?;
-        tracing::info!(warmup = name, run = row.run, "warm-up ended");
-        Ok(())
+        self.complete(job).await.map(drop)
     }
 
     async fn cancel(&self, job: &Job) -> Result<()> {
@@ -50,6 +40,21 @@ impl Work for Run {
 }
 
 impl Run {
+    /// Releases pins, loads, and records the result.
+    pub(super) async fn complete(&self, job: &Job) -> Result<WarmupEnd> {
+        let Subject { name, row, .. } = &self.0;
+        self.0.context().fleet.staffed().await;
+        // The next run tries again.
+        if let Err(error) = self.release_pins().await {
+            tracing::warn!(warmup = name, %error, "cannot release some pins of the warm-up");
+        }
+        let end = self.load(job).await;
+        job.update(|progress| *progress = super::ended(end.clone()));
+        self.record(end.clone()).await?;
+        tracing::info!(warmup = name, run = row.run, "warm-up ended");
+        Ok(end)
+    }
+
     async fn record(&self, end: WarmupEnd) -> Result<()> {
         let Subject { warmups, name, row } = &self.0;
         let end = WarmupEnd {
@@ -62,12 +67,13 @@ impl Run {
             .await
     }
 
-    /// Unpins the files of former settings, and those that are too old by now.
+    /// Unpins the files of former settings, and those that are too old or have left its list by now.
     async fn release_pins(&self) -> Result<()> {
         let row = &self.0.row;
         self.0.unpin_former().await?;
         if row.spec.pin {
             release_gone(self.0.context()).await;
+            self.0.unpin_unlisted().await?;
         }
         if let Some(cutoff) = cutoff(&row.spec, row.started_ns).filter(|_| row.spec.pin) {
             let aged = Filter::new(&row.spec.include)?.before(cutoff);
@@ -116,6 +122,7 @@ impl Run {
         let row = &self.0.row;
         let mut load = self.0.load(selection(&row.spec, row.started_ns)?).await?;
         job.restart();
+        load.filter.list = self.0.list().await?;
         let start = self
             .0
             .context()
