@@ -7,6 +7,7 @@ use crate::{
 use fixed::Commit;
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
 use forebay_proto::v1::mount_request::Before;
+use forebay_types::Level;
 use forebay_types::{
     Code, MountId, MountSpec, Name, Side, SyncPolicy, mount_option::COMMIT, policy::is_within,
 };
@@ -170,6 +171,11 @@ impl Mounts {
 
     /// Raises the feature level as far as the options of a mount need it.
     async fn admit(&self, levels: &dyn Levels, spec: &MountSpec) -> Result<()> {
+        if spec.is_scratch() && !spec.options.is_empty() {
+            let raised = levels.raise(Level::V0_5).await;
+            return raised
+                .map_err(|error| error.context("cannot give a scratch mount a quota yet"));
+        }
         let Some(option) = option_above(spec, self.meta.level()) else {
             return Ok(());
         };
@@ -525,10 +531,8 @@ async fn open_stores(
         };
         let mut reachable = true;
         let store = if spec.is_scratch() {
-            if let Some(option) = spec.options.keys().next() {
-                let text = format!("a scratch mount has no option '{option}': remove it");
-                return Err(refuse(forebay_ufs::Error::new(Code::InvalidArgument, text)));
-            }
+            let invalid = |text| refuse(forebay_ufs::Error::new(Code::InvalidArgument, text));
+            spec.check_scratch().map_err(invalid)?;
             None
         } else {
             let store = open(spec).map_err(refuse)?;

@@ -193,6 +193,24 @@ impl<C: PartialEq> MountSpec<C> {
         listing.is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
     }
 
+    /// Refuses the options that a scratch mount cannot have. Its files have no keys that would name their directories.
+    pub fn check_scratch(&self) -> Result<(), String> {
+        if let Some(option) = self.options.keys().find(|key| *key != QUOTA) {
+            return Err(format!(
+                "a scratch mount has no option '{option}': remove it"
+            ));
+        }
+        let size = self
+            .options
+            .get(QUOTA)
+            .map(|text| text.trim().parse::<crate::ByteSize>());
+        size.transpose().map(drop).map_err(|why| {
+            format!(
+                "invalid option {QUOTA}: a scratch mount takes one size, such as 100GiB ({why})"
+            )
+        })
+    }
+
     /// Refuses options of strict metadata that could not take effect.
     pub fn check_strict(&self) -> Result<(), String> {
         let is_on = self.options.get(STRICT).is_some_and(|it| it == STRICT_ON);

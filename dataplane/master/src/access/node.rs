@@ -65,7 +65,7 @@ pub(crate) fn session_client(node: &str) -> String {
 /// A node, and the policy at one moment.
 pub(crate) struct NodeAccess<'a> {
     pub(super) authorizer: &'a Authorizer,
-    pub(super) name: &'a str,
+    pub(crate) name: &'a str,
     pub(super) meta: Arc<Meta>,
     pub(super) policy: Arc<StoredPolicy>,
     pub(super) own: Arc<NodePolicy>,

@@ -2,7 +2,7 @@
 //!
 //! The worker stays in the topology and keeps serving, so a drain needs no undo.
 
-use super::{context::JobContext, hand_over::HandOver};
+use super::{context::JobContext, hand_over::HandOver, scratch::Evacuation};
 use forebay_client::{Topology, WorkerInfo};
 use forebay_namespace::{
     error::{Error, Result},
@@ -84,7 +84,7 @@ impl Drain {
 }
 
 impl Work for Drain {
-    /// Hands over all files, and then those that the worker goes on to cache.
+    /// Moves scratch files and hands over cached ones, and then those that the worker goes on to get.
     async fn run(&self, job: &Job) -> Result<()> {
         let (mut since, mut last, mut attempts) = (0, Topology::default(), 0);
         loop {
@@ -108,6 +108,13 @@ impl Work for Drain {
                 ..v1::ListRequest::default()
             };
             job.update(|progress| progress.listed = true);
+            let evacuation = Evacuation {
+                context: &self.context,
+                job,
+                source: source.id,
+                targets: &last,
+            };
+            evacuation.run().await?;
             let mark = hand_over.run(request).await?;
             if job.progress().files_failed == 0 {
                 (since, attempts) = (mark, 0);

@@ -11,4 +11,5 @@ mod marks;
 pub(crate) mod pin;
 pub(crate) mod progress;
 pub(crate) mod replicate;
+pub(crate) mod scratch;
 pub(crate) mod warmup;

@@ -1,13 +1,16 @@
 //! Who answers reads: this master as the leader, or as a follower from its own replica of the state.
 
 use super::{follower::Follower, term::LeaderTerm};
+use forebay_namespace::error::Error;
 use forebay_namespace::{
     change::{Origin, WriteThrough},
     error::Result,
     tree::Namespace,
 };
 use forebay_proto::v1::OpenFileRequest;
+use forebay_proto::v1::{call::What, operation};
 use forebay_service::Shutdown;
+use forebay_types::{Code, ScratchContent};
 use forebay_types::{Ino, Op};
 use std::sync::Arc;
 
@@ -62,6 +65,39 @@ impl Source {
             Some(ino)
         };
         dir.map_or(Ok(()), |dir| term.stores.through.leases.grant(request, dir))
+    }
+
+    /// Refuses a node that publishes a scratch content which is not its worker's. It would become the owner of another file's
+    /// content, and could have that deleted.
+    pub(crate) fn check_holder(&self, node: &str, call: &What) -> Result<()> {
+        let (Source::Leader(term), What::Operation(operation)) = (self, call) else {
+            return Ok(());
+        };
+        let Some(operation::Op::Publish(publish)) = &operation.op else {
+            return Ok(());
+        };
+        let meta = term.namespace.meta();
+        let content = publish
+            .content
+            .clone()
+            .and_then(|it| ScratchContent::of(&it.into()));
+        let Some(content) = content.filter(|_| publish.content != publish.replaces) else {
+            return Ok(());
+        };
+        let parent = Ino(publish.file.as_ref().map_or(0, |file| file.parent));
+        let mount = meta
+            .dir_state(parent)?
+            .and_then(|dir| meta.mount(dir.mount?));
+        if !mount.is_some_and(|mount| mount.spec.is_scratch()) {
+            return Ok(());
+        }
+        let (code, why) = match term.workers().of_node(node) {
+            Some(worker) if worker.id == content.worker.0 => return Ok(()),
+            Some(_) => (Code::PermissionDenied, "another worker holds it"),
+            None => (Code::Unavailable, "its worker is not registered"),
+        };
+        let text = format!("node {node} cannot publish a scratch file: {why}");
+        Err(Error::new(code, text))
     }
 
     /// Begins when another master must be asked.

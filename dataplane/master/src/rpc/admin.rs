@@ -5,7 +5,7 @@ use crate::{
     access::{Authorizer, changes},
     backup::checkpoint::Checkpoints,
     insight::ledger::commit_before_leaving,
-    jobs::{drain, free::free, location::location, pin},
+    jobs::{drain, free::free, location::location, pin, scratch::lost_files},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
@@ -174,6 +174,7 @@ impl Admin for AdminService {
         let renames = meta.renames();
         let using_former = using_former_secondary(&term, now)?;
         let spreading = spreading(&term, now);
+        let lost = lost_files(&term.context, now).await?;
         let usage = rows.iter().map(|(id, mount)| {
             let renames = renames.iter().filter(|(_, rename)| rename.mount == *id);
             let listed = meta.usage(*id).unwrap_or_default();
@@ -193,6 +194,7 @@ impl Admin for AdminService {
                 frozen: freeze::status(&term.stores, *id, &mount.spec),
                 moving: term.moves.status(*id),
                 uses_former_secondary: using_former.contains(id),
+                lost_files: lost.get(id).copied().unwrap_or(0),
                 is_spreading: spreading.contains(id),
                 at_file_limit: at_file_limit.contains(mount.spec.tenant()),
                 at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),

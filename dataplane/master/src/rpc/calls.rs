@@ -111,7 +111,11 @@ impl Calls {
         self.in_flight += calls.len();
         if let Some(node) = self.authorizer.restrict(self.node.as_deref()) {
             calls.retain_mut(|call| {
-                match call.what.as_mut().map(|what| node.admit_call(what)) {
+                let admit = |what: &mut _| {
+                    let turn = node.admit_call(what)?;
+                    self.source.check_holder(node.name, what).map(|()| turn)
+                };
+                match call.what.as_mut().map(admit) {
                     None | Some(Ok(Duration::ZERO)) => return true,
                     Some(Ok(turn)) => {
                         let call = std::mem::take(call);

@@ -6,7 +6,8 @@ use forebay_client::{Master, ReadAhead, RemoteReader, Session};
 use forebay_proto::{operation::operation_to_wire, v1};
 use forebay_testkit::{http, tls_cluster::worker};
 use forebay_types::{
-    Access, Code, FileRef, Ino, Name, Op, Principal, RequestId, SetAttr, XattrChange,
+    Access, Code, FileRef, Ino, MountSpec, Name, Op, Principal, RequestId, ScratchContent, SetAttr,
+    SyncPolicy, WorkerId, XattrChange,
 };
 
 const DENIED: Result<(), Code> = Err(Code::PermissionDenied);
@@ -274,6 +275,54 @@ fn a_node_changes_its_own_writable_volumes_only() {
             .await
     });
     assert_eq!(hijacked, Err(Code::Stale));
+}
+
+#[test]
+fn a_node_publishes_only_scratch_contents_of_its_own_worker() {
+    let mut scene = Scene::new();
+    let spec = MountSpec {
+        path: "/ml/stage".to_owned(),
+        uri: MountSpec::SCRATCH.to_owned(),
+        options: [].into(),
+        sync: SyncPolicy::Never,
+        credentials: None,
+    };
+    let operator = scene.connect(Principal::Operator);
+    let mount = scene.runtime.block_on(operator.mount(&spec)).unwrap();
+    let thief = scene.grant("thief", "/ml/stage", true);
+    let addresses = ["thief", "victim"].map(|node| scene.start_worker(node).to_string());
+    let mut workers = Vec::new();
+    eventually("both have registered", PATIENCE, || {
+        let report = scene.call(async || operator.admin().report(v1::ReportRequest {}).await);
+        workers = report.unwrap().into_inner().workers;
+        workers.len() == 2
+    });
+    let parent = Ino(scene.resolve(&thief, "/ml/stage").unwrap());
+    let published = addresses.map(|address| {
+        let mut infos = workers.iter().filter_map(|it| it.worker.as_ref());
+        let worker = WorkerId(infos.find(|it| it.address == address).unwrap().id);
+        let publish = Op::Publish {
+            parent,
+            name: Name::new(worker.to_string().into_bytes()).unwrap(),
+            access: Access {
+                mode: 0o644,
+                uid: 0,
+                gid: 0,
+            },
+            content: ScratchContent {
+                worker,
+                mount,
+                id: 7,
+            }
+            .fingerprint(1),
+            mtime_ns: 0,
+            details: forebay_types::Details::default(),
+            replaces: None,
+            key: None,
+        };
+        scene.apply(&thief, publish)
+    });
+    assert_eq!(published, [Ok(()), DENIED]);
 }
 
 #[test]

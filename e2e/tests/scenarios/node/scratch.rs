@@ -5,14 +5,20 @@ use super::{
     writing::{volume_at, write_while_replaced},
     *,
 };
+use crate::releases::run;
 use std::os::unix::fs::MetadataExt as _;
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
 pub(super) fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
+    volumes_with(node, &[])
+}
+
+fn volumes_with<const WORKERS: usize>(node: &Node, options: &[(&str, &str)]) -> [PathBuf; WORKERS] {
+    let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
     let spec = MountSpec {
         path: "/ns/x".to_owned(),
         uri: MountSpec::SCRATCH.to_owned(),
-        options: [].into(),
+        options: options.iter().map(owned).collect(),
         sync: SyncPolicy::Never,
         credentials: None,
     };
@@ -83,6 +89,98 @@ fn files_of_a_lost_tier_keep_their_names_and_fail_until_they_are_overwritten() {
     let answer = program.answer().unwrap();
     assert!(["ESTALE", "ETIMEDOUT"].contains(&&answer[..]), "{answer}");
     program.run("write('file', b'new'); assert open('file').read() == 'new'");
+}
+
+fn lost_files(node: &Node) -> u64 {
+    let ask = async {
+        node.master
+            .admin()
+            .report(forebay_proto::v1::ReportRequest {})
+            .await
+    };
+    let report = node.runtime.block_on(ask).unwrap().into_inner();
+    report.usage.iter().map(|mount| mount.lost_files).sum()
+}
+
+#[test]
+fn a_drain_moves_the_contents_under_readers_and_writers() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    let mut writer = Program::start(&here);
+    writer.run("os.mkdir('d'); write('d/large', b'abc' * 7_000_000); os.link('d/large', 'link')");
+    writer.run("for n in range(50): write(f'd/{n}', b'%d' % n)");
+    writer.run("log = open('log', 'wb', 0); log.write(b'1'); os.fsync(log)");
+    let before = fs::metadata(here.join("link")).unwrap();
+    eventually("the other node sees the files", PATIENCE, || {
+        there.join("log").exists()
+    });
+    let mut reader = Program::start(&there);
+    reader.run("large = open('link', 'rb', 0)");
+
+    let master = node
+        .playground
+        .role("master")
+        .next()
+        .unwrap()
+        .address
+        .as_ref()
+        .unwrap();
+    let drain = || {
+        run(
+            master,
+            &format!("drain {}", node.worker(0).address.as_ref().unwrap()),
+        )
+    };
+    drain();
+    writer.run("log.write(b'2'); log.close()");
+    writer.end();
+    eventually("it holds nothing", PATIENCE, || {
+        names(&node.cache(0, "scratch")).is_empty()
+    });
+    node.signal_worker(0, Signal::KILL);
+
+    reader.run("assert large.read() == b'abc' * 7_000_000");
+    reader.run("assert all(open(f'd/{n}').read() == str(n) for n in range(50))");
+    reader
+        .run("assert open('log').read() == '12' and sorted(os.listdir()) == ['d', 'link', 'log']");
+    let after = fs::metadata(there.join("d/large")).unwrap();
+    assert_eq!(
+        (after.modified().unwrap(), after.nlink()),
+        (before.modified().unwrap(), 2)
+    );
+    assert_eq!(names(&node.cache(1, "scratch")).len(), 52);
+}
+
+#[test]
+fn files_of_a_lost_worker_are_counted_fail_and_can_be_removed() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    Program::start(&here).run("write('a', b'only copy'); write('b', b'only copy')");
+    let mut program = Program::start(&there);
+    program.run("write('c', b'safe')");
+    assert_eq!(lost_files(&node), 0);
+    node.signal_worker(0, Signal::KILL);
+    eventually("they count as lost", 2 * PATIENCE, || {
+        lost_files(&node) == 2
+    });
+    program.send("open('a').read()");
+    assert_eq!(program.answer().as_deref(), Some("ETIMEDOUT"));
+    program.run("os.remove('a'); os.remove('b'); assert open('c').read() == 'safe'");
+    assert_eq!(lost_files(&node), 0);
+}
+
+#[test]
+fn a_quota_counts_the_files_of_all_nodes() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes_with(&node, &[("quota", "3MiB")]);
+    node.await_workers();
+    Program::start(&here).run("os.mkdir('d'); write('d/a', b'a' * 2_000_000)");
+    let mut program = Program::start(&there);
+    program.send("write('b', b'b' * 2_000_000)");
+    assert_eq!(program.answer().as_deref(), Some("EDQUOT"));
+    program.run("os.remove('d/a'); write('b', b'b' * 2_000_000)");
 }
 
 #[test]
