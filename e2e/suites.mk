@@ -47,8 +47,8 @@ scenarios.plain = HADOOP_CLASSPATH="$(TOOLS)/hadoop/current/*" $(SCENARIOS) $(E2
 # The story, and writing, on a cluster without IPv4.
 scenarios.ipv6 = IP_FAMILY=6 $(SCENARIOS) --only story --only writing
 
-# Spark's executors on two nodes run their tasks where the files are cached.
-scenarios.spark = FOREBAY_JAR=$(HADOOP_JAR) $(SCENARIOS) --only spark
+# Spark's executors on two nodes run their tasks where the files are cached, and pass a table on in a scratch Dataset.
+scenarios.spark = FOREBAY_JAR=$(HADOOP_JAR) $(SCENARIOS) $(or $(E2E),--only spark --only scratch)
 
 # The official client accepts the hub of the tests, and pods on two nodes load a real model from it.
 # Downloads the model once.

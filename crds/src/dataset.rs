@@ -95,6 +95,10 @@ use serde::{Deserialize, Serialize};
     .message("write cannot be used with frozen or hf://, which are read-only: write to another Dataset"))]
 #[x_kube(validation = Rule::new("!has(self.isolated) || !self.isolated || !has(self.mounts) || self.mounts.all(m, !m.uri.startsWith('pvc://') && !(has(m.secondary) && m.secondary.uri.startsWith('pvc://')))")
     .message("isolated cannot be used with pvc://, because every worker mounts the claim"))]
+#[x_kube(validation = Rule::new("!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || has(self.write) && has(self.write.quota)")
+    .message("a scratch mount needs a quota: set write, such as {mode: through, quota: 100Gi}"))]
+#[x_kube(validation = Rule::new("!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || !(has(self.isolated) && self.isolated || has(self.provision) || has(self.write) && has(self.write.locks) && self.write.locks == 'cluster')")
+    .message("a scratch mount cannot be used with isolated, provision or write.locks: cluster: give it another Dataset"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.
@@ -284,6 +288,9 @@ pub struct DatasetStatus {
     /// Files that were written in mode `back`, and that the under store does not have yet. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dirty: Option<DirtyStatus>,
+    /// Number of files in scratch mounts whose worker is gone. They cannot be read unless it returns. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_files: Option<u64>,
     /// The mounts that have `frozen` or a `hf://` URI.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revisions: Vec<RevisionStatus>,

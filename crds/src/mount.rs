@@ -1,6 +1,7 @@
 //! Under stores in the directory tree of a Dataset.
 
 use crate::{Auth, Events, Move, OptionValue, Secondary, Store, SyncPolicy, mount_option};
+use forebay_types::MountSpec;
 use forebay_types::mount_option::{EVENTS, FROZEN, MARKERS, STRICT, STRICT_OFF, STRICT_ON};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -24,6 +25,8 @@ use std::collections::BTreeMap;
     .message("frozen needs a listing: remove the option listing"))]
 #[x_kube(validation = Rule::new("!self.uri.startsWith('hf://') || self.uri.matches('^hf://[^/]+/[^/@]') && !self.uri.matches('^hf://((datasets|models)/[^/]*/?$|(dataset|model|spaces|buckets|kernels)/)|@(/|$)')")
     .message("uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"))]
+#[x_kube(validation = Rule::new("self.uri != 'scratch:' || !(has(self.options) || has(self.auth) || has(self.secretRef) || has(self.strict) || has(self.markers) || has(self.frozen) || has(self.events) || has(self.secondary))")
+    .message("a scratch mount has no store: give it only uri and path"))]
 pub struct Mount {
     /// Absolute path at which the under store appears in the Dataset, such as `/models/llama`. A
     /// mount can be inside another one and hides the files at its path. Defaults to `/`.
@@ -34,7 +37,7 @@ pub struct Mount {
     pub path: String,
     /// URI of the under store.
     #[schemars(
-        schema_with = "mount_option::uri",
+        schema_with = "mount_option::mount_uri",
         description = mount_option::uri_description()
     )]
     pub uri: String,
@@ -129,9 +132,17 @@ impl Mount {
         }
     }
 
-    /// That one, and the secondary store if it has one.
+    /// Whether its files exist only on the workers.
+    pub fn is_scratch(&self) -> bool {
+        self.uri == MountSpec::SCRATCH
+    }
+
+    /// That one, and the secondary store if it has one. A scratch mount has none.
     pub fn stores(&self) -> impl Iterator<Item = Store<'_>> {
-        std::iter::once(self.primary()).chain(self.secondary.as_ref().map(Secondary::store))
+        let primary = (!self.is_scratch()).then(|| self.primary());
+        primary
+            .into_iter()
+            .chain(self.secondary.as_ref().map(Secondary::store))
     }
 
     /// Name of the Secret with the token of its webhook.

@@ -6,6 +6,7 @@
 //! involve such an option are in `manifests/default/dataset-policy.yaml`, and again in [`crate::Store::check`].
 
 use crate::schema;
+use forebay_types::MountSpec;
 use forebay_ufs_spec::{
     Authority, DefaultValue, STORES, StoreOption, StoreSpec, ValueType, one_of, spelling,
 };
@@ -137,8 +138,17 @@ pub(crate) fn add_rules(mount: &mut Schema) {
     }
 }
 
-/// The schema of the URI of a mount.
+/// The schema of the URI of a store.
 pub(crate) fn uri(_: &mut SchemaGenerator) -> Schema {
+    uri_or(None)
+}
+
+/// The same for a mount, which need not have a store.
+pub(crate) fn mount_uri(_: &mut SchemaGenerator) -> Schema {
+    uri_or(Some(MountSpec::SCRATCH))
+}
+
+fn uri_or(other: Option<&'static str>) -> Schema {
     let (mut patterns, mut forms) = (Vec::new(), Vec::new());
     for store in stores() {
         let authority = store.authority.map(Authority::pattern);
@@ -146,7 +156,11 @@ pub(crate) fn uri(_: &mut SchemaGenerator) -> Schema {
         patterns.push(format!("{}://{authority}", store.scheme));
         forms.push(store.uri);
     }
-    let rule = format!("self.matches('^({})(/[^?]*)?$')", patterns.join("|"));
+    let mut rule = format!("self.matches('^({})(/[^?]*)?$')", patterns.join("|"));
+    if let Some(other) = other {
+        rule = format!("self == '{other}' || {rule}");
+        forms.push(other);
+    }
     let message = format!("must be {}, without user, password and '?'", one_of(forms));
     let mut schema = schema::text(1280, &rule, &message);
     let stays_inside = Rule::new("!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')")
@@ -238,7 +252,8 @@ pub(crate) fn uri_description() -> String {
     format!(
         "URI of the under store: {}. The prefix is not URL-decoded. After a change, pods read the \
          previous store until the new one is mounted; the cached files of the previous store are \
-         then dropped, unless it becomes `secondary`.",
+         then dropped, unless it becomes `secondary`. `\"scratch:\"` has no store: its files exist only on the workers, and \
+         are deleted with the mount.",
         one_of(forms.iter().map(String::as_str))
     )
 }

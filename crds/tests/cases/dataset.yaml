@@ -38,13 +38,13 @@ spec: {mounts: [{path: /models/, uri: s3://a, secretRef: {name: s}}]}
 refused: "spec.mounts[0].path: must be an absolute path without . and .., such as / or /models/llama"
 spec: {mounts: [{path: /models/.., uri: s3://a, secretRef: {name: s}}]}
 ---
-refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
+refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory, hf://org/model@revision or scratch:, without user, password and '?'"
 spec: {mounts: [{uri: "file:///etc", secretRef: {name: s}}]}
 ---
-refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
+refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory, hf://org/model@revision or scratch:, without user, password and '?'"
 spec: {mounts: [{uri: "s3://key:secret@bucket", secretRef: {name: s}}]}
 ---
-refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
+refused: "spec.mounts[0].uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory, hf://org/model@revision or scratch:, without user, password and '?'"
 spec: {mounts: [{uri: "s3://bucket/a?X-Amz-Signature=1", secretRef: {name: s}}]}
 ---
 accepted: a prefix is literal
@@ -331,3 +331,15 @@ spec: {mounts: [{path: /a, uri: "s3://a", frozen: v1}, {path: /a/b, uri: "s3://b
 ---
 accepted: a frozen mount inside another one, and beside a path that only looks alike
 spec: {mounts: [{uri: "s3://r"}, {path: /a, uri: "s3://a", frozen: v1}, {path: /ab, uri: "s3://b"}]}
+---
+accepted: a mount needs no store
+spec: {mounts: [{uri: "scratch:"}], write: {mode: through, quota: 1Gi}}
+---
+refused: "spec: a scratch mount needs a quota: set write, such as {mode: through, quota: 100Gi}"
+spec: {mounts: [{uri: "scratch:"}], write: {mode: through}}
+---
+refused: "spec: a scratch mount cannot be used with isolated, provision or write.locks: cluster: give it another Dataset"
+spec: {mounts: [{uri: "scratch:"}], write: {mode: through, quota: 1Gi, locks: cluster}}
+---
+refused: "spec.mounts[0]: a scratch mount has no store: give it only uri and path"
+spec: {mounts: [{uri: "scratch:", options: {region: a}}], write: {mode: through, quota: 1Gi}}

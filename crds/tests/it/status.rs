@@ -124,6 +124,7 @@ fn a_dataset() {
             }),
         }],
         dirty: None,
+        lost_files: Some(2),
         opens: Some(OpensStatus::new(4, 3, time())),
         observed_generation: Some(1),
         conditions: conditions(),

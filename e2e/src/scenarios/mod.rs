@@ -32,6 +32,7 @@ mod recovery;
 mod reinstall;
 mod replaced;
 mod rollback;
+mod scratch;
 mod secrets;
 mod sources;
 mod spark;
@@ -108,6 +109,12 @@ pub(crate) const ON_REQUEST: &[Scenario] = &[
         claim: "nine of ten tasks of Spark's second scan run on the node that caches their file",
         shares: false,
         run: spark::run,
+    },
+    Scenario {
+        name: "scratch",
+        claim: "Spark writes a scratch Dataset on two nodes, one is drained, and a second job reads all rows",
+        shares: false,
+        run: scratch::run,
     },
     Scenario {
         name: "distributed",

@@ -28,7 +28,7 @@ macro_rules! reasons {
 reasons! {
     Accepted AccessDenied ApiServerFailed BackupFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
     ClusterNotFound Copying CopyFailed DeleteFailed SourceNotUsable
-    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited
+    DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited FilesLost
     Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MasterDiskFilling MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported

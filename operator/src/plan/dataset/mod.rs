@@ -15,6 +15,7 @@ mod reach;
 mod reclaim;
 mod revision;
 pub mod rewrite;
+mod scratch;
 pub mod status;
 pub mod storage_class;
 #[cfg(test)]
@@ -320,6 +321,7 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
             let failing = status::dirty(dataset, usage).filter(|dirty| dirty.failed > 0);
             let trouble = failing
                 .map(|dirty| (Reason::UploadsFailing, dirty.to_string()))
+                .or_else(|| scratch::trouble(&status::figures(dataset, usage, observed.now)))
                 .or_else(|| {
                     Some((
                         Reason::LimitReached,
@@ -413,6 +415,8 @@ fn mounts(
         }
         let trouble = if observed.is_upgrading && table.contains_key(&wanted.path) {
             Some(Standing::Pending)
+        } else if mount.is_scratch() {
+            scratch::check(dataset, cluster).err()
         } else {
             reach::check(dataset, cluster, mount)
                 .and_then(|()| auth::add(observed, mount, &mut wanted))
@@ -482,6 +486,7 @@ fn implied_options(
     }
     options.extend(cache::options(dataset, cluster));
     options.extend(reach::options(dataset, cluster, mount));
+    options.retain(|name, _| !mount.is_scratch() || name == QUOTA);
     options
 }
 

@@ -79,6 +79,7 @@ pub fn figures(
             since: Time(dirty.since()),
             failed_files: view::sum([dirty.failed]),
         }),
+        lost_files: Some(sum(|u| u.lost_files)).filter(|files| *files > 0),
         under_store: Some(store),
         ..DatasetStatus::default()
     };
