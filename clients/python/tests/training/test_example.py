@@ -19,7 +19,8 @@ pytestmark = pytest.mark.timeout(300)
 
 def test_the_pods_get_every_module_of_the_package():
     listed = re.findall(r"- (src/\S+)", (PACKAGE / "kustomization.yaml").read_text())
-    modules = sorted(PACKAGE.glob("src/**/*.py"))
+    # `forebay.tables` is a program, which the package does not import.
+    modules = sorted(path for path in PACKAGE.glob("src/**/*.py") if path.parent.name != "tables")
     assert sorted(PACKAGE / name for name in listed) == modules
     mounted = re.findall(r"mountPath: /packages/([\w/]+)", (EXAMPLE / "job.yaml").read_text())
     assert {PACKAGE / "src" / name for name in mounted} == {module.parent for module in modules}

@@ -1,0 +1,1 @@
+"""`python -m forebay.tables` lists the files of a table for a warm-up. It has no Python API."""
