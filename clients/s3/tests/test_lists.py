@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
+from subprocess import PIPE
 
 import deltalake
 import fsspec
@@ -207,6 +208,11 @@ def test_mistakes_in_the_command(warehouse: Warehouse, delta: Delta, tmp_path: P
     for target in tmp_path, tmp_path / "fifo", tmp_path / "no/list", read_only, "ftp://a/b":
         message = refusal(bed, *delta.arguments, "--output", target)
         assert message.startswith(f"cannot write {target}")
+    with open("/dev/full", "w") as full:
+        command = [sys.executable, "-m", "forebay.tables", *delta.arguments]
+        done = subprocess.run(command, env=bed.environment | PACKAGE, stdout=full, stderr=PIPE)
+    assert (done.returncode, len(done.stderr.splitlines())) == (1, 1), done.stderr
+    assert "using --option uri=URI" in refusal(bed, "iceberg", "a.b")
     assert "KEY=VALUE" in refusal(bed, *delta.arguments, "--option=secret", status=2)
     assert "--metastore" in refusal(bed, "hive", "a.b", status=2)
     assert "FORMAT" in refusal(bed, status=2)
@@ -223,7 +229,7 @@ def test_a_missing_library_is_named(tmp_path: Path, extra: str) -> None:
     command += ["--metastore=thrift://127.0.0.1:1"] * (extra == "hive")
     done = subprocess.run(command, env=PACKAGE, cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 1
-    assert done.stderr.endswith(f"; install this package with its extra, as forebay[{extra}]\n")
+    assert done.stderr.endswith(f"run pip install './clients/python[{extra}]'\n")
 
 
 def test_the_job_of_the_example_lists_14_days(warehouse: Warehouse, tmp_path: Path) -> None:

@@ -3,7 +3,6 @@
 
 import argparse
 import logging
-import signal
 import sys
 from typing import NoReturn
 
@@ -100,17 +99,15 @@ def _files(arguments: argparse.Namespace) -> set[str]:
 
         return hive.files(arguments.table, arguments.where, options, arguments.metastore)
     except ImportError as error:
-        extra = f"forebay[{arguments.format}]"
-        raise TableError(f"{error}; install this package with its extra, as {extra}") from error
+        command = f"pip install './clients/python[{arguments.format}]'"
+        raise TableError(f"{error}; in a checkout of Forebay, run {command}") from error
 
 
 def _run(arguments: argparse.Namespace) -> None:
     lines = locations.lines(_files(arguments), arguments.relative_to)
     content = "".join(f"{line}\n" for line in lines).encode()
     if arguments.output is None:
-        # End quietly if the reader is `head`.
-        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-        sys.stdout.buffer.write(content)
+        output.show(content)
     else:
         outcome = "written" if output.replace(arguments.output, content) else "unchanged"
         print(f"{arguments.output}: {len(lines)} files, {outcome}")

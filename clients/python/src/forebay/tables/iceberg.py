@@ -40,7 +40,12 @@ def files(
 def _open(name: str, options: Mapping[str, str], catalog: str | None) -> Table:
     if "/" in name or name.endswith(".metadata.json"):
         return StaticTable.from_metadata(name, dict(options))
-    return load_catalog(catalog, **options).load_table(name)
+    try:
+        found = load_catalog(catalog, **options)
+    except ValueError as error:
+        # PyIceberg names the flag of its own command.
+        raise ValueError(str(error).replace("--uri", "--option uri=URI")) from error
+    return found.load_table(name)
 
 
 def _having(content: DataFileContent, entries: Sequence[ManifestEntry]) -> list[ManifestEntry]:

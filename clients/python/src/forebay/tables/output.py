@@ -5,6 +5,8 @@ A warm-up unpins the files that its list lacks, so it must never see a part of o
 
 import os
 import shutil
+import signal
+import sys
 import uuid
 from contextlib import suppress
 
@@ -17,6 +19,17 @@ from .errors import TableError, explained
 
 # With these, a file appears only when it is complete.
 _ATOMIC_SCHEMES = ("forebay", "s3")
+
+
+def show(content: bytes) -> None:
+    # End quietly if the reader is `head`.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    # A failed `sys.stdout` would be flushed and reported again when Python exits.
+    with (
+        explained("write to standard output", "use --output"),
+        open(sys.stdout.fileno(), "wb", closefd=False) as stream,
+    ):
+        stream.write(content)
 
 
 def replace(target: str, content: bytes) -> bool:
