@@ -104,10 +104,10 @@ def s3a(service: Service, bucket: str = "") -> dict[str, str]:
     }
 
 
-def recipes(language: str) -> list[str]:
-    """Returns the blocks of code in docs/clients/engines.md."""
-    page = (REPOSITORY / "docs/clients/engines.md").read_text()
-    return re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+def recipes(language: str, page: str = "clients/engines.md") -> list[str]:
+    """Returns the blocks of code in a page of the manual."""
+    text = (REPOSITORY / "docs" / page).read_text()
+    return re.findall(rf"^```{language}\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
 
 
 def digest(content: bytes) -> str:

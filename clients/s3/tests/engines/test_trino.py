@@ -1,12 +1,9 @@
 """Trino with its own S3 client, unmodified, on the gateway (`make test-s3 ENGINE=trino`)."""
 
-import http.client
-import json
 import os
-from contextlib import closing
 from pathlib import Path
-from urllib.parse import urlsplit
 
+import statements
 from formats import Delta, Parquet
 from lake import Lake, duckdb_on, recipes
 from testbed import Service
@@ -64,16 +61,7 @@ class Trino:
         )
 
     def sql(self, query: str) -> list[list[object]]:
-        rows, request = [], ("POST", "/v1/statement", query.encode())
-        with closing(http.client.HTTPConnection(self._address)) as connection:
-            while True:
-                connection.request(*request, {"X-Trino-User": "test"})
-                page = json.load(connection.getresponse())
-                assert "error" not in page, json.dumps(page["error"], indent=1)
-                rows += page.get("data", [])
-                if "nextUri" not in page:
-                    return rows
-                request = "GET", urlsplit(page["nextUri"]).path, None
+        return statements.run(self._address, "Trino", query)
 
 
 def test_tables_are_written_and_read_only_once(lake: Lake, minio: str) -> None:
