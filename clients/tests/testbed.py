@@ -125,12 +125,21 @@ class Testbed:
         self._local([self.mount_point(claim), store], options, cache)
 
     def gateway(
-        self, buckets: dict[str, str | Path], *options: str, cache: str = "1GiB", claim: str = ""
+        self,
+        buckets: dict[str, str | Path],
+        *options: str,
+        cache: str = "1GiB",
+        claim: str = "",
+        http: str = "",
     ) -> Gateway:
-        """Serves stores as buckets with `forebay local`. With a claim, also mounts them there."""
+        """Serves stores as buckets with `forebay local`. With a claim, also mounts them there.
+
+        `http` is an address for its metrics.
+        """
         point = [self.mount_point(claim)] if claim else []
         stores = [f"{bucket}={store}" for bucket, store in buckets.items()]
-        server = self._local([*point, *stores, "--s3=127.0.0.1:0"], options, cache)
+        metrics = [f"--http={http}"] if http else []
+        server = self._local([*point, *stores, "--s3=127.0.0.1:0", *metrics], options, cache)
         endpoint = re.search(r"^AWS_ENDPOINT_URL_S3=(.*)", server.output, re.MULTILINE)[1]
         return Gateway(endpoint, *key_in(server.output), process=server.process)
 

@@ -26,6 +26,8 @@ TURNS ?= 3
 # Runs the command that follows it, which may start with variables.
 MEASURE = FOREBAY_BIN=$(MEASURED) PYTHONPATH=clients/tests:e2e/tests/benchmarks \
 	$(if $(AGAINST),python3 -B -m against --turns=$(TURNS) $(if $(AGAINST_PATH),other,$(AGAINST)) $(AGAINST_PROGRAM) env)
+# The arguments of benchmarks that start both programs themselves.
+OTHER_PROGRAM = $(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST)))
 
 # The prerequisites of benchmarks in Python, and of those in Rust.
 FOR_PYTHON = $(AGAINST_PROGRAM) $(if $(PROGRAM),$(MEASURED),build)
@@ -115,7 +117,12 @@ bench.tpcds.run = $(MEASURE) TPCDS_GENERATOR=$(TOOLS)/tpcds $(TPC) --suite TPC-D
 # The other program runs in the same process, so TURNS does not apply.
 bench.tables.needs = $(FOR_PYTHON) tool-s3-clients tool-s3a hadoop-jar
 bench.tables.run = FOREBAY_BIN=$(MEASURED) FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B clients/s3/tests/benchmarks/tables.py \
-	$(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST))) $(BENCH)
+	$(OTHER_PROGRAM) $(BENCH)
+
+#: tenants         DuckDB on 20 wide tables during refreshes; BENCH="--tenants 4 --seconds 20"
+# The other program runs in the same process, so TURNS does not apply.
+bench.tenants.needs = $(FOR_PYTHON) tool-s3-clients
+bench.tenants.run = FOREBAY_BIN=$(MEASURED) $(S3_PYTHON) -B -m tenants $(OTHER_PROGRAM) $(BENCH)
 
 #: python          the sampler against no hints, and fsspec against open
 bench.python.needs = $(FOR_PYTHON) deps-optimized python-env
