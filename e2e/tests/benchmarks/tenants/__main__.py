@@ -33,7 +33,7 @@ def parse() -> argparse.Namespace:
         ("--cache-mib", count, 256, "size of the cache"),
         ("--clients", count, 8, "queries that can run at once"),
         ("--rate", positive, 8, "queries per second of all clients, if they keep up"),
-        ("--seconds", positive, 80, "of queries on each source"),
+        ("--seconds", positive, 70, "of queries on each source"),
         ("--refresh-seconds", positive, 10, "between two refreshes"),
         ("--head-start", float, 0, "seconds from the list of a refresh to its publication"),
     ):
