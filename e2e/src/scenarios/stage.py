@@ -10,7 +10,8 @@ TABLE = "forebay://stage/rows"
 spark = SparkSession.builder.getOrCreate()
 if sys.argv[1] == "write":
     numbers = spark.range(0, 100_000, numPartitions=8).rdd
-    numbers.map(lambda row: (row.id, socket.gethostname())).toDF(["id", "host"]).write.parquet(TABLE)
+    rows = numbers.map(lambda row: (row.id, socket.gethostname()))
+    rows.toDF(["id", "host"]).write.parquet(TABLE)
 found = spark.read.parquet(TABLE).selectExpr("count(*)", "sum(id)", "count(distinct host)").first()
 print("rows, sum, writers:", *found)
 spark.stop()

@@ -1123,15 +1123,16 @@ spec:
                           self in ['auto', 'never', 'always'] ||
                           self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                     uri:
-                      description: "URI of the under store: `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, `hdfs://namenode:8020/directory`, `pvc://claim/directory` or `hf://org/model@revision`. The prefix is not URL-decoded. After a change, pods read the previous store until the new one is mounted; the cached files of the previous store are then dropped, unless it becomes `secondary`."
+                      description: "URI of the under store: `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, `hdfs://namenode:8020/directory`, `pvc://claim/directory` or `hf://org/model@revision`. The prefix is not URL-decoded. After a change, pods read the previous store until the new one is mounted; the cached files of the previous store are then dropped, unless it becomes `secondary`. `\"scratch:\"` has no store: its files exist only on the workers, and are deleted with the mount."
                       maxLength: 1280
                       type: string
                       x-kubernetes-validations:
                       - message: >-
                           must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix,
-                          hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without
-                          user, password and '?'
+                          hdfs://namenode:8020/directory, pvc://claim/directory, hf://org/model@revision or
+                          scratch:, without user, password and '?'
                         rule: >-
+                          self == 'scratch:' ||
                           self.matches('^(s3://[A-Za-z0-9._-]{1,255}|gs://[A-Za-z0-9._-]{1,255}|az://[A-Za-z0-9._-]{1,255}|hdfs://[A-Za-z0-9.,_:-]{1,255}|pvc://[A-Za-z0-9.-]{1,255}|hf://[A-Za-z0-9._-]{1,255})(/[^?]*)?$')
                       - message: must have no empty name, . or .. in its path
                         rule: "!self.matches('^(pvc|hf)://.*(//|/[.][.]?(/|$))')"
@@ -1190,6 +1191,11 @@ spec:
                       uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and
                       /DIRECTORY may follow
                     rule: "!self.uri.startsWith('hf://') || self.uri.matches('^hf://[^/]+/[^/@]') && !self.uri.matches('^hf://((datasets|models)/[^/]*/?$|(dataset|model|spaces|buckets|kernels)/)|@(/|$)')"
+                  - message: "a scratch mount has no store: give it only uri and path"
+                    rule: >-
+                      self.uri != 'scratch:' || !(has(self.options) || has(self.auth) ||
+                      has(self.secretRef) || has(self.strict) || has(self.markers) || has(self.frozen) ||
+                      has(self.events) || has(self.secondary))
                 maxItems: 64
                 minItems: 1
                 type: array
@@ -1298,6 +1304,10 @@ spec:
               rule: "!has(self.write) || !has(self.mounts) || self.mounts.all(m, !has(m.frozen) && !m.uri.startsWith('hf://'))"
             - message: isolated cannot be used with pvc://, because every worker mounts the claim
               rule: "!has(self.isolated) || !self.isolated || !has(self.mounts) || self.mounts.all(m, !m.uri.startsWith('pvc://') && !(has(m.secondary) && m.secondary.uri.startsWith('pvc://')))"
+            - message: "a scratch mount needs a quota: set write, such as {mode: through, quota: 100Gi}"
+              rule: "!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || has(self.write) && has(self.write.quota)"
+            - message: "a scratch mount cannot be used with isolated, provision or write.locks: cluster: give it another Dataset"
+              rule: "!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || !(has(self.isolated) && self.isolated || has(self.provision) || has(self.write) && has(self.write.locks) && self.write.locks == 'cluster')"
           status:
             default:
               observedGeneration: -1
@@ -1443,6 +1453,12 @@ spec:
                   - state
                   type: object
                 type: array
+              lostFiles:
+                description: >-
+                  Number of files in scratch mounts whose worker is gone. They cannot be read
+                  unless it returns. Absent if there are none.
+                minimum: 0.0
+                type: integer
               move:
                 description: The mounts that have `move`.
                 items:

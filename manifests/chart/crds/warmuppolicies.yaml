@@ -80,6 +80,16 @@ spec:
                 x-kubernetes-validations:
                 - message: "cannot be changed: create another WarmupPolicy"
                   rule: self == oldSelf
+              fileList:
+                description: "Loads only the files that this text file in the Dataset names, such as `lists/hot.txt`: one on each line, relative to the root of the Dataset or as a URI of its store. With `follow`, each change of the list is loaded, and files that have left it are released. Defaults to all files."
+                maxLength: 1024
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a path relative to the root of the Dataset, without . and .., such as
+                    lists/hot.txt
+                  rule: self.matches('^[^/]+(/[^/]+)*$') && !self.matches('(^|/)[.][.]?(/|$)')
               follow:
                 description: "Whether to go on after a run: loads new files as the `sync` setting of their mount finds them, and every hour releases pinned files that have become older than `newerThan`. Defaults to false."
                 type: boolean

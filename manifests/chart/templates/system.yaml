@@ -803,7 +803,7 @@ spec:
       in variables.isTrue))
     message: 'a mount can have only one of auth, secretRef and the option anonymous:
       true'
-  - expression: has(object.spec.auth) || variables.mounts.all(m, m.hasAuth || m.uri.matches('^(hdfs|pvc|hf)://')
+  - expression: has(object.spec.auth) || variables.mounts.all(m, m.hasAuth || m.uri.matches('^((hdfs|pvc|hf)://|scratch:)')
       || m.options.?anonymous.orValue(false) in variables.isTrue)
     message: each bucket requires auth, in its mount or for the whole Dataset
   variables:
