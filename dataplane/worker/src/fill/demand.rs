@@ -183,7 +183,7 @@ impl FillHandle {
             }
         };
         let footer = size.saturating_sub(FOOTER);
-        let wanted = if has_pieces && read.start >= footer {
+        let wanted = if has_pieces && pattern == Pattern::Observed && read.start >= footer {
             footer..size
         } else {
             read.clone()
