@@ -7,6 +7,7 @@ use super::{
     context::JobContext,
     dispatch::{Copies, Dispatch, Ended, WINDOW},
     marks::Marks,
+    partial::PartialFiles,
     progress::Progress,
 };
 use crate::{
@@ -190,6 +191,7 @@ impl Load {
             lanes: HashMap::new(),
             waiting: VecDeque::new(),
             progress: Progress::default(),
+            partial: PartialFiles::default(),
             pins: HashMap::new(),
             marks: Marks::default(),
         };
@@ -215,7 +217,7 @@ impl Load {
                 Some(event) = happened.recv() => running.happened(event),
                 _ = tick.tick() => {
                     running.give_up_the_dead(); running.follow_trail();
-                    report(running.progress.take());
+                    report(running.take_progress());
                 }
             }
         }
@@ -235,6 +237,7 @@ struct Running<'a> {
     /// Found, but not yet dispatched.
     waiting: VecDeque<Ino>,
     progress: Progress,
+    partial: PartialFiles,
     marks: Marks,
     /// Loaded files to pin, by worker; sent in batches.
     pins: HashMap<WorkerId, Vec<FileId>>,
@@ -265,6 +268,17 @@ impl Running<'_> {
             }
             Found::Failed(dir, error) => self.fail(dir, error.code, &error.message),
         }
+    }
+
+    /// The next report, with the loaded parts of large files.
+    fn take_progress(&mut self) -> v1::JobProgress {
+        self.partial.refresh(&self.load.context.fleet);
+        let copies = self.load.copies.of(self.dispatch.live());
+        let mut progress = self.progress.take();
+        progress.bytes_done = progress
+            .bytes_done
+            .saturating_add(self.partial.bytes(copies));
+        progress
     }
 
     /// Counts what an earlier leader has loaded, and says how far this load has come.
@@ -323,6 +337,8 @@ impl Running<'_> {
                 is_broadcast: order.is_spread && order.file.size() > BROADCAST_SIZE,
                 ..v1::LoadFile::default()
             };
+            let file = order.file.clone();
+            self.partial.sent(&file, self.dispatch.worker(lane));
             // The channel has room for a whole window, so it is full or closed only after the stream has ended.
             if self.lane(lane).requests.try_send(request).is_err() {
                 self.lost(lane, "the stream has ended");
@@ -338,6 +354,7 @@ impl Running<'_> {
         } in ended
         {
             self.marks.ended(file.id.ino);
+            self.partial.ended(file.id.ino);
             for _ in 0..times {
                 match &result {
                     Ok(cached_before) => {

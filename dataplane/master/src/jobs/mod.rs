@@ -8,6 +8,7 @@ mod hand_over;
 pub(crate) mod load;
 pub(crate) mod location;
 mod marks;
+mod partial;
 pub(crate) mod pin;
 pub(crate) mod progress;
 pub(crate) mod replicate;
