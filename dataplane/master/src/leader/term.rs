@@ -22,7 +22,7 @@ use forebay_namespace::{
     jobs::{Context, moves::Moves},
     keys::change::KeyChanges,
     mounts::{Mounts, OpenUnderStore, Opened},
-    ports::{Journal as _, Levels as _},
+    ports::Journal as _,
     start::Start,
     sync::events::Events,
     term::Term,
@@ -113,7 +113,7 @@ impl MasterContext {
             !founded,
         );
         let upgrade = Arc::new(upgrade);
-        if founded && let Err(why) = upgrade.raise(Level::HIGHEST).await {
+        if founded && let Err(why) = upgrade.raise_silently(Level::HIGHEST).await {
             tracing::warn!(%why, "the new cluster starts at the lowest feature level");
         }
         if meta.level() >= Level::V0_4 && meta.is_new()? {

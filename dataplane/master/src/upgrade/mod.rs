@@ -86,6 +86,19 @@ impl Upgrade {
         processes
     }
 
+    /// Raises the level without a message about older versions. Returns whether it was lower.
+    pub(crate) async fn raise_silently(&self, wanted: Level) -> Result<bool> {
+        let _turn = self.hold().await;
+        if self.level() >= wanted {
+            return Ok(false);
+        }
+        if let Some(why) = obstacle(&self.survey().await, wanted) {
+            return Err(Error::new(Code::UpgradePending, why));
+        }
+        self.proposer.raise_level(wanted).await?;
+        Ok(true)
+    }
+
     /// Raises the level as far as a command needs it, and proposes that.
     pub(crate) async fn propose(&self, command: Command) -> Result<()> {
         self.raise(command.level()).await?;
@@ -96,18 +109,12 @@ impl Upgrade {
 #[tonic::async_trait]
 impl Levels for Upgrade {
     async fn raise(&self, wanted: Level) -> Result<()> {
-        let _turn = self.hold().await;
-        if self.level() >= wanted {
-            return Ok(());
+        if self.raise_silently(wanted).await? {
+            tracing::info!(
+                level = wanted.0,
+                "raised the feature level: older versions can no longer open this cluster"
+            );
         }
-        if let Some(why) = obstacle(&self.survey().await, wanted) {
-            return Err(Error::new(Code::UpgradePending, why));
-        }
-        self.proposer.raise_level(wanted).await?;
-        tracing::info!(
-            level = wanted.0,
-            "raised the feature level: older versions can no longer open this cluster"
-        );
         Ok(())
     }
 
