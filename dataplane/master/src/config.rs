@@ -4,7 +4,7 @@ use crate::raft::node_id;
 use forebay_config::MasterConfig;
 use forebay_namespace::mounts::check_path;
 use forebay_service::config::ConfigError;
-use forebay_types::ByteSize;
+use forebay_types::{ByteSize, Code};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The least memory that a master works with.
@@ -46,6 +46,14 @@ pub fn validate(config: &MasterConfig) -> Result<(), ConfigError> {
         }
     }
     Ok(())
+}
+
+/// An invalid URI or option is an error of the configuration, which no restart cures.
+pub(crate) fn refused_mount(error: forebay_namespace::error::Error) -> anyhow::Error {
+    match error.code {
+        Code::InvalidArgument => ConfigError(error.message).into(),
+        _ => error.into(),
+    }
 }
 
 fn validate_peers(config: &MasterConfig) -> Result<(), ConfigError> {

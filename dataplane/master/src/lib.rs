@@ -130,7 +130,8 @@ impl Master {
             } else {
                 Unreachable::Tolerate
             };
-            let opened = mounts::open(&config.mounts, &under_stores, unreachable).await?;
+            let opened = mounts::open(&config.mounts, &under_stores, unreachable).await;
+            let opened = opened.map_err(config::refused_mount)?;
             recovery::restored::take_over(&config, dialer, shutdown).await?;
             let (data_dir, stored) = open_data_dir(config.clone()).await?;
             // Bound early: a port in use is reported before the journal is opened.

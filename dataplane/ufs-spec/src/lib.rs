@@ -9,6 +9,7 @@ mod events;
 mod option;
 mod store;
 
+pub mod advice;
 pub mod azure;
 pub mod claim;
 pub mod gcs;

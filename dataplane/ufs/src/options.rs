@@ -2,7 +2,11 @@
 
 use crate::error::{Error, Result};
 use forebay_types::{Code, Quotas, mount_option::parse_mode};
-use forebay_ufs_spec::{DefaultValue, EventSource, StoreOption, StoreSpec, ValueType, one_of};
+use forebay_ufs_spec::{
+    DefaultValue, EventSource, StoreOption, StoreSpec, ValueType,
+    advice::{instead_of, nearest_option},
+    one_of,
+};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The values of a mount's options, with defaults. Reading an option in another way than it is
@@ -149,8 +153,14 @@ impl Value {
 
 fn unknown(store: &StoreSpec, key: &str) -> Error {
     let known = one_of(store.options.iter().map(|option| option.key));
-    let (key, scheme) = (key.escape_debug(), store.scheme);
-    let text = format!("unknown option '{key}' for {scheme}: use one of {known}");
+    let nearest = || nearest_option(store, key).map(|nearest| format!("did you mean '{nearest}'?"));
+    let advice = instead_of(key).map(str::to_owned).or_else(nearest);
+    let advice = advice.unwrap_or_else(|| format!("use one of {known}"));
+    let text = format!(
+        "unknown option '{}' for {}: {advice}",
+        key.escape_debug(),
+        store.scheme
+    );
     Error::new(Code::InvalidArgument, text)
 }
 
@@ -190,9 +200,12 @@ mod tests {
         for (pair, expected) in [
             (
                 ("regoin", "x"),
-                "unknown option 'regoin' for s3: use one of endpoint, region,",
+                "unknown option 'regoin' for s3: did you mean 'region'?",
             ),
-            (("account", "x"), "unknown option 'account' for s3"),
+            (
+                ("account", "x"),
+                "unknown option 'account' for s3: use one of endpoint, region,",
+            ),
             (("path_style", "yes"), "use true or false"),
             (("connections", "0"), "from 1 to 10000"),
             (("connections", "many"), "'many'"),
