@@ -518,7 +518,7 @@ async fn open_stores(
         let refuse = |error: forebay_ufs::Error| {
             // Our own messages name a remedy, those of libraries and the system do not.
             let advice = if error.source.is_some() {
-                advice(error.code)
+                advice(&error)
             } else {
                 ""
             };
@@ -563,8 +563,12 @@ fn timed_out(limit: Duration) -> forebay_ufs::Error {
     forebay_ufs::Error::new(Code::Timeout, text)
 }
 
-fn advice(code: Code) -> &'static str {
-    match code {
+fn advice(error: &forebay_ufs::Error) -> &'static str {
+    // How rustls describes an answer in plain HTTP.
+    if forebay_types::error::chain(error).contains("InvalidContentType") {
+        return ": the endpoint does not use TLS: write it with http://";
+    }
+    match error.code {
         Code::PermissionDenied => ": check the credentials and what they may do",
         Code::NotFound | Code::NotDirectory => ": check the name in the URI",
         Code::InvalidArgument | Code::Unsupported => ": check the URI and the options",

@@ -68,8 +68,14 @@ impl Location {
             )));
         }
         if !form.accepts(authority) {
+            let names_host = authority.contains(':') && store.option("endpoint").is_some();
+            let advice = if names_host {
+                ", and give the host in the option endpoint"
+            } else {
+                ""
+            };
             return Err(invalid(format!(
-                "invalid {} name '{}' in '{}': use {}",
+                "invalid {} name '{}' in '{}': use {}{advice}",
                 form.noun,
                 authority.escape_debug(),
                 shown(uri),

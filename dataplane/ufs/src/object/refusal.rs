@@ -121,7 +121,10 @@ impl Refusal<'_> {
                 Operation::Write => (Code::NotFound, Retry::Never, said()),
                 Operation::Stat => (Code::NotFound, Retry::Never, "no such object".to_owned()),
                 Operation::List => {
-                    let why = format!("{}: check that the endpoint is an object store", said());
+                    let why = format!(
+                        "{}: check that the endpoint is an object store, without the bucket in its path",
+                        said()
+                    );
                     (Code::NotFound, Retry::Never, why)
                 }
             },
