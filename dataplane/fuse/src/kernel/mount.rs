@@ -209,6 +209,8 @@ pub fn unmount(mount_point: &Path) -> io::Result<bool> {
     match rustix::mount::unmount(mount_point, UnmountFlags::empty()) {
         Ok(()) | Err(Errno::INVAL | Errno::NOENT) => Ok(false),
         Err(Errno::BUSY) => detach(mount_point).map(|()| true),
+        // The kernel checks the privilege before it looks for the mount.
+        Err(Errno::PERM) if MountTable::read()?.at(mount_point).is_none() => Ok(false),
         Err(Errno::PERM) => helper(mount_point),
         Err(error) => Err(error.into()),
     }
