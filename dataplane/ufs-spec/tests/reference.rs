@@ -1,10 +1,40 @@
 //! `docs/reference/options.md` is written from the declarations.
 
-use forebay_types::Level;
 use forebay_ufs_spec::{DefaultValue, STORES, StoreOption, StoreSpec, ValueType};
 use std::{cmp::Reverse, collections::BTreeMap, env, fmt::Write as _, fs};
 
 const PAGE: &str = "../../docs/reference/options.md";
+
+/// The fields of a Dataset that stand for options. `mounts[]` is short for an entry of `spec.mounts`.
+const FIELDS: [(&str, &str); 22] = [
+    ("cache_max_replicas", "spec.cache.replicas.max"),
+    ("cache_media", "spec.cache.media"),
+    ("cache_min_replicas", "spec.cache.replicas.min"),
+    ("cache_quota", "spec.cache.quota"),
+    ("cache_rules", "spec.cache.rules"),
+    ("copies", "spec.write.copies"),
+    ("events", "mounts[].events"),
+    ("frozen", "mounts[].frozen"),
+    ("isolated", "spec.isolated"),
+    ("live", "spec.write.live"),
+    ("locks", "spec.write.locks"),
+    ("markers", "mounts[].markers"),
+    ("move_bandwidth", "mounts[].move.bandwidth"),
+    (
+        "move_delete_source_after",
+        "mounts[].move.deleteSourceAfter",
+    ),
+    ("move_include", "mounts[].move.include"),
+    ("move_older_than", "mounts[].move.olderThan"),
+    ("move_to", "mounts[].move.to"),
+    ("quota", "spec.write.quota"),
+    ("readers", "spec.write.readers"),
+    ("secondary", "mounts[].secondary"),
+    ("strict", "mounts[].strict"),
+    ("write", "spec.write.mode"),
+];
+/// Options that Forebay sets by itself for a Dataset.
+const AUTOMATIC: [&str; 4] = ["cache_root", "claim_path", "commit", "networks"];
 
 const HEAD: &str = "\
 # Options of under stores
@@ -13,7 +43,8 @@ const HEAD: &str = "\
 
 Set options with `--option [PATH:]KEY=VALUE`, or with `options` of a mount in a configuration file.
 A Dataset spells them in camelCase, such as `pathStyle`, and takes numbers and `true` or `false`
-with or without quotes.
+with or without quotes. For some options, it has a field of its own instead, which the description
+names.
 
 Mounts of every under store have the option `sync`: when cached metadata is compared with the store.
 Its values are `auto`, `never`, `always` and intervals such as `500ms`, `5min` or `1h30m`. The
@@ -28,6 +59,8 @@ On the command line and in files, these mean the same as the spellings on this p
 - a URI that ends in `/*`. Any other `*` is refused, unless the URI ends in `/`.
 
 `--option` also applies to the mounts of `--config`, and overrides their options.
+
+After an upgrade, a new option may need a [feature level](../operate/upgrade.md#feature-levels).
 
 Credentials are environment variables, or keys of the Secret of a Dataset. Each store has its own
 options, and the shared ones at the end of this page.
@@ -47,6 +80,16 @@ fn the_page_describes_every_store_and_option() {
         fs::read_to_string(PAGE).unwrap_or_default() == page,
         "docs/reference/options.md is not up to date: run make t CRATE=ufs-spec UPDATE_DOCS=1"
     );
+}
+
+/// How a Dataset sets an option, if not in `options`.
+fn in_datasets(option: &StoreOption) -> String {
+    match FIELDS.iter().find(|(key, _)| *key == option.key) {
+        _ if option.datasets => String::new(),
+        Some((_, field)) => format!(" (in a Dataset: `{field}`)"),
+        None if AUTOMATIC.contains(&option.key) => " (in a Dataset: set automatically)".to_owned(),
+        None => " (not available in Datasets)".to_owned(),
+    }
 }
 
 fn section(store: &StoreSpec) -> String {
@@ -113,25 +156,15 @@ fn table(options: &[&StoreOption]) -> String {
     }
     let mut text = "\n| Option | Description | Values | Default |\n|---|---|---|---|\n".to_owned();
     for option in options {
-        let only_outside = if option.datasets {
-            ""
-        } else {
-            " (not in Datasets)"
-        };
+        let in_datasets = in_datasets(option);
         let default = match option.default {
             DefaultValue::Value(value) => format!("`{value}`"),
             DefaultValue::Described(text) => text.to_owned(),
         };
-        let since = match option.level {
-            Level::BASE => String::new(),
-            level => {
-                format!(" (needs [feature level](../operate/upgrade.md#feature-levels) {level})")
-            }
-        };
         let (key, help, values) = (option.key, option.help, values(option.value));
         let _ = writeln!(
             text,
-            "| `{key}` | {help}{only_outside}{since} | {values} | {default} |"
+            "| `{key}` | {help}{in_datasets} | {values} | {default} |"
         );
     }
     text
