@@ -75,6 +75,13 @@ use serde::{Deserialize, Serialize};
         description = "Reason of the condition Ready."
     ),
     printcolumn(
+        name = "Byte hits",
+        type_ = "string",
+        json_path = ".status.summary.byteHits",
+        description = "Share of the bytes read that did not come from an under store.",
+        priority = 1
+    ),
+    printcolumn(
         name = "Hits",
         type_ = "string",
         json_path = ".status.summary.hits",
@@ -375,11 +382,14 @@ impl CacheStatus {
 #[serde(rename_all = "camelCase")]
 #[schemars(inline)]
 pub struct OpensStatus {
+    /// Share of the bytes read that did not come from an under store, in percent and rounded down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    byte_hit_percent: Option<Percent>,
     /// Number of opens.
     pub count: u64,
     /// Number of opens that found the whole file in the cache of the node.
     pub hits: u64,
-    /// Share of hits in percent, rounded down. Absent before the first open.
+    /// Share of the opens that were hits, in percent and rounded down. Absent before the first open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     hit_percent: Option<Percent>,
     /// When these figures last changed. Absent before the first open.
@@ -391,11 +401,28 @@ impl OpensStatus {
     /// `hits` of `count` opens, as of `now`.
     pub fn new(count: u64, hits: u64, now: Time) -> OpensStatus {
         OpensStatus {
+            byte_hit_percent: None,
             count,
             hits,
             hit_percent: Percent::of(hits, count),
             last_update_time: (count > 0).then_some(now),
         }
+    }
+
+    /// Adds how many bytes were read, and how many were fetched from under stores for that.
+    #[must_use]
+    pub fn with_bytes(self, read: u64, missed: u64) -> OpensStatus {
+        OpensStatus {
+            byte_hit_percent: Percent::of(read.saturating_sub(missed), read),
+            ..self
+        }
+    }
+
+    /// Whether the two differ at most in their time.
+    pub fn has_figures_of(&self, other: &OpensStatus) -> bool {
+        self.count == other.count
+            && self.hits == other.hits
+            && self.byte_hit_percent == other.byte_hit_percent
     }
 }
 
@@ -412,6 +439,9 @@ pub struct DatasetSummary {
     /// directories have been listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cached: Option<String>,
+    /// Share of the bytes read that did not come from an under store, such as `99%`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub byte_hits: Option<String>,
     /// Share of opens that found the whole file in the cache of the node, such as `99%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hits: Option<String>,
@@ -430,7 +460,9 @@ impl DatasetSummary {
             None => Quantity::rounded(cache.unique_bytes),
         };
         let hits = status.opens.as_ref().and_then(|opens| opens.hit_percent);
+        let byte_hits = status.opens.as_ref().and_then(|it| it.byte_hit_percent);
         DatasetSummary {
+            byte_hits: byte_hits.map(|percent| percent.to_string()),
             size: status.under_store.as_ref().map(size),
             cached: status.cache.as_ref().map(cached),
             hits: hits.map(|percent| percent.to_string()),

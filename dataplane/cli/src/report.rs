@@ -31,6 +31,8 @@ fn sum(report: &ReportResponse) -> WorkerCounters {
         add(&mut sum.bytes_from_cache, c.bytes_from_cache);
         add(&mut sum.bytes_from_peers, c.bytes_from_peers);
         add(&mut sum.bytes_from_ufs, c.bytes_from_ufs);
+        add(&mut sum.bytes_read, c.bytes_read);
+        add(&mut sum.bytes_missed, c.bytes_missed);
         add(&mut sum.opens_whole, c.opens_whole);
         add(&mut sum.opens_partial, c.opens_partial);
         add(&mut sum.opens_absent, c.opens_absent);
@@ -131,11 +133,16 @@ fn print(report: &ReportResponse) {
     let c = sum(report);
     let (whole, opens) = hits(&c);
     println!(
-        "hit ratio   {} of {opens} opens found the whole file in the cache",
+        "hit ratio   {} of the bytes read, {} of {opens} opens",
+        output::percent(c.bytes_read.saturating_sub(c.bytes_missed), c.bytes_read),
         output::percent(whole, opens)
     );
     println!(
-        "from cache  {} (without passthrough reads, which only the kernel sees)",
+        "read        {} (each open of a completely cached file counts with its size)",
+        output::size(c.bytes_read)
+    );
+    println!(
+        "from cache  {} (with read-ahead, and without those opens)",
         output::size(c.bytes_from_cache)
     );
     println!("from peers  {}", output::size(c.bytes_from_peers));
@@ -164,11 +171,12 @@ fn print_mounts(report: &ReportResponse) {
             "CACHED",
             "CACHED %",
             "COPIES",
+            "BYTE HITS",
             "OPENS",
-            "HITS",
+            "OPEN HITS",
             "LAST SYNC",
         ],
-        &[1, 2, 3, 4, 5, 6, 7, 8],
+        &[1, 2, 3, 4, 5, 6, 7, 8, 9],
     );
     for (mount, usage) in usages(report) {
         mounts.add_row([
@@ -179,6 +187,10 @@ fn print_mounts(report: &ReportResponse) {
             &output::size(usage.unique_bytes),
             &output::percent(usage.unique_bytes, usage.bytes),
             &output::size(usage.cached_bytes),
+            &output::percent(
+                usage.bytes_read.saturating_sub(usage.bytes_missed),
+                usage.bytes_read,
+            ),
             &usage.opens.to_string(),
             &output::percent(usage.opens_whole, usage.opens),
             &output::time(usage.last_sync_ns),
@@ -301,10 +313,18 @@ fn ratio(part: u64, whole: u64) -> Option<f64> {
     (whole > 0).then(|| part as f64 / whole as f64)
 }
 
+/// The share of the bytes read that did not come from an under store.
+fn byte_hit_ratio(read: u64, missed: u64) -> Option<f64> {
+    ratio(read.saturating_sub(missed), read)
+}
+
 fn json(report: &ReportResponse) -> serde_json::Value {
     let counters = |c: &WorkerCounters| {
         let (whole, opens) = hits(c);
         serde_json::json!({
+            "bytes_read": c.bytes_read,
+            "bytes_missed": c.bytes_missed,
+            "byte_hit_ratio": byte_hit_ratio(c.bytes_read, c.bytes_missed),
             "bytes_from_cache": c.bytes_from_cache,
             "bytes_from_peers": c.bytes_from_peers,
             "bytes_from_ufs": c.bytes_from_ufs,
@@ -379,6 +399,9 @@ fn json(report: &ReportResponse) -> serde_json::Value {
             "cached_bytes": usage.cached_bytes,
             "unique_bytes": usage.unique_bytes,
             "cached_share": ratio(usage.unique_bytes, usage.bytes),
+            "bytes_read": usage.bytes_read,
+            "bytes_missed": usage.bytes_missed,
+            "byte_hit_ratio": byte_hit_ratio(usage.bytes_read, usage.bytes_missed),
             "opens": usage.opens,
             "opens_whole": usage.opens_whole,
             "hit_ratio": ratio(usage.opens_whole, usage.opens),

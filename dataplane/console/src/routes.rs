@@ -6,7 +6,7 @@ use crate::{
         actions::{self, Action},
         datasets,
         explain::explain,
-        files, usage, workers,
+        files, masters, usage, workers,
     },
     pages,
     query::Query,
@@ -32,6 +32,7 @@ pub const ROUTES: &[(&str, &str)] = &[
     ("GET", "/search"),
     ("GET", "/explain"),
     ("GET", "/workers"),
+    ("GET", "/masters"),
     ("GET", "/jobs"),
     ("GET", "/usage"),
     ("GET", "/usage.csv"),
@@ -45,6 +46,7 @@ pub const ROUTES: &[(&str, &str)] = &[
     ("GET", "/api/v1/explain"),
     ("GET", "/api/v1/top"),
     ("GET", "/api/v1/workers"),
+    ("GET", "/api/v1/masters"),
     ("GET", "/api/v1/jobs"),
     ("GET", "/api/v1/usage"),
     ("POST", "/api/v1/sync"),
@@ -108,7 +110,7 @@ async fn answer(backend: &dyn Backend, request: &Parts) -> Result<Response<Strin
     let name = path.strip_prefix(API).unwrap_or(&path[1..]);
     if matches!(
         name,
-        "search" | "top" | "workers" | "jobs" | "usage" | "usage.csv"
+        "search" | "top" | "workers" | "masters" | "jobs" | "usage" | "usage.csv"
     ) {
         scope.clusters.retain(Cluster::counts);
     }
@@ -133,6 +135,7 @@ async fn answer(backend: &dyn Backend, request: &Parts) -> Result<Response<Strin
             pages::explain(view)
         }),
         "workers" => form.of(&workers::list(scope, query).await?, pages::workers),
+        "masters" => form.of(&masters::members(scope, query).await?, pages::masters),
         "jobs" => form.of(&workers::jobs(scope, query).await?, pages::jobs),
         "usage" => form.of(&usage::usage(scope, query).await?, pages::usage),
         "usage.csv" => text("text/csv", usage::csv(scope, query).await?),
@@ -211,7 +214,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_cluster_without_a_leader_is_named_if_it_has_datasets_and_skipped_if_not() {
-        for route in ["/workers", "/jobs", "/usage", "/search", "/api/v1/top"] {
+        for route in [
+            "/workers",
+            "/masters",
+            "/jobs",
+            "/usage",
+            "/search",
+            "/api/v1/top",
+        ] {
             assert_eq!(get(0, route).await.status(), StatusCode::OK, "{route}");
             assert!(
                 get(1, route)

@@ -16,6 +16,10 @@ struct Counters {
     heads: u64,
     lists: u64,
     writes: u64,
+    #[serde(default)]
+    bytes_read: u64,
+    #[serde(default)]
+    bytes_missed: u64,
 }
 
 /// One page of a list.
@@ -161,6 +165,14 @@ pub struct TopRow {
 pub struct WorkerRow {
     pub name: String,
     pub cluster: String,
+    /// Without Kubernetes, the host name. Empty if it is unknown.
+    #[serde(default)]
+    pub node: String,
+    #[serde(default)]
+    pub address: String,
+    /// Empty if the worker does not answer, or is older than version 0.5.
+    #[serde(default)]
+    pub version: String,
     pub state: String,
     pub tiers: Vec<TierRow>,
     pub scrub: String,
@@ -170,8 +182,20 @@ pub struct WorkerRow {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct MasterRow {
+    pub id: u64,
+    pub cluster: String,
+    pub state: String,
+    /// `leader`, `follower` or `learner`.
+    pub role: String,
+    pub address: String,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TierRow {
     pub medium: String,
+    #[serde(default)]
+    pub dir: String,
     pub used_bytes: u64,
     pub quota_bytes: u64,
     pub fault: String,

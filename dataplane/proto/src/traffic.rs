@@ -5,7 +5,7 @@ use std::{iter::Sum, ops::AddAssign};
 
 impl Traffic {
     /// The counters in the order of their field numbers, as the masters store them.
-    pub fn counts(&self) -> [u64; 9] {
+    pub fn counts(&self) -> [u64; 11] {
         let Traffic {
             opens,
             opens_whole,
@@ -16,6 +16,8 @@ impl Traffic {
             heads,
             lists,
             writes,
+            bytes_read,
+            bytes_missed,
         } = *self;
         [
             opens,
@@ -27,6 +29,8 @@ impl Traffic {
             heads,
             lists,
             writes,
+            bytes_read,
+            bytes_missed,
         ]
     }
 
@@ -43,6 +47,8 @@ impl Traffic {
             heads,
             lists,
             writes,
+            bytes_read,
+            bytes_missed,
         ] = std::array::from_fn(|_| counts.next().unwrap_or(0));
         Traffic {
             opens,
@@ -54,6 +60,8 @@ impl Traffic {
             heads,
             lists,
             writes,
+            bytes_read,
+            bytes_missed,
         }
     }
 
@@ -61,6 +69,11 @@ impl Traffic {
     #[must_use]
     pub fn since(&self, earlier: &Traffic) -> Traffic {
         self.combine(earlier, u64::saturating_sub)
+    }
+
+    /// The bytes that were read and did not come from the under store. Read-ahead that nobody has used lowers it.
+    pub fn bytes_hit(&self) -> u64 {
+        self.bytes_read.saturating_sub(self.bytes_missed)
     }
 
     /// All requests to the under store.

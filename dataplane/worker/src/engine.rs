@@ -179,10 +179,7 @@ impl Engine {
             .filter(|fill| Arc::ptr_eq(fill.file(), file));
         self.sources
             .count_use(file_ref, Use::Open { is_whole: whole });
-        if whole {
-            self.metrics.opens_whole.inc();
-            self.metrics.bytes_opened_whole.inc_by(file.size());
-        } else {
+        if !whole {
             let opens = match cached {
                 0 => &self.metrics.opens_absent,
                 _ => &self.metrics.opens_partial,
@@ -309,10 +306,18 @@ impl Engine {
         }) {
             self.store.request(file);
         }
-        match leased.fill(&self.filler) {
-            Some(fill) => fill.ensure(range, Access::LOCAL).await,
-            None => Ok(Ensured::Present),
+        let Some(fill) = leased.fill(&self.filler) else {
+            return Ok(Ensured::Present);
+        };
+        let length = range
+            .end
+            .min(leased.file_ref.size())
+            .saturating_sub(range.start);
+        let ensured = fill.ensure(range, Access::LOCAL).await?;
+        if ensured == Ensured::Present {
+            self.sources.count_read(leased.file_ref.mount, length);
         }
+        Ok(ensured)
     }
 
     /// Reads bytes, bypassing the cache.
@@ -336,7 +341,9 @@ impl Engine {
         let fetching = self.clone().fetch(Arc::new(file_ref.clone()), range);
         let task = AbortOnDropHandle::new(self.disk.spawn(fetching));
         let stopped = |_| Error::new(Code::Unavailable, "the worker is stopping");
-        task.await.map_err(stopped)?
+        let bytes = task.await.map_err(stopped)??;
+        self.sources.count_read(file_ref.mount, length);
+        Ok(bytes)
     }
 
     async fn fetch(self: Arc<Self>, file: Arc<FileRef>, range: Range<u64>) -> Result<Bytes> {
@@ -380,12 +387,12 @@ impl Engine {
         if let Some(leased) = self.leases.get(owner, lease)
             && let Some(file) = leased.file()
         {
-            self.sources.count_use(
-                &leased.file_ref,
-                Use::Open {
-                    is_whole: file.is_whole(),
-                },
-            );
+            let is_whole = file.is_whole();
+            self.sources
+                .count_use(&leased.file_ref, Use::Open { is_whole });
+            if !is_whole {
+                self.metrics.opens_partial.inc();
+            }
             self.store.record_use(file);
         }
     }

@@ -85,6 +85,8 @@ impl Engine {
             self.store.request(file);
             self.sources.count_use(&file_ref, Use::Load);
         }
+        let activity = &self.sources.activity;
+        let _running = load.is_requested.then(|| activity.start_load(file_ref.id));
         let fill = self.filler.join(file, &file_ref);
         let mut has_children = matches!(load.reach, Reach::Tree { .. }) && !file_ref.is_isolated;
         for Range { mut start, end } in load

@@ -53,6 +53,11 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
+    - description: Share of the bytes read that did not come from an under store.
+      jsonPath: .status.summary.byteHits
+      name: Byte hits
+      priority: 1
+      type: string
     - description: Share of opens that found their file in the cache of the node.
       jsonPath: .status.summary.hits
       name: Hits
@@ -1525,12 +1530,21 @@ spec:
                   How pods have opened files since the workers started. Updated every ten minutes
                   at most; the metrics of the masters are current.
                 properties:
+                  byteHitPercent:
+                    description: >-
+                      Share of the bytes read that did not come from an under store, in percent and
+                      rounded down.
+                    maximum: 100.0
+                    minimum: 0.0
+                    type: integer
                   count:
                     description: Number of opens.
                     minimum: 0.0
                     type: integer
                   hitPercent:
-                    description: Share of hits in percent, rounded down. Absent before the first open.
+                    description: >-
+                      Share of the opens that were hits, in percent and rounded down. Absent before
+                      the first open.
                     maximum: 100.0
                     minimum: 0.0
                     type: integer
@@ -1607,6 +1621,9 @@ spec:
               summary:
                 description: "Summary for `kubectl get`. Its format may change: programs should read the other fields."
                 properties:
+                  byteHits:
+                    description: Share of the bytes read that did not come from an under store, such as `99%`.
+                    type: string
                   cached:
                     description: >-
                       Cached share of the Dataset, such as `96%`, or cached bytes, such as `12.4Gi`,

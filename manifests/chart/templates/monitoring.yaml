@@ -28,7 +28,8 @@ data:
         {"id": 4, "type": "stat", "title": "Hit ratio", "gridPos": {"x": 18, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(rate(forebay_dataset_hits_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval]))"}]},
+           {"refId": "A", "instant": true, "legendFormat": "of bytes", "expr": "clamp_min(1 - sum(rate(forebay_dataset_missed_bytes_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval])) / sum(rate(forebay_dataset_read_bytes_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval])), 0)"},
+           {"refId": "B", "instant": true, "legendFormat": "of opens", "expr": "sum(rate(forebay_dataset_hits_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{app_kubernetes_io_instance=~\"$cluster\"}[$__rate_interval]))"}]},
         {"id": 5, "type": "timeseries", "title": "Bytes", "gridPos": {"x": 0, "y": 4, "w": 12, "h": 8},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "Bps", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
@@ -105,7 +106,8 @@ data:
         {"id": 4, "type": "stat", "title": "Hit ratio", "gridPos": {"x": 18, "y": 0, "w": 6, "h": 4},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "instant": true, "legendFormat": "", "expr": "sum(rate(forebay_dataset_hits_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval]))"}]},
+           {"refId": "A", "instant": true, "legendFormat": "of bytes", "expr": "clamp_min(1 - sum(rate(forebay_dataset_missed_bytes_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum(rate(forebay_dataset_read_bytes_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])), 0)"},
+           {"refId": "B", "instant": true, "legendFormat": "of opens", "expr": "sum(rate(forebay_dataset_hits_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum(rate(forebay_dataset_opens_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval]))"}]},
         {"id": 5, "type": "timeseries", "title": "Bytes", "gridPos": {"x": 0, "y": 4, "w": 12, "h": 8},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "Bps", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
@@ -126,7 +128,8 @@ data:
         {"id": 8, "type": "timeseries", "title": "Hit ratio by Dataset", "gridPos": {"x": 12, "y": 12, "w": 12, "h": 8},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [
-           {"refId": "A", "legendFormat": "{{ "{{" }}namespace}}/{{ "{{" }}dataset}}", "expr": "sum by (namespace, dataset) (rate(forebay_dataset_hits_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum by (namespace, dataset) (rate(forebay_dataset_opens_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval]))"}]},
+           {"refId": "A", "legendFormat": "{{ "{{" }}namespace}}/{{ "{{" }}dataset}}, of bytes", "expr": "clamp_min(1 - sum by (namespace, dataset) (rate(forebay_dataset_missed_bytes_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum by (namespace, dataset) (rate(forebay_dataset_read_bytes_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])), 0)"},
+           {"refId": "B", "legendFormat": "{{ "{{" }}namespace}}/{{ "{{" }}dataset}}, of opens", "expr": "sum by (namespace, dataset) (rate(forebay_dataset_hits_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval])) / sum by (namespace, dataset) (rate(forebay_dataset_opens_total{namespace=~\"$namespace\", dataset=~\"$dataset\"}[$__rate_interval]))"}]},
         {"id": 9, "type": "timeseries", "title": "Cached by Dataset", "gridPos": {"x": 0, "y": 20, "w": 12, "h": 8},
          "datasource": {"type": "prometheus", "uid": "${datasource}"}, "fieldConfig": {"defaults": {"unit": "bytes", "min": 0, "color": {"mode": "palette-classic"}}},
          "targets": [

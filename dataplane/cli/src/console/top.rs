@@ -45,8 +45,8 @@ pub(super) async fn run(
                 if is_terminal { CLEAR } else { "" },
                 output::time(now.time_ns)
             );
-            print("DATASET", &datasets, seconds, 7);
-            print("WORKER", &workers, seconds, 7);
+            print("DATASET", &datasets, seconds, 8);
+            print("WORKER", &workers, seconds, 8);
             print("FILE", &files, seconds, 3);
         }
         before = now;
@@ -79,18 +79,20 @@ fn print(first: &str, rows: &[TopRow], seconds: f64, columns: usize) {
         first,
         "OPENS",
         "OPENED",
-        "HITS",
+        "BYTE HITS",
+        "OPEN HITS",
         "FROM PEERS",
         "FROM STORE",
         "REQUESTS",
     ];
-    let mut table = output::table(&header[..columns], &[1, 2, 3, 4, 5, 6]);
+    let mut table = output::table(&header[..columns], &[1, 2, 3, 4, 5, 6, 7]);
     let rate = |total: u64| (total as f64 / seconds).ceil() as u64;
     for TopRow { name, traffic } in rows {
         let cells = [
             name.clone(),
             count(rate(traffic.opens)),
             size(rate(traffic.bytes_opened)),
+            percent(traffic.bytes_hit(), traffic.bytes_read),
             percent(traffic.opens_whole, traffic.opens),
             size(rate(traffic.bytes_from_peers)),
             size(rate(traffic.bytes_from_store)),

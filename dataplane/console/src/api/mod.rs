@@ -4,6 +4,7 @@ pub(crate) mod actions;
 pub(crate) mod datasets;
 pub(crate) mod explain;
 pub(crate) mod files;
+pub(crate) mod masters;
 mod problems;
 mod selection;
 mod snapshot;

@@ -147,6 +147,7 @@ impl<'a> Snapshot<'a> {
             mounts,
             with_history: detail == Detail::History,
             with_workers: detail == Detail::Workers,
+            with_masters: false,
         };
         self.activity = self
             .cluster

@@ -204,16 +204,14 @@ pub(crate) async fn csv(scope: &Scope, query: &Query) -> Result<String> {
         ));
     }
     let mut text = "date,namespace,dataset,opens,hits,bytes_opened,bytes_from_peers,bytes_from_store,gets,heads,lists,writes,\
-        cached_byte_hours,spent_dollars,saved_at_most_dollars\r\n".to_owned();
+        cached_byte_hours,spent_dollars,saved_at_most_dollars,bytes_read,bytes_missed\r\n".to_owned();
     for cluster in &scope.clusters {
         each_day(cluster, first, |day, at, row| {
             let [namespace, name] = [&cluster.datasets[at].namespace, &cluster.datasets[at].name]
                 .map(|text| cell(text));
-            let counts = row
-                .traffic
-                .counts()
-                .map(|count| count.to_string())
-                .join(",");
+            // New columns come last.
+            let [counts @ .., read, missed] = row.traffic.counts().map(|count| count.to_string());
+            let counts = counts.join(",");
             let (hours, spent, saved) = (
                 row.cached_byte_hours,
                 row.spent_dollars,
@@ -222,7 +220,7 @@ pub(crate) async fn csv(scope: &Scope, query: &Query) -> Result<String> {
             // Writing to a string cannot fail.
             let _ = write!(
                 text,
-                "{},{namespace},{name},{counts},{hours},{spent:.6},{saved:.6}\r\n",
+                "{},{namespace},{name},{counts},{hours},{spent:.6},{saved:.6},{read},{missed}\r\n",
                 date(day)
             );
         })

@@ -76,16 +76,23 @@ pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<WorkerRow
             };
             let tiers = report.tiers.into_iter().map(|tier| TierRow {
                 medium: shown(tier.medium.as_bytes()),
+                dir: shown(tier.dir.as_bytes()),
                 used_bytes: tier.used,
                 quota_bytes: tier.quota,
                 fault: shown(tier.fault.as_bytes()),
             });
+            let facts = active.and_then(|it| it.facts.as_ref());
+            let node = active.map(|it| &it.node).filter(|node| !node.is_empty());
+            let node = node.or(facts.map(|it| &it.host_name));
             rows.push(WorkerRow {
                 name,
+                node: node.map_or_else(String::new, |node| shown(node.as_bytes())),
+                address: shown(worker.address.as_bytes()),
+                version: facts.map_or_else(String::new, |it| shown(it.version.as_bytes())),
                 cluster: snapshot.cluster.name.clone(),
                 state: state.to_owned(),
                 tiers: tiers.collect(),
-                scrub: match active.and_then(|it| it.facts.as_ref()) {
+                scrub: match facts {
                     Some(facts) if facts.is_scrubbing => "running".to_owned(),
                     Some(facts) => format!("{} passes", facts.scrubs),
                     None => "unknown".to_owned(),

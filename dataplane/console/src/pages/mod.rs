@@ -10,8 +10,8 @@ use crate::{
         format::{count, dollars, percent, size},
     },
     views::{
-        DatasetDetails, DatasetRow, Explained, Files, JobRow, Minute, Overview, Paged, Usage,
-        WorkerRow,
+        DatasetDetails, DatasetRow, Explained, Files, JobRow, MasterRow, Minute, Overview, Paged,
+        Usage, WorkerRow,
     },
 };
 use chart::Chart;
@@ -37,11 +37,13 @@ pub(crate) fn refusal(status: StatusCode, message: &str) -> Markup {
 /// The tiles and charts of the last hour, after a tile about the cache.
 fn last_hour(cached: &Markup, history: &[Minute]) -> Markup {
     let hour: Traffic = history.iter().map(|minute| minute.traffic).sum();
+    let read = format!("of {} read, last hour", size(hour.bytes_read));
+    let opens = format!("of {} opens found the whole file", count(hour.opens));
     html! {
         div.tiles {
             (cached)
-            (tile("Hit ratio", &percent(hour.opens_whole, hour.opens), &format!("of {} opens, last hour", count(hour.opens))))
-            (tile("Opened", &size(hour.bytes_opened), "sizes of these files"))
+            (tile("Byte hits", &percent(hour.bytes_hit(), hour.bytes_read), &read))
+            (tile("Open hits", &percent(hour.opens_whole, hour.opens), &opens))
             (tile("From stores", &size(hour.bytes_from_store), &format!("in {} requests", count(hour.requests()))))
         }
         (chart::traffic(history))
@@ -201,6 +203,17 @@ pub(crate) fn workers(view: &Paged<WorkerRow>, query: &Query) -> Markup {
         true,
         &html! { h1 { "Workers" } },
         &html! { (table(&tables::workers(&view.rows), empty)) (pager(view, query)) },
+    )
+}
+
+pub(crate) fn masters(view: &Paged<MasterRow>, query: &Query) -> Markup {
+    let empty =
+        "No masters to show. On Kubernetes, they show in the namespace of their CacheCluster.";
+    page(
+        "Masters",
+        true,
+        &html! { h1 { "Masters" } },
+        &html! { (table(&tables::masters(&view.rows), empty)) (pager(view, query)) },
     )
 }
 

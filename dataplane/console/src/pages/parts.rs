@@ -7,11 +7,12 @@ use crate::{
 };
 use maud::{DOCTYPE, Markup, html};
 
-const SECTIONS: [(&str, &str); 6] = [
+const SECTIONS: [(&str, &str); 7] = [
     ("Overview", "./"),
     ("Datasets", "datasets"),
     ("Files", "files"),
     ("Workers", "workers"),
+    ("Masters", "masters"),
     ("Jobs", "jobs"),
     ("Usage", "usage"),
 ];

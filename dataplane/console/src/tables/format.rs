@@ -59,13 +59,7 @@ pub fn date(day: u32) -> String {
 
 /// Bytes from the cache of the reader's node (at most), from other workers, and from the store.
 pub fn sources(traffic: &Traffic) -> [u64; 3] {
-    let (peers, store) = (traffic.bytes_from_peers, traffic.bytes_from_store);
-    [
-        traffic
-            .bytes_opened
-            .saturating_sub(peers)
-            .saturating_sub(store),
-        peers,
-        store,
-    ]
+    let peers = traffic.bytes_from_peers;
+    let node = traffic.bytes_hit().saturating_sub(peers);
+    [node, peers, traffic.bytes_from_store]
 }

@@ -4,7 +4,7 @@ pub mod format;
 
 use crate::{
     scope::Pod,
-    views::{DatasetRow, FileRow, JobRow, Prediction, Unread, UsageRow, WorkerRow},
+    views::{DatasetRow, FileRow, JobRow, MasterRow, Prediction, Unread, UsageRow, WorkerRow},
 };
 use format::{ago, count, dollars, percent, size};
 
@@ -77,7 +77,8 @@ pub(crate) fn datasets(rows: &[DatasetRow]) -> Table {
             "Cached",
             "Size",
             "Files",
-            "Hit ratio",
+            "Byte hits",
+            "Open hits",
             "Opened",
             "From store",
         ],
@@ -97,6 +98,7 @@ pub(crate) fn datasets(rows: &[DatasetRow]) -> Table {
                 meter(row.unique_bytes, row.bytes),
                 number(size(row.bytes) + more),
                 number(count(row.files) + more),
+                number(percent(row.traffic.bytes_hit(), row.traffic.bytes_read)),
                 number(percent(row.traffic.opens_whole, row.traffic.opens)),
                 number(size(row.traffic.bytes_opened)),
                 number(size(row.traffic.bytes_from_store)),
@@ -155,9 +157,11 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
     table(
         [
             "Worker",
+            "Node",
             "State",
             "Tiers",
-            "Hit ratio",
+            "Byte hits",
+            "Open hits",
             "From peers",
             "From store",
             "Scrub",
@@ -167,17 +171,26 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
             let tiers = || row.tiers.iter();
             let notes = tiers().map(|it| {
                 format!(
-                    "{} {} of {} {}",
+                    "{} {}: {} of {} {}",
                     it.medium,
+                    it.dir,
                     size(it.used_bytes),
                     size(it.quota_bytes),
                     it.fault
                 )
             });
+            let version = match row.version.as_str() {
+                "" => "unknown version".to_owned(),
+                version => format!("version {version}"),
+            };
             [
                 Cell {
-                    notes: vec![row.cluster.clone()],
+                    notes: vec![row.cluster.clone(), version],
                     ..text(&row.name)
+                },
+                Cell {
+                    notes: vec![row.address.clone()],
+                    ..text(&row.node)
                 },
                 cell(Style::State, &row.state),
                 Cell {
@@ -187,6 +200,7 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
                         tiers().map(|it| it.quota_bytes).sum(),
                     )
                 },
+                number(percent(row.traffic.bytes_hit(), row.traffic.bytes_read)),
                 number(percent(row.traffic.opens_whole, row.traffic.opens)),
                 number(size(row.traffic.bytes_from_peers)),
                 number(size(row.traffic.bytes_from_store)),
@@ -197,6 +211,20 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
             ]
         },
     )
+}
+
+pub(crate) fn masters(rows: &[MasterRow]) -> Table {
+    table(["Master", "State", "Role", "Address"], rows, |row| {
+        [
+            Cell {
+                notes: vec![row.cluster.clone()],
+                ..text(row.id.to_string())
+            },
+            cell(Style::State, &row.state),
+            text(&row.role),
+            cell(Style::Code, &row.address),
+        ]
+    })
 }
 
 pub(crate) fn jobs(rows: &[JobRow]) -> Table {

@@ -32,6 +32,8 @@ pub(crate) struct DatasetMetrics {
     store_heads: Family<Dataset, Counter>,
     store_lists: Family<Dataset, Counter>,
     store_writes: Family<Dataset, Counter>,
+    read_bytes: Family<Dataset, Counter>,
+    missed_bytes: Family<Dataset, Counter>,
     files: Family<Dataset, Gauge>,
     size_bytes: Family<Dataset, Gauge>,
     cached_bytes: Family<Dataset, Gauge>,
@@ -40,6 +42,11 @@ pub(crate) struct DatasetMetrics {
 impl DatasetMetrics {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let r = registry.sub_registry_with_prefix("forebay_dataset");
+        let help = "Bytes that programs have read; an open of a completely cached file counts with its size";
+        r.register("read_bytes", help, self.read_bytes.clone());
+        let help =
+            "Bytes received from under stores for readers, with read-ahead and without loads";
+        r.register("missed_bytes", help, self.missed_bytes.clone());
         let help = "Files opened";
         r.register("opens", help, self.opens.clone());
         let help = "Opened files that were completely cached on the node of the reader";
@@ -67,7 +74,7 @@ impl DatasetMetrics {
     }
 
     /// In the order of [`Traffic::counts`].
-    fn counters(&self) -> [&Family<Dataset, Counter>; 9] {
+    fn counters(&self) -> [&Family<Dataset, Counter>; 11] {
         [
             &self.opens,
             &self.hits,
@@ -78,6 +85,8 @@ impl DatasetMetrics {
             &self.store_heads,
             &self.store_lists,
             &self.store_writes,
+            &self.read_bytes,
+            &self.missed_bytes,
         ]
     }
 

@@ -122,7 +122,12 @@ impl Insight for InsightService {
     ) -> Result<Response<v1::ActivityResponse>, Status> {
         self.metrics.call("Activity");
         let term = self.leadership.confirmed_term().await?;
-        Ok(Response::new(activity(&term, request.into_inner()).await?))
+        let with_masters = request.get_ref().with_masters;
+        let mut answer = activity(&term, request.into_inner()).await?;
+        if with_masters {
+            answer.unreachable_masters = self.leadership.unreachable_members().await;
+        }
+        Ok(Response::new(answer))
     }
 
     async fn daily_usage(

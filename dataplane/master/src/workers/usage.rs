@@ -49,6 +49,8 @@ pub(crate) struct ReportedUsage {
     most: u64,
     opens: u64,
     opens_whole: u64,
+    bytes_read: u64,
+    bytes_missed: u64,
     at_cache_limit: bool,
     at_pin_limit: bool,
     dirty: Vec<v1::DirtyFiles>,
@@ -65,6 +67,9 @@ impl ReportedUsage {
         add(&mut self.home, counters.home_bytes);
         add(&mut self.opens, counters.opens);
         add(&mut self.opens_whole, counters.opens_whole);
+        let traffic = counters.traffic.unwrap_or_default();
+        add(&mut self.bytes_read, traffic.bytes_read);
+        add(&mut self.bytes_missed, traffic.bytes_missed);
         self.at_cache_limit |= counters.at_cache_limit;
         self.at_pin_limit |= counters.at_pin_limit;
         self.dirty.extend_from_slice(&counters.dirty);
@@ -103,6 +108,8 @@ impl ReportedUsage {
             unique_bytes: unique.min(self.cached).min(usage.bytes),
             opens: self.opens,
             opens_whole: self.opens_whole,
+            bytes_read: self.bytes_read,
+            bytes_missed: self.bytes_missed,
             holders: holders.collect(),
             at_cache_limit: self.at_cache_limit,
             at_pin_limit: self.at_pin_limit,

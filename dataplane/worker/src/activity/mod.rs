@@ -8,12 +8,15 @@ use forebay_cache::{
     policy::{Entry, Request, Role},
 };
 use forebay_proto::v1::{InspectResponse, Traffic};
-use forebay_types::{FileRef, MountId, page::in_blocks};
+use forebay_types::{FileId, FileRef, MountId, page::in_blocks};
 use forebay_ufs::{Meter, SecondariesInUse};
 use hot::HotFiles;
 use parking_lot::Mutex;
 use sample::Sample;
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::{BTreeMap, HashMap, hash_map},
+    time::Instant,
+};
 
 /// Who wants a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,8 +41,28 @@ pub(crate) struct Activity {
 struct State {
     mounts: BTreeMap<MountId, Traffic>,
     bytes_opened_whole: BTreeMap<u32, u64>,
+    /// The number of requested loads that are running for each file.
+    loads: HashMap<FileId, usize>,
     hot: HotFiles,
     sample: Option<Sample>,
+}
+
+/// While it exists, what the under store sends of a file is no miss.
+pub(crate) struct RunningLoad<'a> {
+    activity: &'a Activity,
+    file: FileId,
+}
+
+impl Drop for RunningLoad<'_> {
+    fn drop(&mut self) {
+        let mut state = self.activity.state.lock();
+        if let hash_map::Entry::Occupied(mut loads) = state.loads.entry(self.file) {
+            *loads.get_mut() -= 1;
+            if *loads.get() == 0 {
+                loads.remove();
+            }
+        }
+    }
 }
 
 impl Activity {
@@ -65,6 +88,7 @@ impl Activity {
             if is_whole {
                 let bytes = state.bytes_opened_whole.entry(file.mount.0).or_default();
                 *bytes = bytes.saturating_add(file.size());
+                traffic.bytes_read = traffic.bytes_read.saturating_add(file.size());
             }
             state.hot.count(file.id.ino);
         }
@@ -91,6 +115,30 @@ impl Activity {
             .entry(mount)
             .or_default()
             .bytes_from_peers += bytes;
+    }
+
+    pub(crate) fn read(&self, mount: MountId, bytes: u64) {
+        let mut state = self.state.lock();
+        let traffic = state.mounts.entry(mount).or_default();
+        traffic.bytes_read = traffic.bytes_read.saturating_add(bytes);
+    }
+
+    pub(crate) fn start_load(&self, file: FileId) -> RunningLoad<'_> {
+        *self.state.lock().loads.entry(file).or_default() += 1;
+        RunningLoad {
+            activity: self,
+            file,
+        }
+    }
+
+    /// Counts bytes from the under store. Returns whether they are a miss.
+    pub(crate) fn received_from_store(&self, file: &FileRef, bytes: u64) -> bool {
+        let mut state = self.state.lock();
+        let is_miss = !state.loads.contains_key(&file.id);
+        if is_miss {
+            state.mounts.entry(file.mount).or_default().bytes_missed += bytes;
+        }
+        is_miss
     }
 
     /// The traffic of the mounts that still exist.

@@ -153,13 +153,16 @@ impl WorkerData for WorkerService {
                 None
             };
         let engine = self.engine.clone();
+        // Otherwise the node of the reader has a worker, which counts its opens and reads.
+        let is_for_program = reach == Reach::Peers && !request.cached_only;
+        let mount = file.mount;
         let stream = if request.cached_only {
             let stream = ReadStream::cached(engine, file, range).await;
             stream.map_err(|error| status(error.code, error.message))?
         } else {
             if range.start == 0 && !request.is_continued {
-                // Otherwise the node of the reader has no worker that would count the open.
-                let by = if reach == Reach::Peers {
+                let by = if is_for_program {
+                    engine.metrics.opens_absent.inc();
                     Use::Open { is_whole: false }
                 } else {
                     Use::Peer
@@ -168,10 +171,16 @@ impl WorkerData for WorkerService {
             }
             ReadStream::new(engine, file, range, reach, !request.is_continued).await
         };
+        let engine = self.engine.clone();
         let pieces = stream.pieces().map(move |piece| {
             let _member = &member;
             match piece {
-                Ok(data) => Ok(ReadResponse { data }),
+                Ok(data) => {
+                    if is_for_program {
+                        engine.sources.count_read(mount, data.len() as u64);
+                    }
+                    Ok(ReadResponse { data })
+                }
                 Err(Error { code, message, .. }) => Err(status(code, message)),
             }
         });

@@ -146,10 +146,9 @@ impl Connection {
             }
             Some(Call::Reuse(reuse)) => {
                 for (mount, bytes) in reuse.streamed {
-                    self.session
-                        .engine
-                        .sources
-                        .count_from_peers(MountId(mount), bytes);
+                    let sources = &self.session.engine.sources;
+                    sources.count_from_peers(MountId(mount), bytes);
+                    sources.count_read(MountId(mount), bytes);
                 }
                 for lease in reuse.leases {
                     self.session.reuse(LeaseId(lease));

@@ -28,6 +28,10 @@ pub struct Metrics {
     pub socket_calls: Counter,
     /// Bytes received from under stores.
     pub bytes_from_ufs: Counter,
+    /// Bytes that programs have read, with all of each completely cached file that they opened.
+    pub bytes_read: Counter,
+    /// Bytes received from under stores for readers, with read-ahead.
+    pub bytes_missed: Counter,
     /// Opens of completely cached files.
     pub opens_whole: Counter,
     /// Opens of partly cached files.
@@ -68,8 +72,18 @@ impl Metrics {
             worker.register_with_unit(name, help, Unit::Bytes, counter.clone());
         };
         bytes(
+            "read",
+            "Bytes that programs have read; an open of a completely cached file counts with its size",
+            &self.bytes_read,
+        );
+        bytes(
+            "missed",
+            "Bytes received from under stores for readers, with read-ahead and without loads",
+            &self.bytes_missed,
+        );
+        bytes(
             "from_cache",
-            "Bytes served from the cache",
+            "Bytes served from the cache, also right after read-ahead has fetched them",
             &self.bytes_from_cache,
         );
         bytes(
@@ -173,6 +187,8 @@ impl Metrics {
             corrupt_pages: cache.corrupt_pages,
             uncached_reads: self.uncached_reads.get(),
             pages_from_cache: self.pages_from_cache.get(),
+            bytes_read: self.bytes_read.get(),
+            bytes_missed: self.bytes_missed.get(),
         }
     }
 }

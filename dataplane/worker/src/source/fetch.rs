@@ -149,12 +149,9 @@ impl Fetch {
                         Step::Peer(..) => self
                             .sources
                             .count_from_peers(self.file.mount, bytes.len() as u64),
-                        Step::Origin => drop(
-                            self.sources
-                                .metrics
-                                .bytes_from_ufs
-                                .inc_by(bytes.len() as u64),
-                        ),
+                        Step::Origin => self
+                            .sources
+                            .count_from_store(&self.file, bytes.len() as u64),
                     }
                     if self.range.is_empty()
                         && let Step::Peer(.., ask) = step

@@ -148,6 +148,12 @@ impl Sources {
 
     /// Counts that a program, a load or another worker wants a file.
     pub(crate) fn count_use(&self, file: &FileRef, by: Use) {
+        if by == (Use::Open { is_whole: true }) {
+            self.metrics.opens_whole.inc();
+            self.metrics.bytes_opened_whole.inc_by(file.size());
+            // The kernel may read it without anybody's knowledge.
+            self.metrics.bytes_read.inc_by(file.size());
+        }
         self.activity.used(file, by, || {
             let topology = &self.view().topology;
             file.is_isolated
@@ -241,6 +247,19 @@ impl Sources {
             worker: self.own,
             addresses: (0..extents).map(home).collect::<Option<_>>()?,
         })
+    }
+
+    /// Counts what a program reads of a file that was not completely cached when it was opened.
+    pub(crate) fn count_read(&self, mount: MountId, bytes: u64) {
+        self.activity.read(mount, bytes);
+        self.metrics.bytes_read.inc_by(bytes);
+    }
+
+    fn count_from_store(&self, file: &FileRef, bytes: u64) {
+        self.metrics.bytes_from_ufs.inc_by(bytes);
+        if self.activity.received_from_store(file, bytes) {
+            self.metrics.bytes_missed.inc_by(bytes);
+        }
     }
 
     pub(crate) fn count_from_peers(&self, mount: MountId, bytes: u64) {

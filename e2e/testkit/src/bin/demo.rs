@@ -315,7 +315,7 @@ fn print_savings(passes: &[Pass], local: &Local) -> anyhow::Result<()> {
             .arg(&local.mount_point)
             .output()?;
         let report: serde_json::Value = serde_json::from_str(&report)?;
-        let latest = report["total"]["hit_ratio"].as_f64();
+        let latest = report["total"]["byte_hit_ratio"].as_f64();
         if latest.is_some() && latest == ratio {
             break;
         }
@@ -324,7 +324,7 @@ fn print_savings(passes: &[Pass], local: &Local) -> anyhow::Result<()> {
     }
     match ratio {
         Some(ratio) => println!(
-            "hit ratio over both reads: {:.1} % of the opens found the file whole in the cache",
+            "hit ratio over both reads: {:.1} % of the bytes did not come from the bucket",
             100.0 * ratio
         ),
         None => println!("hit ratio: 'forebay report' has none yet"),

@@ -65,14 +65,14 @@ pub fn figures(
         sum(|u| u.cached_bytes).saturating_sub(unique),
         &store,
     );
+    let count = sum(|u| u.opens);
+    // The API server keeps whole seconds.
+    let second = Timestamp::from_second(now.as_second()).unwrap_or(now);
+    let latest = OpensStatus::new(count, sum(|u| u.opens_whole).min(count), Time(second))
+        .with_bytes(sum(|u| u.bytes_read), sum(|u| u.bytes_missed));
     let mut status = DatasetStatus {
         cache: Some(cache),
-        opens: Some(opens(
-            dataset,
-            sum(|u| u.opens),
-            sum(|u| u.opens_whole),
-            now,
-        )),
+        opens: Some(opens(dataset, latest, now)),
         dirty: dirty(dataset, usage).map(|dirty| DirtyStatus {
             files: view::sum([dirty.files]),
             bytes: view::sum([dirty.bytes]),
@@ -94,8 +94,7 @@ pub(super) fn time(ns: i64) -> Option<Time> {
 }
 
 /// The opens to report. A change that is held back follows with a later reconciliation.
-fn opens(dataset: &Dataset, count: u64, hits: u64, now: Timestamp) -> OpensStatus {
-    let hits = hits.min(count);
+fn opens(dataset: &Dataset, latest: OpensStatus, now: Timestamp) -> OpensStatus {
     let is_recent = |Time(at): &Time| now.duration_since(*at).abs() < OPENS_INTERVAL;
     match dataset
         .status
@@ -103,16 +102,12 @@ fn opens(dataset: &Dataset, count: u64, hits: u64, now: Timestamp) -> OpensStatu
         .and_then(|status| status.opens.as_ref())
     {
         Some(before)
-            if (before.count, before.hits) == (count, hits)
+            if before.has_figures_of(&latest)
                 || before.last_update_time.as_ref().is_some_and(is_recent) =>
         {
             before.clone()
         }
-        _ => {
-            // The API server keeps whole seconds.
-            let second = Timestamp::from_second(now.as_second()).unwrap_or(now);
-            OpensStatus::new(count, hits, Time(second))
-        }
+        _ => latest,
     }
 }
 
@@ -287,6 +282,19 @@ mod tests {
         );
         let summary = figures(&dataset(), &more, NOW).summary.unwrap();
         assert_eq!(summary.cached.as_deref(), Some("100%"));
+    }
+
+    #[test]
+    fn the_share_of_bytes_is_shown_beside_that_of_opens() {
+        let read = MountUsage {
+            bytes_read: 1000,
+            bytes_missed: 100,
+            ..usage(0)
+        };
+        let usage = [("/ns/d".to_owned(), read)].into();
+        let summary = figures(&dataset(), &usage, NOW).summary.unwrap();
+        assert_eq!(summary.byte_hits.as_deref(), Some("90%"));
+        assert_eq!(summary.hits.as_deref(), Some("75%"));
     }
 
     #[test]
